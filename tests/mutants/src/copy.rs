@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
@@ -15,13 +15,8 @@ use super::mutation::{Mutation, mutations};
 /// How often what does not compile is taken out before that is given up.
 const ROUNDS_MAX: usize = 25;
 
-/// How far packages are optimized that change with every copy: to compile them takes longer than
-/// they would save.
-const OPTIMIZED: [(&str, u8); 3] = [
-    ("steadfast", 1),
-    ("steadfast-sim", 1),
-    ("steadfast-scenarios", 0),
-];
+/// Packages that are compiled incrementally: they change while a survivor is worked on.
+const INCREMENTAL: [&str; 2] = ["steadfast-sim", "steadfast-scenarios"];
 
 /// The file that gets a module for the mutants.
 const LIBRARY: &str = "core/src/lib.rs";
@@ -30,15 +25,13 @@ const LIBRARY: &str = "core/src/lib.rs";
 const LOOP_END: usize = 400;
 
 /// Files in which nothing is planted, and why.
-const SKIPPED: [(&str, &str); 10] = [
+const SKIPPED: [(&str, &str); 11] = [
     ("core/src/event", "data"),
     ("core/src/runtime/contract", "tests"),
     ("core/src/runtime/tokio", "no simulation runs it"),
     ("core/src/store/contract", "tests"),
-    (
-        "core/src/store/etcd",
-        "a simulated run needs a feature for it",
-    ),
+    ("core/src/store/etcd/client", "no simulation runs it"),
+    ("core/src/status", "no scenario uses it"),
     ("core/src/system", "no scenario uses it"),
     ("core/src/telemetry", "texts for logs"),
     ("core/src/testing.rs", "tests"),
@@ -55,6 +48,12 @@ pub(crate) enum Trouble {
     Syntax { path: PathBuf, source: syn::Error },
     #[error("{path}: {text}")]
     List { path: PathBuf, text: String },
+    #[error("the last build has other code or other mutants in {path}; run without --built")]
+    Outdated { path: PathBuf },
+    #[error("no mutant is selected; check the domains, --only, --each and --draw")]
+    NoMutants,
+    #[error("no scenario begins as --scenario says; `steadfast list` has their names")]
+    NoScenarios,
     #[error("{what} failed: {text}")]
     Command { what: String, text: String },
 }
@@ -70,7 +69,9 @@ pub(crate) fn at(path: &Path) -> impl FnOnce(io::Error) -> Trouble + '_ {
 pub(crate) struct Copy {
     root: PathBuf,
     target: PathBuf,
+    /// All that there are, planted or not.
     pub(crate) mutants: Vec<Mutant>,
+    /// Each file with those that are planted in it.
     sources: BTreeMap<PathBuf, (String, Vec<(u32, Mutation)>)>,
     refused: BTreeMap<PathBuf, Refused>,
 }
@@ -85,7 +86,7 @@ struct Refused {
 }
 
 impl Copy {
-    /// Copies the repository into a folder and plants every mutant there is.
+    /// Copies the repository into a folder and finds every mutant there is.
     pub(crate) fn new(repository: &Path, folder: &Path) -> Result<Self, Trouble> {
         let listed = output(
             Command::new("git")
@@ -120,8 +121,8 @@ impl Copy {
         let text = fs::read_to_string(&from).map_err(at(&from))?;
         let text = text.replacen("pub mod boot;", "mod mutant;\npub mod boot;", 1);
         copy.write(library, text.as_bytes())?;
-        let driver = Path::new("scenarios/src/bin/first_failure.rs");
-        copy.write(driver, include_bytes!("first_failure.rs.txt"))?;
+        let driver = Path::new("scenarios/src/bin/run_seed.rs");
+        copy.write(driver, include_bytes!("run_seed.rs.txt"))?;
         let count = copy.mutants.len() as u32;
         copy.write(Path::new("core/src/mutant.rs"), module(count).as_bytes())?;
         Ok(copy)
@@ -140,19 +141,19 @@ impl Copy {
         let mut numbered = Vec::with_capacity(found.len());
         for mutation in found {
             let number = self.mutants.len() as u32 + 1;
-            if refused.contains(&(mutation.kind as u8, mutation.range.start)) {
-                continue;
-            }
             let original: Vec<&str> = source[mutation.range.clone()].split_whitespace().collect();
             self.mutants.push(Mutant {
                 number,
                 domain: domain.to_owned(),
                 file: file.to_owned(),
                 line: mutation.line,
+                function: mutation.function.clone(),
                 kind: mutation.kind,
                 original: original.join(" "),
             });
-            numbered.push((number, mutation));
+            if !refused.contains(&(mutation.kind as u8, mutation.range.start)) {
+                numbered.push((number, mutation));
+            }
         }
         self.sources.insert(file.to_owned(), (source, numbered));
         Ok(())
@@ -170,9 +171,33 @@ impl Copy {
         fs::write(&path, bytes).map_err(at(&path))
     }
 
+    /// Plants no others than these: the compiler takes several times as long for all.
+    pub(crate) fn retain(&mut self, numbers: &BTreeSet<u32>) {
+        for (_, mutations) in self.sources.values_mut() {
+            mutations.retain(|(number, _)| numbers.contains(number));
+        }
+    }
+
+    /// Whether a mutant is planted. One that does not compile is not.
+    pub(crate) fn has(&self, mutant: &Mutant) -> bool {
+        let (_, mutations) = &self.sources[&mutant.file];
+        mutations.iter().any(|(number, _)| *number == mutant.number)
+    }
+
+    /// The driver of the last build, if that had the same library and the same mutants.
+    pub(crate) fn built(&self) -> Result<PathBuf, Trouble> {
+        for (file, (source, mutations)) in &self.sources {
+            let built = fs::read_to_string(self.root.join(file));
+            if !built.is_ok_and(|built| built == plant(source, mutations).text) {
+                return Err(Trouble::Outdated { path: file.clone() });
+            }
+        }
+        Ok(self.driver())
+    }
+
     /// Where the driver is built.
-    pub(crate) fn driver(&self) -> PathBuf {
-        self.target.join("release/first_failure")
+    fn driver(&self) -> PathBuf {
+        self.target.join("release/run_seed")
     }
 
     /// Takes out what does not compile, then builds the driver; answers its path.
@@ -184,17 +209,8 @@ impl Copy {
                 self.write(file, planted.text.as_bytes())?;
                 places.insert(file.clone(), planted.places);
             }
-            let errors = self.check()?;
+            let errors = self.compile()?;
             if errors.is_empty() {
-                let mut cargo = self.cargo("build");
-                cargo.args([
-                    "--release",
-                    "-p",
-                    "steadfast-scenarios",
-                    "--bin",
-                    "first_failure",
-                ]);
-                output(&mut cargo)?;
                 return Ok(self.driver());
             }
             let blamed = errors.iter().flat_map(|error| error.blamed(&places));
@@ -203,12 +219,10 @@ impl Copy {
             if wrong.is_empty() {
                 return Err(Trouble::Command {
                     what: "the build of the mutants".to_owned(),
-                    text: errors[0].rendered.clone(),
+                    text: errors.iter().map(|error| &*error.rendered).collect(),
                 });
             }
             self.refuse(&wrong)?;
-            self.mutants
-                .retain(|mutant| !wrong.contains(&mutant.number));
         }
         Err(Trouble::Command {
             what: "the build of the mutants".to_owned(),
@@ -238,34 +252,22 @@ impl Copy {
         fs::write(&path, text).map_err(at(&path))
     }
 
-    fn cargo(&self, command: &str) -> Command {
+    /// Builds the driver and the `steadfast` command; answers the errors of the compiler.
+    fn compile(&self) -> Result<Vec<Message>, Trouble> {
         let mut cargo = Command::new("cargo");
-        cargo.arg(command).arg("--quiet").current_dir(&self.root);
-        cargo.env("CARGO_TARGET_DIR", &self.target);
-        for (package, level) in OPTIMIZED {
-            let profile = format!("profile.release.package.{package}.opt-level={level}");
+        cargo.args(["build", "--quiet", "--release", "--message-format=json"]);
+        cargo.args(["-p", "steadfast-scenarios", "--bins"]);
+        cargo
+            .current_dir(&self.root)
+            .env("CARGO_TARGET_DIR", &self.target);
+        for package in INCREMENTAL {
+            let profile = format!("profile.release.package.{package}.incremental=true");
             cargo.args(["--config", &profile]);
         }
-        cargo
-    }
-
-    /// Where the compiler finds errors in the library.
-    fn check(&self) -> Result<Vec<Message>, Trouble> {
-        let mut cargo = self.cargo("check");
-        cargo.args([
-            "--release",
-            "-p",
-            "steadfast-scenarios",
-            "--lib",
-            "--message-format=json",
-        ]);
-        let done = cargo
-            .stderr(Stdio::null())
-            .output()
-            .map_err(|error| Trouble::Command {
-                what: "cargo".to_owned(),
-                text: error.to_string(),
-            })?;
+        let done = cargo.output().map_err(|error| Trouble::Command {
+            what: "cargo".to_owned(),
+            text: error.to_string(),
+        })?;
         let text = String::from_utf8_lossy(&done.stdout);
         let lines = text.lines();
         let lines = lines.filter_map(|line| serde_json::from_str::<Line>(line).ok());
@@ -275,8 +277,8 @@ impl Copy {
             .collect();
         if errors.is_empty() && !done.status.success() {
             return Err(Trouble::Command {
-                what: "cargo check".to_owned(),
-                text: text.lines().last().unwrap_or_default().to_owned(),
+                what: "cargo build".to_owned(),
+                text: String::from_utf8_lossy(&done.stderr).into_owned(),
             });
         }
         Ok(errors)
@@ -365,7 +367,7 @@ fn domain(file: &Path) -> Option<String> {
 }
 
 /// Runs a command to its end and answers what it writes.
-fn output(command: &mut Command) -> Result<String, Trouble> {
+pub(crate) fn output(command: &mut Command) -> Result<String, Trouble> {
     let what = format!("{command:?}");
     let failed = |text| Trouble::Command {
         what: what.clone(),

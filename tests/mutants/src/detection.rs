@@ -1,291 +1,265 @@
-//! Runs mutants until a scenario finds them.
+//! Finds out which mutants make a run fail, by group testing.
+//!
+//! Mutants that are not caught yet are switched on together, so that all survivors cost one
+//! sweep. A mutant counts as caught only if a run fails with it alone and passes without it.
+//! One mutant can hide another, so the number of those caught is a lower bound.
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
-use std::path::PathBuf;
-use std::process::Command;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
 
-use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+use super::copy::Trouble;
 
-use super::Arguments;
-use super::copy::{Trouble, at};
-use super::mutant::Mutant;
-
-/// How many seeds of each scenario say what it reaches, and for how many seconds at most.
-const SEEDS_REACHED: u64 = 20;
-const SECONDS_REACHED: u64 = 3;
-
-/// How many scenarios a mutant is run with: those that come to most of its domain.
-const SCENARIOS_MAX: usize = 8;
-
-/// What a scenario comes to.
-#[derive(Default, Serialize, Deserialize)]
-struct Coverage {
-    mutants: BTreeSet<u32>,
-    /// How long a run takes, in milliseconds.
-    cost: u64,
+/// One seed of one scenario, with these mutants switched on. Lower seeds sort first.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Run<'a> {
+    pub(crate) seed: u64,
+    /// The position of the scenario in the catalogue, which has the short ones first.
+    position: usize,
+    pub(crate) scenario: &'a str,
+    pub(crate) mutants: Vec<u32>,
 }
 
-/// What each scenario comes to.
-#[derive(Default, Serialize, Deserialize)]
-pub(crate) struct Reached {
-    /// A hash of the driver that found it out.
-    driver: u64,
-    scenarios: BTreeMap<String, Coverage>,
-}
-
-impl Reached {
-    /// Whether any scenario comes to a mutant.
-    fn has(&self, mutant: &Mutant) -> bool {
-        let mut all = self.scenarios.values();
-        all.any(|scenario| scenario.mutants.contains(&mutant.number))
+impl Run<'_> {
+    fn with(&self, mutants: &[u32]) -> Self {
+        let mutants = mutants.to_vec();
+        Self { mutants, ..*self }
     }
 }
 
-pub(crate) struct Detector<'a> {
-    driver: PathBuf,
-    folder: PathBuf,
-    arguments: &'a Arguments,
+pub(crate) struct RunResult {
+    /// The key of the outcome, unless the run passed.
+    pub(crate) failure: Option<String>,
+    /// The mutants whose code was executed, switched on or not.
+    pub(crate) reached: BTreeSet<u32>,
 }
 
-/// What came of a mutant.
-enum Found {
-    /// A run did not pass.
-    Caught {
-        scenario: String,
-        seed: u64,
-        outcome: String,
-    },
-    /// All runs passed: so many of each scenario.
-    Survived(String),
+/// A run that did not pass.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Failure {
+    pub(crate) scenario: String,
+    pub(crate) seed: u64,
+    pub(crate) key: String,
 }
 
-impl<'a> Detector<'a> {
-    pub(crate) const fn new(driver: PathBuf, folder: PathBuf, arguments: &'a Arguments) -> Self {
+impl Failure {
+    fn new(run: &Run<'_>, key: String) -> Self {
         Self {
-            driver,
-            folder,
-            arguments,
+            scenario: run.scenario.to_owned(),
+            seed: run.seed,
+            key,
+        }
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Findings {
+    pub(crate) caught: BTreeMap<u32, Failure>,
+    /// The mutants whose code was executed in a run that passed.
+    pub(crate) reached: BTreeSet<u32>,
+    /// Runs that fail without any mutant. They catch nothing.
+    pub(crate) false_alarms: Vec<Failure>,
+}
+
+pub(crate) struct Detector<'a, F> {
+    run: F,
+    jobs: usize,
+    /// The next run of each group of mutants in each scenario.
+    pending: BTreeSet<Run<'a>>,
+    pub(crate) findings: Findings,
+}
+
+impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, Trouble> + Sync> Detector<'a, F> {
+    pub(crate) fn new(scenarios: &'a [String], mutants: &[u32], jobs: usize, run: F) -> Self {
+        let first = scenarios.iter().zip(0..).map(|(scenario, position)| Run {
+            seed: 0,
+            position,
+            scenario,
+            mutants: mutants.to_vec(),
+        });
+        Self {
+            run,
+            jobs,
+            pending: first.collect(),
+            findings: Findings::default(),
         }
     }
 
-    /// Finds out which scenarios come to which mutants, unless that is known of this driver.
-    pub(crate) fn reached(&self) -> Result<Reached, Trouble> {
-        let driver = xxh3_64(&fs::read(&self.driver).map_err(at(&self.driver))?);
-        let path = self.folder.join("reached.json");
-        let known = fs::read(&path).ok();
-        let known = known.and_then(|bytes| serde_json::from_slice::<Reached>(&bytes).ok());
-        let known = known.filter(|known| known.driver == driver);
-        let mut reached = known.unwrap_or_default();
-        reached.driver = driver;
-        for scenario in self.scenarios()? {
-            if let Entry::Vacant(vacant) = reached.scenarios.entry(scenario) {
-                let coverage = self.coverage(vacant.key())?;
-                vacant.insert(coverage);
+    /// Goes on until all scenarios have had so many seeds, or all mutants are caught.
+    pub(crate) fn run_until(&mut self, seeds: u64) -> Result<(), Trouble> {
+        loop {
+            let ahead = self.pending.iter().flat_map(|run| {
+                (run.seed..seeds).map(|seed| Run {
+                    seed,
+                    ..run.clone()
+                })
+            });
+            let runs = Vec::from_iter(ahead.collect::<BTreeSet<_>>());
+            if runs.is_empty() {
+                return Ok(());
+            }
+            let results = self.run_all(&runs, true)?;
+            for (run, result) in runs.into_iter().zip(results) {
+                self.pending.remove(&run);
+                if result.failure.is_some() {
+                    self.attribute(run, &result.reached)?;
+                } else {
+                    self.findings.reached.extend(result.reached);
+                    self.next_seed(run);
+                }
             }
         }
-        let text = serde_json::to_vec(&reached).expect("lists of numbers have a JSON form");
-        fs::write(&path, text).map_err(at(&path))?;
-        reached
-            .scenarios
-            .retain(|scenario, _| self.is_meant(scenario));
-        Ok(reached)
     }
 
-    fn is_meant(&self, scenario: &str) -> bool {
-        let named = &self.arguments.scenario;
-        named.is_empty() || named.iter().any(|named| scenario.starts_with(named))
+    fn next_seed(&mut self, mut run: Run<'a>) {
+        run.seed += 1;
+        self.pending.insert(run);
     }
 
-    #[expect(
-        clippy::disallowed_methods,
-        clippy::disallowed_types,
-        reason = "it measures how long runs take on this machine"
-    )]
-    fn coverage(&self, scenario: &str) -> Result<Coverage, Trouble> {
-        let path = self.folder.join("reached");
-        if path.exists() {
-            fs::remove_file(&path).map_err(at(&path))?;
+    /// Finds out which mutants of a failed run make it fail, and decides what is run next.
+    fn attribute(&mut self, run: Run<'a>, reached: &BTreeSet<u32>) -> Result<(), Trouble> {
+        let healthy = (self.run)(&run.with(&[]))?;
+        if let Some(key) = healthy.failure {
+            self.findings.false_alarms.push(Failure::new(&run, key));
+            self.next_seed(run);
+            return Ok(());
         }
-        let mut command = Command::new(&self.driver);
-        let limits = [1, SECONDS_REACHED, SEEDS_REACHED].map(|limit| limit.to_string());
-        command.args(limits).arg(format!("{scenario}:1"));
-        command.env("STEADFAST_MUTANTS_REACHED", &path);
-        let begun = std::time::Instant::now();
-        let done = command.output().map_err(at(&self.driver))?;
-        let passed = begun.elapsed().as_millis() as u64;
-        let text = String::from_utf8_lossy(&done.stdout).trim().to_owned();
-        let runs = text.strip_prefix("passed ").and_then(|passed| {
-            let (_, count) = passed.rsplit_once(' ')?;
-            count.parse::<u64>().ok()
-        });
-        let Some(runs) = runs else {
-            eprintln!("{scenario} is left out, which fails without a mutant: {text}");
-            return Ok(Coverage::default());
-        };
-        let text = fs::read_to_string(&path).map_err(at(&path))?;
-        Ok(Coverage {
-            mutants: text.lines().filter_map(|line| line.parse().ok()).collect(),
-            cost: passed / runs.max(1) + 1,
-        })
-    }
-
-    /// Those that are meant.
-    fn scenarios(&self) -> Result<Vec<String>, Trouble> {
-        let done = Command::new(&self.driver).output();
-        let listed = done.map_err(at(&self.driver))?.stdout;
-        let listed = String::from_utf8_lossy(&listed);
-        let listed = listed.lines().filter(|scenario| self.is_meant(scenario));
-        Ok(listed.map(str::to_owned).collect())
-    }
-
-    /// Runs the mutants and tells what came of each.
-    pub(crate) fn run(
-        &self,
-        mutants: &[&Mutant],
-        all: &[Mutant],
-        reached: &Reached,
-    ) -> Result<(), Trouble> {
-        let mut domains: BTreeMap<&str, (usize, Vec<u64>)> = BTreeMap::new();
-        for mutant in mutants {
-            let found = self.first_failure(mutant, &concerned(mutant, all, reached))?;
-            let domain = domains.entry(&mutant.domain).or_default();
-            domain.0 += 1;
-            let (word, how) = match found {
-                Found::Caught {
-                    scenario,
-                    seed,
-                    outcome,
-                } => {
-                    domain.1.push(seed + 1);
-                    ("caught  ", format!("{scenario} seed {seed}: {outcome}"))
-                }
-                Found::Survived(runs) => ("SURVIVED", runs),
-            };
-            println!("{word} {}", describe(mutant));
-            println!("         {how}");
-        }
-        println!(
-            "\n{:<14} {:>8} {:>8} {:>13}",
-            "DOMAIN", "MUTANTS", "CAUGHT", "MEDIAN SEEDS"
-        );
-        for (domain, (count, mut seeds)) in domains {
-            seeds.sort_unstable();
-            let median = seeds.get(seeds.len() / 2).copied().unwrap_or_default();
-            println!("{domain:<14} {count:>8} {:>8} {median:>13}", seeds.len());
+        // Alone, a mutant changes only a run that comes to its code.
+        let suspects = run.mutants.iter().filter(|it| healthy.reached.contains(it));
+        let culprits = self.culprits(&run, &Vec::from_iter(suspects.copied()))?;
+        if culprits.is_empty() {
+            self.split(run, reached);
+        } else {
+            let caught = &mut self.findings.caught;
+            caught.extend(culprits.into_iter().map(|(run, key)| (run.mutants[0], Failure::new(&run, key))));
+            self.pending.insert(run);
+            let pending = std::mem::take(&mut self.pending).into_iter();
+            let left = pending.filter_map(|mut run| {
+                run.mutants.retain(|mutant| !caught.contains_key(mutant));
+                (!run.mutants.is_empty()).then_some(run)
+            });
+            self.pending = left.collect();
         }
         Ok(())
     }
 
-    /// Runs a mutant with scenarios, of each of which a run takes so many milliseconds.
-    fn first_failure(&self, mutant: &Mutant, by: &[(&String, u64)]) -> Result<Found, Trouble> {
-        let mut command = Command::new(&self.driver);
-        let Arguments {
-            jobs,
-            seconds,
-            seeds,
-            ..
-        } = self.arguments;
-        command.args([jobs.to_string(), seconds.to_string(), seeds.to_string()]);
-        command.args(
-            by.iter()
-                .map(|(scenario, cost)| format!("{scenario}:{cost}")),
-        );
-        command.env("STEADFAST_MUTANT", mutant.number.to_string());
-        let done = command.output().map_err(at(&self.driver))?;
-        let text = String::from_utf8_lossy(&done.stdout).trim().to_owned();
-        if let Some(runs) = text.strip_prefix("passed ") {
-            return Ok(Found::Survived(runs.to_owned()));
+    /// Runs that fail with a single one of the suspects. Small groups are tried first, and the
+    /// members of those that pass only if that finds nobody.
+    fn culprits(&self, run: &Run<'a>, suspects: &[u32]) -> Result<Vec<(Run<'a>, String)>, Trouble> {
+        let failing = |mutants: &[u32], size: usize| -> Result<Vec<_>, Trouble> {
+            let runs: Vec<_> = mutants.chunks(size).map(|group| run.with(group)).collect();
+            let results = self.run_all(&runs, false)?;
+            let all = runs.into_iter().zip(results);
+            Ok(all.filter_map(|(run, result)| Some((run, result.failure?))).collect())
+        };
+        let groups = failing(suspects, suspects.len().isqrt().max(1))?;
+        let is_likely = |mutant: &u32| groups.iter().any(|(run, _)| run.mutants.contains(mutant));
+        let (likely, others): (Vec<u32>, Vec<u32>) = suspects.iter().copied().partition(is_likely);
+        let found = failing(&likely, 1)?;
+        if found.is_empty() { failing(&others, 1) } else { Ok(found) }
+    }
+
+    /// A run fails only with several mutants. One of them may be at fault while the others
+    /// change the schedule, so they go on in two groups.
+    fn split(&mut self, run: Run<'a>, reached: &BTreeSet<u32>) {
+        let suspects = run.mutants.iter().filter(|it| reached.contains(it));
+        let half: Vec<u32> = suspects.skip(1).step_by(2).copied().collect();
+        if half.is_empty() {
+            // It passed the second time: the watchdog had ended it on a busy machine.
+            return self.next_seed(run);
         }
-        let mut words = text.splitn(3, ' ').map(str::to_owned);
-        match (words.next(), words.next(), words.next()) {
-            (Some(scenario), Some(seed), Some(outcome)) => Ok(Found::Caught {
-                scenario,
-                seed: seed.parse().unwrap_or_default(),
-                outcome,
-            }),
-            _ => Err(Trouble::Command {
-                what: describe(mutant),
-                text: String::from_utf8_lossy(&done.stderr).into_owned(),
-            }),
-        }
+        let mut rest = run.clone();
+        rest.mutants.retain(|mutant| !half.contains(mutant));
+        self.pending.extend([run.with(&half), rest]);
+    }
+
+    /// The results in the order of the runs; with `fail_fast`, up to the first failure.
+    fn run_all(&self, runs: &[Run<'_>], fail_fast: bool) -> Result<Vec<RunResult>, Trouble> {
+        let (next, end) = (AtomicUsize::new(0), AtomicUsize::new(runs.len()));
+        let work = || {
+            let mut results = Vec::new();
+            loop {
+                let index = next.fetch_add(1, Ordering::Relaxed);
+                if index >= end.load(Ordering::Relaxed) {
+                    return results;
+                }
+                let result = (self.run)(&runs[index]);
+                if !result
+                    .as_ref()
+                    .is_ok_and(|it| !fail_fast || it.failure.is_none())
+                {
+                    end.fetch_min(index + 1, Ordering::Relaxed);
+                }
+                results.push((index, result));
+            }
+        };
+        let results: BTreeMap<_, _> = thread::scope(|scope| {
+            let workers: Vec<_> = (0..self.jobs.max(1)).map(|_| scope.spawn(work)).collect();
+            let ended = workers.into_iter().map(thread::ScopedJoinHandle::join);
+            ended
+                .flat_map(|it| it.expect("a worker does not panic"))
+                .collect()
+        });
+        results.into_values().take(end.into_inner()).collect()
     }
 }
 
-/// The scenarios that come to a mutant, those that come to most of its domain, and how long a
-/// run of each takes.
-fn concerned<'a>(mutant: &Mutant, all: &[Mutant], reached: &'a Reached) -> Vec<(&'a String, u64)> {
-    let domain: BTreeSet<u32> = all
-        .iter()
-        .filter(|other| other.domain == mutant.domain)
-        .map(|other| other.number)
-        .collect();
-    let scenarios = reached.scenarios.iter();
-    let mut scenarios: Vec<_> = scenarios
-        .filter(|(_, coverage)| coverage.mutants.contains(&mutant.number))
-        .collect();
-    scenarios.sort_by_cached_key(|(_, coverage)| {
-        std::cmp::Reverse(coverage.mutants.intersection(&domain).count())
-    });
-    scenarios.truncate(SCENARIOS_MAX);
-    let scenarios = scenarios.into_iter();
-    scenarios
-        .map(|(scenario, coverage)| (scenario, coverage.cost))
-        .collect()
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-fn describe(mutant: &Mutant) -> String {
-    let original: String = mutant.original.chars().take(100).collect();
-    let file = mutant.file.display();
-    format!("{file}:{} {:?}: {original}", mutant.line, mutant.kind)
-}
+    /// Twenty seeds of two scenarios, with mutants 1 to 8, of which 8 is never reached.
+    fn detect(jobs: usize, fails: impl Fn(&Run<'_>) -> bool + Sync) -> (Findings, usize) {
+        let (scenarios, runs) = (["a", "b"].map(str::to_owned), AtomicUsize::new(0));
+        let mut detector = Detector::new(&scenarios, &Vec::from_iter(1..=8), jobs, |run| {
+            runs.fetch_add(1, Ordering::Relaxed);
+            Ok(RunResult {
+                failure: fails(run).then(|| "violated".to_owned()),
+                reached: (1..=7).collect(),
+            })
+        });
+        detector.run_until(20).unwrap();
+        (detector.findings, runs.into_inner())
+    }
 
-/// The same number of mutants of each domain, of those that are reached.
-pub(crate) fn choose<'a>(
-    mutants: &'a [Mutant],
-    reached: &Reached,
-    arguments: &Arguments,
-) -> Vec<&'a Mutant> {
-    let mut domains: BTreeMap<&str, Vec<(u64, &Mutant)>> = BTreeMap::new();
-    for mutant in mutants {
-        let named = arguments.domains.is_empty() || arguments.domains.contains(&mutant.domain);
-        let only = &arguments.only;
-        let line = describe(mutant);
-        let shown = only.is_empty() || only.iter().any(|only| line.starts_with(only));
-        if named && shown && reached.has(mutant) {
-            let said = format!("{:?}{:?}{}", mutant.file, mutant.kind, mutant.original);
-            let drawn = xxh3_64_with_seed(said.as_bytes(), arguments.draw);
-            domains
-                .entry(&mutant.domain)
-                .or_default()
-                .push((drawn, mutant));
+    fn caught(findings: &Findings) -> Vec<(u32, &str, u64)> {
+        let all = findings.caught.iter();
+        all.map(|(mutant, by)| (*mutant, &*by.scenario, by.seed))
+            .collect()
+    }
+
+    #[test]
+    fn all_survivors_cost_one_sweep() {
+        let (findings, runs) = detect(1, |_| false);
+        assert_eq!((caught(&findings), runs), (vec![], 40));
+        assert_eq!(findings.reached, (1..=7).collect());
+    }
+
+    #[test]
+    fn each_mutant_is_caught_by_its_first_seed_whatever_the_number_of_jobs() {
+        for jobs in [1, 4] {
+            let (findings, _) = detect(jobs, |run| {
+                let on = |mutant| run.mutants.contains(&mutant);
+                on(2) || on(5) && run.scenario == "b" && run.seed >= 7 || on(6) && run.seed >= 20
+            });
+            assert_eq!(caught(&findings), [(2, "a", 0), (5, "b", 7)]);
         }
     }
-    let mut chosen = Vec::new();
-    for drawn in domains.values_mut() {
-        drawn.sort_by_key(|(drawn, mutant)| (*drawn, mutant.number));
-        let of_domain = drawn.iter().take(arguments.each);
-        chosen.extend(of_domain.map(|(_, mutant)| *mutant));
-    }
-    chosen.sort_by_key(|mutant| mutant.number);
-    chosen
-}
 
-/// Lists what no scenario comes to.
-pub(crate) fn tell_unreached(mutants: &[Mutant], reached: &Reached, domains: &[String]) {
-    let named = |mutant: &&Mutant| domains.is_empty() || domains.contains(&mutant.domain);
-    let mut counts: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
-    for mutant in mutants.iter().filter(named) {
-        let counts = counts.entry(&mutant.domain).or_default();
-        counts.0 += 1;
-        if !reached.has(mutant) {
-            counts.1 += 1;
-            println!("{}", describe(mutant));
-        }
+    #[test]
+    fn mutants_that_fail_only_together_are_not_caught_and_hide_no_other() {
+        let (findings, _) = detect(2, |run| {
+            let on = |mutant| run.mutants.contains(&mutant);
+            on(1) && on(3) || on(4) && run.seed == 19
+        });
+        assert_eq!(caught(&findings), [(4, "a", 19)]);
     }
-    for (domain, (count, unreached)) in counts {
-        println!("{domain}: {unreached} of {count} are not reached");
+
+    #[test]
+    fn a_run_that_fails_without_mutants_catches_none() {
+        let (findings, _) = detect(2, |run| run.scenario == "b" && run.seed == 3);
+        assert_eq!(caught(&findings), []);
+        let alarms = findings.false_alarms.iter();
+        assert!(alarms.map(|it| (&*it.scenario, it.seed)).eq([("b", 3)]));
     }
 }

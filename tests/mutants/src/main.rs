@@ -1,4 +1,4 @@
-//! Plants errors in the library, one at a time, and says which of them the scenarios of the
+//! Plants errors in the library and says which of them the scenarios of the
 //! simulator find.
 
 #![allow(
@@ -9,9 +9,12 @@
 
 mod copy;
 mod detection;
-mod equivalent;
+mod driver;
 mod mutant;
 mod mutation;
+mod reasons;
+mod report;
+mod sample;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -19,14 +22,19 @@ use std::process::ExitCode;
 use clap::Parser;
 
 use copy::{Copy, Trouble};
-use detection::Detector;
-use equivalent::Equivalent;
+use detection::{Detector, Findings};
+use driver::Driver;
+use reasons::Reasons;
 
-/// Plants errors in the library, one at a time, and says which of them the scenarios of the
+/// After how many seeds the progress is printed, and the time is looked at.
+const STEP: u64 = 10;
+
+/// Plants errors in the library and says which of them the scenarios of the
 /// simulator find.
 ///
-/// All of them are compiled into one copy of the library; a variable chooses one for a run.
-/// Those that make no difference are listed with their reason in tests/mutants/equivalent.toml.
+/// All of them are compiled into one copy of the library; a variable switches them on.
+/// Those that make no difference are listed with their reason in tests/mutants/equivalent.toml,
+/// those that the scenarios miss in survivors.toml.
 #[derive(Parser)]
 struct Arguments {
     /// Only these domains, such as supervision or store/raft.
@@ -36,12 +44,12 @@ struct Arguments {
     each: usize,
     /// Another number draws other mutants.
     #[arg(long, default_value_t = 0)]
-    draw: u64,
+    draw: usize,
     /// How many seeds of each scenario a mutant may survive.
     #[arg(long, default_value_t = 300)]
     seeds: u64,
-    /// For how many seconds a mutant is run, 0 for as long as its seeds take. Scenarios share
-    /// the time equally, so that those with short runs get more seeds.
+    /// For how many seconds a mutant is run, 0 for as long as its seeds take. Mutants are run
+    /// together, so their times add up.
     #[arg(long, default_value_t = 0)]
     seconds: u64,
     /// How many runs go on at a time.
@@ -82,24 +90,64 @@ fn run(arguments: &Arguments) -> Result<(), Trouble> {
         .folder
         .canonicalize()
         .map_err(copy::at(&arguments.folder))?;
+    let equivalent = Reasons::read(&repository.join("tests/mutants/equivalent.toml"))?;
+    let survivors = Reasons::read(&repository.join("tests/mutants/survivors.toml"))?;
     let mut copy = Copy::new(&repository, &folder)?;
-    let planted = copy.mutants.len();
-    let driver = match arguments.built {
-        true => copy.driver(),
-        false => copy.build()?,
-    };
-    println!(
-        "{} mutants, {planted} with those that do not compile",
-        copy.mutants.len()
-    );
-    let equivalent = Equivalent::read(&repository.join("tests/mutants/equivalent.toml"))?;
-    let detector = Detector::new(driver, folder, arguments);
-    let reached = detector.reached()?;
-    if arguments.unreached {
-        detection::tell_unreached(&copy.mutants, &reached, &arguments.domains);
-        return Ok(());
+    let all = copy.mutants.clone();
+    let mut drawn = sample::drawn(&all, arguments);
+    if drawn.is_empty() {
+        return Err(Trouble::NoMutants);
     }
-    copy.mutants.retain(|mutant| !equivalent.contains(mutant));
-    let chosen = detection::choose(&copy.mutants, &reached, arguments);
-    detector.run(&chosen, &copy.mutants, &reached)
+    let compiled = sample::always_compiled(&all).chain(drawn.iter().copied());
+    copy.retain(&compiled.map(|mutant| mutant.number).collect());
+    let driver = Driver(match arguments.built {
+        true => copy.built()?,
+        false => copy.build()?,
+    });
+    let count = drawn.len();
+    drawn.retain(|mutant| copy.has(mutant));
+    println!(
+        "{} mutants, {count} with those that do not compile",
+        drawn.len()
+    );
+    if arguments.unreached {
+        report::print_unreached(&drawn, &detect(&driver, &[], arguments)?);
+    } else {
+        let numbers: Vec<u32> = drawn.iter().map(|mutant| mutant.number).collect();
+        let findings = detect(&driver, &numbers, arguments)?;
+        report::print(&drawn, &findings, &equivalent, &survivors);
+    }
+    Ok(())
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "--seconds counts real time"
+)]
+fn detect(driver: &Driver, mutants: &[u32], arguments: &Arguments) -> Result<Findings, Trouble> {
+    let mut scenarios = driver.scenarios()?;
+    let named = &arguments.scenario;
+    scenarios.retain(|it| named.is_empty() || named.iter().any(|named| it.starts_with(named)));
+    if scenarios.is_empty() {
+        return Err(Trouble::NoScenarios);
+    }
+    let mut detector = Detector::new(&scenarios, mutants, arguments.jobs, |run| driver.run(run));
+    let limit = arguments.seconds.saturating_mul(mutants.len() as u64);
+    let begun = std::time::Instant::now();
+    let mut seeds = 0;
+    while seeds < arguments.seeds {
+        if limit > 0 && begun.elapsed().as_secs() >= limit {
+            println!("the time of --seconds was up after {seeds} seeds");
+            break;
+        }
+        seeds = arguments.seeds.min(seeds + STEP);
+        detector.run_until(seeds)?;
+        let (caught, seconds) = (detector.findings.caught.len(), begun.elapsed().as_secs());
+        eprintln!(
+            "{seeds} seeds, {seconds} s: {caught} of {} caught",
+            mutants.len()
+        );
+    }
+    Ok(detector.findings)
 }

@@ -1,6 +1,6 @@
-//! A copy of the source that holds every mutant; one of them is chosen when it runs.
+//! A copy of the source that holds many mutants, which are switched on when it runs.
 
-use std::fmt::Write as _;
+use std::fmt::{self, Write as _};
 use std::ops::Range;
 use std::path::PathBuf;
 
@@ -15,9 +15,17 @@ pub(crate) struct Mutant {
     /// From the root of the repository.
     pub(crate) file: PathBuf,
     pub(crate) line: usize,
+    pub(crate) function: String,
     pub(crate) kind: Kind,
     /// What stands there in the original, on one line.
     pub(crate) original: String,
+}
+
+impl fmt::Display for Mutant {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (file, line, kind) = (self.file.display(), self.line, self.kind);
+        write!(out, "{file}:{line} {kind:?}: {:.100}", self.original)
+    }
 }
 
 /// A source file with mutants, and where each is in it.

@@ -48,6 +48,8 @@ pub(crate) struct Mutation {
     pub(crate) range: Range<usize>,
     /// From 1.
     pub(crate) line: usize,
+    /// The name of the function that it is in.
+    pub(crate) function: String,
     /// Stands for the number of the mutant in the texts of its edits.
     pub(crate) edits: Vec<Edit>,
 }
@@ -69,14 +71,22 @@ pub(crate) fn mutations(source: &str) -> syn::Result<Vec<Mutation>> {
 #[derive(Default)]
 struct Finder {
     mutations: Vec<Mutation>,
+    function: String,
 }
 
 impl Finder {
+    fn visit_function(&mut self, signature: &syn::Signature, block: &Block) {
+        let outer = std::mem::replace(&mut self.function, signature.ident.to_string());
+        self.visit_block(block);
+        self.function = outer;
+    }
+
     fn add(&mut self, kind: Kind, span: Span, edits: Vec<Edit>) {
         self.mutations.push(Mutation {
             kind,
             range: span.byte_range(),
             line: span.start().line,
+            function: self.function.clone(),
             edits,
         });
     }
@@ -167,19 +177,19 @@ impl<'a> Visit<'a> for Finder {
 
     fn visit_item_fn(&mut self, item: &'a ItemFn) {
         if !is_for_tests(&item.attrs) && item.sig.constness.is_none() {
-            self.visit_block(&item.block);
+            self.visit_function(&item.sig, &item.block);
         }
     }
 
     fn visit_impl_item_fn(&mut self, item: &'a ImplItemFn) {
         if !is_for_tests(&item.attrs) && item.sig.constness.is_none() {
-            self.visit_block(&item.block);
+            self.visit_function(&item.sig, &item.block);
         }
     }
 
     fn visit_trait_item_fn(&mut self, item: &'a TraitItemFn) {
         if let Some(block) = &item.default {
-            self.visit_block(block);
+            self.visit_function(&item.sig, block);
         }
     }
 

@@ -1,4 +1,4 @@
-//! Mutants that make no difference that a run could show.
+//! Lists of mutants that are known to survive, and why.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use super::mutant::Mutant;
 /// The list of those that are known.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Equivalent {
+pub(crate) struct Reasons {
     mutant: Vec<Known>,
 }
 
@@ -23,11 +23,13 @@ struct Known {
     kind: String,
     /// How the original begins.
     original: String,
-    /// Why it makes no difference.
+    /// The function that it is in, where the file has the same original more than once.
+    function: Option<String>,
+    /// Why no run fails.
     reason: String,
 }
 
-impl Equivalent {
+impl Reasons {
     pub(crate) fn read(path: &Path) -> Result<Self, Trouble> {
         let text = fs::read_to_string(path).map_err(at(path))?;
         let list: Self = toml::from_str(&text).map_err(|error| Trouble::List {
@@ -43,11 +45,16 @@ impl Equivalent {
         }
     }
 
-    pub(crate) fn contains(&self, mutant: &Mutant) -> bool {
-        self.mutant.iter().any(|known| {
+    pub(crate) fn of(&self, mutant: &Mutant) -> Option<&str> {
+        let known = self.mutant.iter().find(|known| {
             known.file == mutant.file
                 && known.kind == format!("{:?}", mutant.kind)
                 && mutant.original.starts_with(&known.original)
-        })
+                && known
+                    .function
+                    .as_ref()
+                    .is_none_or(|it| *it == mutant.function)
+        });
+        known.map(|known| &*known.reason)
     }
 }

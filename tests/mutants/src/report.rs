@@ -1,0 +1,100 @@
+//! The result, for people.
+
+use std::collections::BTreeMap;
+
+use super::detection::{Failure, Findings};
+use super::mutant::Mutant;
+use super::reasons::Reasons;
+
+#[derive(Default)]
+struct Counts {
+    /// How many seeds it took, for each that was caught.
+    caught: Vec<u64>,
+    equivalent: usize,
+    survived: usize,
+    unreached: usize,
+}
+
+fn describe(failure: &Failure) -> String {
+    format!(
+        "{} seed {}: {}",
+        failure.scenario, failure.seed, failure.key
+    )
+}
+
+/// Prints what came of each mutant, and a table of the domains.
+pub(crate) fn print(
+    mutants: &[&Mutant],
+    findings: &Findings,
+    equivalent: &Reasons,
+    survivors: &Reasons,
+) {
+    let mut domains: BTreeMap<&str, Counts> = BTreeMap::new();
+    for mutant in mutants {
+        let counts = domains.entry(&mutant.domain).or_default();
+        let reason = survivors.of(mutant).unwrap_or("no reason is known");
+        let (word, how) = if let Some(failure) = findings.caught.get(&mutant.number) {
+            counts.caught.push(failure.seed + 1);
+            if equivalent.of(mutant).or(survivors.of(mutant)).is_some() {
+                eprintln!("warning: caught, but listed with a reason to survive: {mutant}");
+            }
+            ("caught  ", describe(failure))
+        } else if let Some(reason) = equivalent.of(mutant) {
+            counts.equivalent += 1;
+            ("same    ", reason.to_owned())
+        } else if findings.reached.contains(&mutant.number) {
+            counts.survived += 1;
+            ("SURVIVED", reason.to_owned())
+        } else {
+            counts.unreached += 1;
+            ("SURVIVED", format!("not reached: {reason}"))
+        };
+        println!("{word} {mutant}\n         {how} (mutant {})", mutant.number);
+    }
+    println!("\nDOMAIN          MUTANTS   CAUGHT  MEDIAN SEEDS  EQUIVALENT  MISSED  UNREACHED");
+    let mut all = Counts::default();
+    for (domain, counts) in domains {
+        all.caught.extend(&counts.caught);
+        all.equivalent += counts.equivalent;
+        all.survived += counts.survived;
+        all.unreached += counts.unreached;
+        print_row(domain, counts);
+    }
+    print_row("all", all);
+    for failure in &findings.false_alarms {
+        println!("fails without a mutant: {}", describe(failure));
+    }
+}
+
+fn print_row(domain: &str, counts: Counts) {
+    let Counts {
+        caught: mut seeds,
+        equivalent,
+        survived,
+        unreached,
+    } = counts;
+    seeds.sort_unstable();
+    let caught = seeds.len();
+    let median = seeds.get(caught / 2).copied().unwrap_or_default();
+    let count = caught + equivalent + survived + unreached;
+    println!(
+        "{domain:<14} {count:>8} {caught:>8} {median:>13} {equivalent:>11} {survived:>7} \
+         {unreached:>10}"
+    );
+}
+
+/// Lists what no scenario comes to.
+pub(crate) fn print_unreached(mutants: &[&Mutant], findings: &Findings) {
+    let mut counts: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
+    for mutant in mutants {
+        let counts = counts.entry(&mutant.domain).or_default();
+        counts.0 += 1;
+        if !findings.reached.contains(&mutant.number) {
+            counts.1 += 1;
+            println!("{mutant}");
+        }
+    }
+    for (domain, (count, unreached)) in counts {
+        println!("{domain}: {unreached} of {count} are not reached");
+    }
+}

@@ -1,0 +1,87 @@
+//! Which mutants are compiled, and which are run.
+
+use std::collections::BTreeMap;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::Arguments;
+use super::mutant::Mutant;
+
+/// How many mutants of each domain every build has, so that the first draws share one.
+const COMPILED: usize = 120;
+
+/// The mutants of each domain, in an order that looks random and changes little with the source.
+fn shuffled(mutants: &[Mutant]) -> impl Iterator<Item = Vec<&Mutant>> {
+    let mut domains: BTreeMap<&str, BTreeMap<u64, &Mutant>> = BTreeMap::new();
+    for mutant in mutants {
+        let domain = domains.entry(&mutant.domain).or_default();
+        let text = format!("{:?}{:?}{}", mutant.file, mutant.kind, mutant.original);
+        let mut place = xxh3_64(text.as_bytes());
+        // A file may have the same statement many times; they are not drawn together.
+        while domain.contains_key(&place) {
+            place = xxh3_64(&place.to_le_bytes());
+        }
+        domain.insert(place, mutant);
+    }
+    domains
+        .into_values()
+        .map(|domain| domain.into_values().collect())
+}
+
+fn is_selected(mutant: &Mutant, arguments: &Arguments) -> bool {
+    let Arguments { domains, only, .. } = arguments;
+    (domains.is_empty() || domains.contains(&mutant.domain))
+        && (only.is_empty() || only.iter().any(|it| mutant.to_string().starts_with(it)))
+}
+
+/// The mutants that are run, if they compile. No two draws have one in common.
+pub(crate) fn drawn<'a>(all: &'a [Mutant], arguments: &Arguments) -> Vec<&'a Mutant> {
+    let mut drawn: Vec<_> = if arguments.unreached || !arguments.only.is_empty() {
+        all.iter().collect()
+    } else {
+        let before = arguments.each.saturating_mul(arguments.draw);
+        let domains = shuffled(all).map(Vec::into_iter);
+        domains
+            .flat_map(|it| it.skip(before).take(arguments.each))
+            .collect()
+    };
+    drawn.retain(|mutant| is_selected(mutant, arguments));
+    drawn.sort_by_key(|mutant| mutant.number);
+    drawn
+}
+
+/// The mutants that every build has.
+pub(crate) fn always_compiled(all: &[Mutant]) -> impl Iterator<Item = &Mutant> {
+    shuffled(all).flat_map(|domain| domain.into_iter().take(COMPILED))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use clap::Parser as _;
+
+    use super::*;
+    use crate::mutation::Kind;
+
+    #[test]
+    fn draws_take_equally_many_of_each_domain_and_have_none_in_common() {
+        let all = Vec::from_iter((1..=40).map(|number| Mutant {
+            number,
+            domain: if number <= 10 { "small" } else { "large" }.to_owned(),
+            file: "a.rs".into(),
+            line: 1,
+            function: "f".to_owned(),
+            kind: Kind::Omitted,
+            original: "return;".to_owned(),
+        }));
+        let [first, second] = ["0", "1"].map(|draw| {
+            let arguments = Arguments::parse_from(["mutants", "--each", "5", "--draw", draw]);
+            BTreeSet::from_iter(drawn(&all, &arguments).iter().map(|it| it.number))
+        });
+        for draw in [&first, &second] {
+            assert_eq!((draw.range(..=10).count(), draw.len()), (5, 10));
+        }
+        assert!(first.is_disjoint(&second));
+    }
+}
