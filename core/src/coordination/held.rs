@@ -2,6 +2,7 @@
 
 use std::future::Future;
 use std::pin::{Pin, pin};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 
@@ -16,8 +17,8 @@ use super::session::{Hold, HoldEnd, SessionState};
 use super::withdrawal::{Slot, Withdrawal};
 use crate::runtime::{BoxFuture, timeout};
 use crate::store::{
-    Change, Compare, Entry, Key, KeyRange, Operand, Operation, Read, Relation, TransactError,
-    Transaction, Unavailable, WatchError,
+    Change, Compare, Entry, Key, KeyRange, Operand, Operation, Read, Relation, Revision,
+    TransactError, Transacted, Transaction, Unavailable, WatchError,
 };
 use crate::types::{FencingToken, LossCause, SessionEnd};
 
@@ -26,6 +27,10 @@ pub(super) struct Held {
     session: Arc<SessionState>,
     hold: Arc<Hold>,
     places: Vec<PlaceKeys>,
+    /// From when on the places belong to the session: the token, unless they were taken over.
+    since: Revision,
+    /// When the places were last changed, as far as this node knows.
+    written: AtomicU64,
     slot: Mutex<Option<Slot>>,
 }
 
@@ -36,12 +41,25 @@ impl Held {
         places: Vec<PlaceKeys>,
         slot: Option<Slot>,
     ) -> Self {
+        Self::from_revision(hold.token().0, session, hold, places, slot)
+    }
+
+    /// As [`new`](Self::new), for places that belonged to another session before a revision.
+    pub(super) fn from_revision(
+        since: Revision,
+        session: Arc<SessionState>,
+        hold: Arc<Hold>,
+        places: Vec<PlaceKeys>,
+        slot: Option<Slot>,
+    ) -> Self {
         let held_places = &session.coordinator().held_places;
-        held_places.add(&session, &hold, &places);
+        held_places.add(&session, &hold, &places, since);
         Self {
             session,
             hold,
             places,
+            since,
+            written: AtomicU64::new(since.0),
             slot: Mutex::new(slot),
         }
     }
@@ -145,7 +163,7 @@ impl Held {
         };
         let session = &self.session;
         let mut patience = Patience::new();
-        let mut from = self.token().0.next();
+        let mut from = self.since.next();
         loop {
             let error = match session.store().watch_from(KeyRange::key(key), from).await {
                 Err(error) => error,
@@ -230,8 +248,7 @@ impl Held {
             // Before the store is asked, which then lets other readers in.
             let (session, resource) = (&self.session, self.hold.resource());
             session.announce_all(resource.downgraded(session.id(), self.token()));
-            let put = self.put(LockKind::Read.share(), &[]);
-            match self.change(put, "downgrading").await {
+            match self.put(LockKind::Read.share(), &[], "downgrading").await {
                 Ok(Changed::Done) => Ok(()),
                 Ok(Changed::NotHeld { .. } | Changed::SessionEnded(_)) => {
                     Err(self.not_held().into())
@@ -241,11 +258,45 @@ impl Held {
         })
     }
 
-    /// Puts other values into the places, if they are still held.
-    pub(super) fn put(&self, permits: PermitRequest, payload: &[u8]) -> Transaction {
+    /// Puts another value into the places, if they are still held. The request names the revision
+    /// that it replaces, so that a copy of it that arrives late does not undo a later one.
+    pub(super) async fn put(
+        &self,
+        permits: PermitRequest,
+        payload: &[u8],
+        doing: &'static str,
+    ) -> Result<Changed, TransactError> {
         let (value, session) = (encode(permits, payload), self.session.id());
-        let put = |place: &PlaceKeys| Operation::put_leased(&place.key, &value, session);
-        Transaction::when(self.still_held()).then(self.places.iter().map(put))
+        let keys = || self.places.iter().map(|place| &place.key);
+        loop {
+            let written = Revision(self.written.load(Ordering::Acquire));
+            let mut compares = self.still_held();
+            compares.extend(keys().map(|key| Compare::mod_revision(key, written)));
+            let put = Transaction::when(compares)
+                .then(keys().map(|key| Operation::put_leased(key, &value, session)))
+                .otherwise(keys().map(Operation::read));
+            let (done, in_doubt) = match self.transact(put, doing).await? {
+                Ok(answer) => answer,
+                Err(end) => return Ok(Changed::SessionEnded(end)),
+            };
+            if done.succeeded {
+                self.written.fetch_max(done.revision.0, Ordering::AcqRel);
+                return Ok(Changed::Done);
+            }
+            // An attempt whose answer was lost may have changed them, or another caller.
+            let found = done.readings().find_map(|reading| reading.entries.first());
+            let Some(found) = found.filter(|found| {
+                (found.create_revision, found.lease) == (self.token().0, Some(session))
+                    && found.mod_revision > written
+            }) else {
+                return Ok(Changed::NotHeld { in_doubt });
+            };
+            self.written
+                .fetch_max(found.mod_revision.0, Ordering::AcqRel);
+            if found.value == value {
+                return Ok(Changed::Done);
+            }
+        }
     }
 
     /// Makes a change, which must be idempotent and compare [`still_held`](Self::still_held).
@@ -255,17 +306,27 @@ impl Held {
         change: Transaction,
         doing: &'static str,
     ) -> Result<Changed, TransactError> {
+        Ok(match self.transact(change, doing).await? {
+            Ok((done, _)) if done.succeeded => Changed::Done,
+            Ok((_, in_doubt)) => Changed::NotHeld { in_doubt },
+            Err(end) => Changed::SessionEnded(end),
+        })
+    }
+
+    /// The store's answer, and whether an earlier attempt may have taken effect.
+    async fn transact(
+        &self,
+        change: Transaction,
+        doing: &'static str,
+    ) -> Result<Result<(Transacted, bool), SessionEnd>, TransactError> {
         let session = &self.session;
         let limit = session.store().limit();
         let (mut retry, mut patience) = (RetryUntilKnown::default(), Patience::new());
         let changing = retry.transact(session, &mut patience, change, doing);
         let changing = timeout(session.runtime(), limit, changing);
         match session.unless_ended(changing).await {
-            Err(end) => Ok(Changed::SessionEnded(end)),
-            Ok(Ok(Ok(done))) if done.succeeded => Ok(Changed::Done),
-            Ok(Ok(Ok(_))) => Ok(Changed::NotHeld {
-                in_doubt: retry.in_doubt,
-            }),
+            Err(end) => Ok(Err(end)),
+            Ok(Ok(Ok(done))) => Ok(Ok((done, retry.in_doubt))),
             Ok(Ok(Err(error))) => Err(error),
             Ok(Err(_)) => {
                 let timed_out = Unavailable::TimedOut { limit };

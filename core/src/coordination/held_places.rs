@@ -4,7 +4,7 @@
 //! in at once. If that one uses the same coordinator, its reading of the queue shows that the
 //! place before it is gone, and the old holder is told before the new one is let in.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use super::queue::PlaceKeys;
@@ -16,6 +16,8 @@ use crate::types::LossCause;
 #[derive(Clone)]
 struct Holder {
     lease: LeaseId,
+    /// From when on the place has this lease.
+    since: Revision,
     session: Weak<SessionState>,
     hold: Arc<Hold>,
 }
@@ -42,10 +44,17 @@ impl HeldPlaces {
     }
 
     /// Adds the places of a hold. An earlier hold of one of them ends.
-    pub(super) fn add(&self, session: &Arc<SessionState>, hold: &Arc<Hold>, places: &[PlaceKeys]) {
+    pub(super) fn add(
+        &self,
+        session: &Arc<SessionState>,
+        hold: &Arc<Hold>,
+        places: &[PlaceKeys],
+        since: Revision,
+    ) {
         for place in places {
             let holder = Holder {
                 lease: session.id(),
+                since,
                 session: Arc::downgrade(session),
                 hold: hold.clone(),
             };
@@ -78,13 +87,17 @@ impl HeldPlaces {
             if held.peek().is_none() {
                 return;
             }
-            let shown: BTreeSet<_> = shown
+            let shown: BTreeMap<_, _> = shown
                 .iter()
-                .map(|entry| (&entry.key, entry.create_revision, entry.lease))
+                .map(|entry| ((&entry.key, entry.create_revision), entry))
                 .collect();
             let lost = held.filter(|(key, holder)| {
                 let created = holder.hold.token().0;
-                created <= until && !shown.contains(&(*key, created, Some(holder.lease)))
+                // What was read before a takeover has the lease of the session before.
+                let is_held = |entry: &&Entry| {
+                    entry.lease == Some(holder.lease) || entry.mod_revision < holder.since
+                };
+                created <= until && !shown.get(&(*key, created)).is_some_and(is_held)
             });
             lost.map(|(_, holder)| holder.clone()).collect()
         };

@@ -157,8 +157,10 @@ impl Led {
         Box::pin(async move {
             self.check()?;
             let election = self.election.clone();
-            let put = self.held.put(PermitRequest::ALL_OF_ONE, &value);
-            match self.held.change(put, "proclaiming").await {
+            let put = self
+                .held
+                .put(PermitRequest::ALL_OF_ONE, &value, "proclaiming");
+            match put.await {
                 Ok(Changed::Done) => {
                     let session = self.held.session();
                     let proclaimed = ElectionEvent::Proclaimed {

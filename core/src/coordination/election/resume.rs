@@ -16,7 +16,7 @@ use crate::event::{CoordinationEvent, ElectionEvent};
 use crate::label::Label;
 use crate::runtime::{Clock as _, timeout};
 use crate::store::{
-    Compare, KeyRange, Operation, Reading, TransactError, Transacted, Transaction, Value,
+    Compare, KeyRange, Operation, Reading, Revision, TransactError, Transacted, Transaction, Value,
 };
 
 /// A saved leadership, and the session that it is to be under.
@@ -53,10 +53,10 @@ impl Resume<'_> {
             Ok(Err(_)) => return Err(QueueError::TimedOut { within }),
             Ok(Ok(moved)) => moved?,
         };
-        if !moved {
+        let Some(since) = moved else {
             drop(removal.cancel());
             return Ok(None);
-        }
+        };
         let resumed = ElectionEvent::Resumed {
             election: self.election.clone(),
             session: session.id(),
@@ -73,26 +73,33 @@ impl Resume<'_> {
             revocation: None,
         };
         let slot = removal.cancel();
-        Ok(Some(Held::new(session.clone(), hold, vec![place], slot)))
+        let held = Held::from_revision(since, session.clone(), hold, vec![place], slot);
+        Ok(Some(held))
     }
 
-    /// Retries until the outcome is certain. Whether the leadership still existed.
-    async fn take_over(&self) -> Result<bool, QueueError> {
+    /// Retries until the outcome is certain. When the leadership was moved, if it still existed.
+    async fn take_over(&self) -> Result<Option<Revision>, QueueError> {
         let session = self.session;
         let mut patience = Patience::new();
         let (term, key) = (self.record.term, &self.record.key);
         let value = encode(PermitRequest::ALL_OF_ONE, &self.value);
+        let mut written = term.0;
         loop {
+            // A copy of the request that arrives late must not undo what has happened since.
+            let unchanged = Compare::mod_revision(key, written);
             let same = Compare::create_revision(key, term.0);
             let found = [Operation::read(session.fence_key()), Operation::read(key)];
-            let put = Transaction::when([session.fence(), same])
+            let put = Transaction::when([session.fence(), same, unchanged])
                 .then([Operation::put_leased(key, &value, session.id())])
                 .otherwise(found);
             let error = match session.store().transact(put).await {
-                Ok(done) if done.succeeded => return Ok(true),
+                Ok(done) if done.succeeded => return Ok(Some(done.revision)),
                 Ok(done) => match self.found(&done) {
-                    Some(false) => return Ok(false),
-                    Some(true) => continue,
+                    Some(None) => return Ok(None),
+                    Some(Some(revision)) => {
+                        written = revision;
+                        continue;
+                    }
                     None => TransactError::LeaseNotFound {
                         lease: session.id(),
                     },
@@ -105,11 +112,12 @@ impl Resume<'_> {
         }
     }
 
-    /// Whether the leadership still exists; `None` if the session is gone.
-    fn found(&self, done: &Transacted) -> Option<bool> {
+    /// When the leadership was last changed, if it still exists; `None` if the session is gone.
+    fn found(&self, done: &Transacted) -> Option<Option<Revision>> {
         let mut found = done.readings().cloned().map(Reading::into_first);
         let (fence, place) = (found.next().flatten()?, found.next().flatten());
         self.session.fence_found(fence.mod_revision);
-        Some(place.is_some_and(|place| place.create_revision == self.record.term.0))
+        let place = place.filter(|place| place.create_revision == self.record.term.0);
+        Some(place.map(|place| place.mod_revision))
     }
 }
