@@ -363,9 +363,10 @@ impl Driver {
             Some(from)
         };
         match refused {
-            None => self
+            None if protocol.has_room() => self
                 .hub
                 .with_reports(|reports| reports.is_over(Problem::TooManyMembers)),
+            None => {}
             Some(peer) => self.refuse_member(peer),
         }
         if refused == Some(from) {

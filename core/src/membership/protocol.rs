@@ -262,8 +262,11 @@ impl Protocol {
 
     /// Whether the sender of a packet is known, or there is room for it.
     pub(super) fn admits(&self, node: NodeId) -> bool {
+        self.has_room() || self.table().any(|member| member.id().node == node)
+    }
+
+    pub(super) fn has_room(&self) -> bool {
         self.table().len() < self.pace.members_max
-            || self.table().any(|member| member.id().node == node)
     }
 
     /// Takes a packet in.
