@@ -115,6 +115,9 @@ impl<R: Runtime> RaftStore<R> {
     /// [`start`](Self::start). The handle remains valid when the child is restarted, which
     /// happens after a growing pause of at most one second; requests wait meanwhile. With an
     /// option that cannot work, the child does not start.
+    ///
+    /// The port for answers stays bound as long as a handle exists, a [`Store`] included: drop
+    /// them before another member with the same port starts on this node.
     pub fn child_spec(
         runtime: &R,
         id: impl Into<Label>,
