@@ -33,7 +33,9 @@ pub trait Scenario: Send + Sync + 'static {
 
     /// Builds the process tree of a node. Called at every start of every node, restarts
     /// included, and runs as a task of that node: a crash drops it. What is local to a
-    /// node lives in its processes. An error ends the run as a violation.
+    /// node lives in its processes. An error ends the run as a violation, unless the simulated
+    /// node was paused or its disk stalled during this boot: then the node starts again as soon
+    /// as its disk answers.
     fn boot(
         &self,
         node: Node<SimRuntime>,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use super::panics::catch;
-use crate::runtime::{NodeInstance, run_on};
+use crate::runtime::{NodeInstance, boot_failed, run_on};
 use crate::scenario::BoxFuture;
 
 type Answer = Result<(), String>;
@@ -44,12 +44,7 @@ impl Future for Boot {
             Ok(Poll::Ready(Ok(()))) => {}
             // A node that stops takes no more processes.
             Ok(Poll::Ready(Err(_))) if state.is_stopping => {}
-            Ok(Poll::Ready(Err(text))) => {
-                let detail = format!("{}.{}: {text}", instance.node, instance.incarnation);
-                state
-                    .journal
-                    .violate(now, "boot", "every node boots", detail);
-            }
+            Ok(Poll::Ready(Err(text))) => boot_failed(&mut state, now, instance, text),
             Err(caught) => state.journal.end(caught.into()),
         }
         state.node_mut(instance.node).booting = false;

@@ -37,7 +37,7 @@ pub(crate) use message_faults::delay_time;
 pub(crate) use node_instance::NodeInstance;
 pub use node_instance::SimRuntime;
 pub(crate) use plugin::WorldSimulator;
-pub(crate) use program::{end_detached, end_program, run_program};
+pub(crate) use program::{boot_failed, end_detached, end_program, run_program};
 pub(crate) use shared::Shared;
 pub(crate) use slab::Slab;
 pub(crate) use sleep::WorldSleep;

@@ -28,6 +28,10 @@ pub(crate) struct Program {
     is_asked: bool,
     /// Who waits to be asked.
     listening: Vec<Waker>,
+    /// It was paused, or has waited for a stalled disk.
+    pub(super) was_blocked: bool,
+    /// Its boot has failed, and is to be tried again.
+    pub(super) awaits_restart: bool,
 }
 
 /// Runs the main function of a program on a node. When it returns, the program has ended.
@@ -137,6 +141,23 @@ fn program_ended(
     }
     state.event_queue.push(now, now, Due::ProgramEnd(node));
     state.event_queue.wake_pump();
+}
+
+/// The boot of a node has returned an error. That fails the run, unless a fault has blocked the
+/// node, which makes any time limit expire: then its program ends and is started again, as a
+/// service manager would do it.
+pub(crate) fn boot_failed(state: &mut State, now: u64, instance: &NodeInstance, error: String) {
+    let node = instance.node;
+    let program = &mut state.node_mut(node).program;
+    if program.was_blocked {
+        program.awaits_restart = true;
+        program_ended(state, now, node, &"the boot".into(), Err(error), false);
+    } else {
+        let detail = format!("{node}.{}: {error}", instance.incarnation);
+        state
+            .journal
+            .violate(now, "boot", "every node boots", detail);
+    }
 }
 
 /// The program of a node is over: what it had in memory is gone, what it had written is

@@ -596,6 +596,7 @@ impl State {
             return false;
         }
         self.mark_all(now, &stalls);
+        self.node_mut(node).program.was_blocked = true;
         let waiting = &mut self.node_mut(node).disk_waiting;
         if !waiting.iter().any(|known| known.will_wake(waker)) {
             waiting.push(waker.clone());
@@ -662,14 +663,29 @@ impl State {
                         self.record(now, Some(node), TraceEvent::Node(NodeEvent::Paused));
                     }
                     (true, false) => {
+                        self.node_mut(node).program.was_blocked = true;
                         acts.push(Act::Resume(node));
                         self.record(now, Some(node), TraceEvent::Node(NodeEvent::Resumed));
                     }
                     (false, false) | (true, true) => {}
                 }
             } else if starts {
+                self.node_mut(node).program.awaits_restart = false;
                 acts.push(Act::Start(node));
+            } else {
+                self.restart_after_failed_boot(node, acts);
             }
+        }
+    }
+
+    /// A node whose boot has failed starts again once its disk answers.
+    fn restart_after_failed_boot(&mut self, node: NodeId, acts: &mut Vec<Act>) {
+        let NodeState {
+            condition, program, ..
+        } = self.node_mut(node);
+        let can_start = condition.crash.is_empty() && condition.disk_stall.is_empty();
+        if can_start && std::mem::take(&mut program.awaits_restart) {
+            acts.push(Act::Start(node));
         }
     }
 
@@ -709,6 +725,7 @@ impl State {
                     if let Some(remains) = end_of_program(self, now, node) {
                         let remains = Box::new(remains);
                         acts.push(Act::Kill { node, remains });
+                        self.restart_after_failed_boot(node, acts);
                     }
                 }
             }

@@ -4,16 +4,16 @@ use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::Duration;
 
-use steadfast::runtime::{Clock, FileName, NodeId, Storage, StorageError};
+use steadfast::runtime::{Clock, FileName, Identity, NodeId, Storage, StorageError, timeout};
 
-use super::{episode, ms, node, plan};
+use super::{MILLISECOND, episode, ms, node, plan};
 use crate::fault::{Delay, Episode, Fault, Target};
 use crate::outcome::Outcome;
 use crate::report::describe_episode;
 use crate::run::script;
 use crate::run_report::Run;
 use crate::runtime::SimRuntime;
-use crate::trace::{DiskEvent, TraceEvent};
+use crate::trace::{DiskEvent, NodeEvent, TraceEvent};
 use crate::world::World;
 
 fn file(name: &str) -> FileName {
@@ -361,4 +361,45 @@ fn a_stalled_disk_is_told_as_such() {
         told(Target::disk(Target::LEADER)),
         "disk_stall on the leader at 200ms for 100ms"
     );
+}
+
+/// Runs nodes whose boot gives its disk 100 ms, with that of n1 stalled until a time.
+fn boot_on_stalled_disk(until: u64, always_fails: bool) -> Run {
+    let script = script().boot(move |node, _| async move {
+        let runtime = node.runtime();
+        runtime.sleep(ms(10)).await;
+        timeout(runtime, ms(100), runtime.read(&file("log"))).await??;
+        match always_fails && runtime.node() == NodeId(1) {
+            true => Err("broken".into()),
+            false => Ok(()),
+        }
+    });
+    let script = script.drive(|world| async move {
+        world.sleep_until(ms(900)).await;
+        Ok(())
+    });
+    script.run(&plan([stall(1, 0, until)]))
+}
+
+#[test]
+fn a_boot_that_times_out_on_a_stalled_disk_is_repeated_when_the_disk_answers() {
+    let run = boot_on_stalled_disk(500, false);
+    assert_eq!(run.report.outcome, Outcome::Passed);
+    let starts = run.trace.iter().filter(|record| {
+        let starts = matches!(record.event, TraceEvent::Node(NodeEvent::Started { .. }));
+        starts && record.node == Some(NodeId(1))
+    });
+    let times: Vec<_> = starts.map(|record| record.time / MILLISECOND).collect();
+    assert_eq!(times, [0, 500]);
+}
+
+#[test]
+fn a_stalled_disk_does_not_excuse_a_boot_that_fails_without_it() {
+    for until in [50, 500] {
+        let outcome = boot_on_stalled_disk(until, true).report.outcome;
+        let Outcome::Violated(violation) = outcome else {
+            panic!("{outcome:?}");
+        };
+        assert_eq!(violation.detail, "n1.2: broken");
+    }
 }
