@@ -25,7 +25,7 @@ const LIBRARY: &str = "core/src/lib.rs";
 const LOOP_END: usize = 400;
 
 /// Files in which nothing is planted, and why.
-const SKIPPED: [(&str, &str); 11] = [
+const SKIPPED: [(&str, &str); 13] = [
     ("core/src/event", "data"),
     ("core/src/runtime/contract", "tests"),
     ("core/src/runtime/tokio", "no simulation runs it"),
@@ -34,7 +34,9 @@ const SKIPPED: [(&str, &str); 11] = [
     ("core/src/status", "no scenario uses it"),
     ("core/src/system", "no scenario uses it"),
     ("core/src/telemetry", "texts for logs"),
-    ("core/src/testing.rs", "tests"),
+    ("core/src/testing", "tests"),
+    ("core/src/store/between.rs", "tests"),
+    ("core/src/store/machine/model.rs", "tests"),
     ("core/src/types", "data"),
     ("core/src/lib.rs", "no code"),
 ];
@@ -120,6 +122,7 @@ impl Copy {
         let from = repository.join(library);
         let text = fs::read_to_string(&from).map_err(at(&from))?;
         let text = text.replacen("pub mod boot;", "mod mutant;\npub mod boot;", 1);
+        let text = format!("#![allow(warnings)]\n{text}");
         copy.write(library, text.as_bytes())?;
         let driver = Path::new("scenarios/src/bin/run_seed.rs");
         copy.write(driver, include_bytes!("run_seed.rs.txt"))?;

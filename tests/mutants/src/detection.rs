@@ -10,17 +10,30 @@ use std::thread;
 
 use super::copy::Trouble;
 
-/// One seed of one scenario, with these mutants switched on. Lower seeds sort first.
+/// How many runs one step has at most.
+const BATCH: usize = 200;
+
+/// One seed of one scenario, with these mutants switched on.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Run<'a> {
+    /// What the scenario has cost after this seed. Runs go in this order, so that cheap scenarios
+    /// catch what they can before the expensive ones begin.
+    spent: u64,
+    cost: u64,
     pub(crate) seed: u64,
-    /// The position of the scenario in the catalogue, which has the short ones first.
-    position: usize,
     pub(crate) scenario: &'a str,
     pub(crate) mutants: Vec<u32>,
 }
 
 impl Run<'_> {
+    fn next(&self) -> Self {
+        Self {
+            spent: self.spent + self.cost,
+            seed: self.seed + 1,
+            ..self.clone()
+        }
+    }
+
     fn with(&self, mutants: &[u32]) -> Self {
         let mutants = mutants.to_vec();
         Self { mutants, ..*self }
@@ -70,10 +83,16 @@ pub(crate) struct Detector<'a, F> {
 }
 
 impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, Trouble> + Sync> Detector<'a, F> {
-    pub(crate) fn new(scenarios: &'a [String], mutants: &[u32], jobs: usize, run: F) -> Self {
-        let first = scenarios.iter().zip(0..).map(|(scenario, position)| Run {
+    pub(crate) fn new(
+        scenarios: &'a [(String, u64)],
+        mutants: &[u32],
+        jobs: usize,
+        run: F,
+    ) -> Self {
+        let first = scenarios.iter().map(|(scenario, cost)| Run {
             seed: 0,
-            position,
+            spent: *cost,
+            cost: *cost,
             scenario,
             mutants: mutants.to_vec(),
         });
@@ -85,35 +104,33 @@ impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, Trouble> + Sync> Detector<'a, F> {
         }
     }
 
-    /// Goes on until all scenarios have had so many seeds, or all mutants are caught.
-    pub(crate) fn run_until(&mut self, seeds: u64) -> Result<(), Trouble> {
-        loop {
-            let ahead = self.pending.iter().flat_map(|run| {
-                (run.seed..seeds).map(|seed| Run {
-                    seed,
-                    ..run.clone()
-                })
-            });
-            let runs = Vec::from_iter(ahead.collect::<BTreeSet<_>>());
-            if runs.is_empty() {
-                return Ok(());
-            }
-            let results = self.run_all(&runs, true)?;
-            for (run, result) in runs.into_iter().zip(results) {
-                self.pending.remove(&run);
-                if result.failure.is_some() {
-                    self.attribute(run, &result.reached)?;
-                } else {
-                    self.findings.reached.extend(result.reached);
-                    self.next_seed(run);
-                }
-            }
-        }
+    /// How many seeds every scenario has had; `None` once all mutants are caught.
+    pub(crate) fn seeds(&self) -> Option<u64> {
+        self.pending.iter().map(|run| run.seed).min()
     }
 
-    fn next_seed(&mut self, mut run: Run<'a>) {
-        run.seed += 1;
-        self.pending.insert(run);
+    /// Does the next runs with seeds below `seeds`, up to the first that fails.
+    pub(crate) fn step(&mut self, seeds: u64) -> Result<(), Trouble> {
+        let (mut ahead, mut runs) = (self.pending.clone(), Vec::new());
+        while runs.len() < BATCH
+            && let Some(run) = ahead.pop_first()
+        {
+            if run.seed < seeds {
+                ahead.insert(run.next());
+                runs.push(run);
+            }
+        }
+        let results = self.run_all(&runs, true)?;
+        for (run, result) in runs.into_iter().zip(results) {
+            self.pending.remove(&run);
+            if result.failure.is_some() {
+                self.attribute(run, &result.reached)?;
+            } else {
+                self.findings.reached.extend(result.reached);
+                self.pending.insert(run.next());
+            }
+        }
+        Ok(())
     }
 
     /// Finds out which mutants of a failed run make it fail, and decides what is run next.
@@ -121,17 +138,21 @@ impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, Trouble> + Sync> Detector<'a, F> {
         let healthy = (self.run)(&run.with(&[]))?;
         if let Some(key) = healthy.failure {
             self.findings.false_alarms.push(Failure::new(&run, key));
-            self.next_seed(run);
+            self.pending.insert(run.next());
             return Ok(());
         }
         // Alone, a mutant changes only a run that comes to its code.
         let suspects = run.mutants.iter().filter(|it| healthy.reached.contains(it));
         let culprits = self.culprits(&run, &Vec::from_iter(suspects.copied()))?;
         if culprits.is_empty() {
-            self.split(run, reached);
+            self.split(&run, reached);
         } else {
             let caught = &mut self.findings.caught;
-            caught.extend(culprits.into_iter().map(|(run, key)| (run.mutants[0], Failure::new(&run, key))));
+            caught.extend(
+                culprits
+                    .into_iter()
+                    .map(|(run, key)| (run.mutants[0], Failure::new(&run, key))),
+            );
             self.pending.insert(run);
             let pending = std::mem::take(&mut self.pending).into_iter();
             let left = pending.filter_map(|mut run| {
@@ -150,23 +171,30 @@ impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, Trouble> + Sync> Detector<'a, F> {
             let runs: Vec<_> = mutants.chunks(size).map(|group| run.with(group)).collect();
             let results = self.run_all(&runs, false)?;
             let all = runs.into_iter().zip(results);
-            Ok(all.filter_map(|(run, result)| Some((run, result.failure?))).collect())
+            Ok(all
+                .filter_map(|(run, result)| Some((run, result.failure?)))
+                .collect())
         };
         let groups = failing(suspects, suspects.len().isqrt().max(1))?;
         let is_likely = |mutant: &u32| groups.iter().any(|(run, _)| run.mutants.contains(mutant));
         let (likely, others): (Vec<u32>, Vec<u32>) = suspects.iter().copied().partition(is_likely);
         let found = failing(&likely, 1)?;
-        if found.is_empty() { failing(&others, 1) } else { Ok(found) }
+        if found.is_empty() {
+            failing(&others, 1)
+        } else {
+            Ok(found)
+        }
     }
 
     /// A run fails only with several mutants. One of them may be at fault while the others
     /// change the schedule, so they go on in two groups.
-    fn split(&mut self, run: Run<'a>, reached: &BTreeSet<u32>) {
+    fn split(&mut self, run: &Run<'a>, reached: &BTreeSet<u32>) {
         let suspects = run.mutants.iter().filter(|it| reached.contains(it));
         let half: Vec<u32> = suspects.skip(1).step_by(2).copied().collect();
         if half.is_empty() {
             // It passed the second time: the watchdog had ended it on a busy machine.
-            return self.next_seed(run);
+            self.pending.insert(run.next());
+            return;
         }
         let mut rest = run.clone();
         rest.mutants.retain(|mutant| !half.contains(mutant));
@@ -210,7 +238,10 @@ mod tests {
 
     /// Twenty seeds of two scenarios, with mutants 1 to 8, of which 8 is never reached.
     fn detect(jobs: usize, fails: impl Fn(&Run<'_>) -> bool + Sync) -> (Findings, usize) {
-        let (scenarios, runs) = (["a", "b"].map(str::to_owned), AtomicUsize::new(0));
+        let (scenarios, runs) = (
+            [("a".to_owned(), 1), ("b".to_owned(), 3)],
+            AtomicUsize::new(0),
+        );
         let mut detector = Detector::new(&scenarios, &Vec::from_iter(1..=8), jobs, |run| {
             runs.fetch_add(1, Ordering::Relaxed);
             Ok(RunResult {
@@ -218,7 +249,9 @@ mod tests {
                 reached: (1..=7).collect(),
             })
         });
-        detector.run_until(20).unwrap();
+        while detector.seeds().is_some_and(|seeds| seeds < 20) {
+            detector.step(20).unwrap();
+        }
         (detector.findings, runs.into_inner())
     }
 

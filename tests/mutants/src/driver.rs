@@ -11,10 +11,14 @@ use super::detection::{Run, RunResult};
 pub(crate) struct Driver(pub(crate) PathBuf);
 
 impl Driver {
-    /// The names of all scenarios.
-    pub(crate) fn scenarios(&self) -> Result<Vec<String>, Trouble> {
+    /// The names of all scenarios, each with the cost of a run.
+    pub(crate) fn scenarios(&self) -> Result<Vec<(String, u64)>, Trouble> {
         let listed = output(&mut Command::new(&self.0))?;
-        Ok(listed.lines().map(str::to_owned).collect())
+        let scenario = |line: &str| {
+            let (name, records) = line.split_once(' ')?;
+            Some((name.to_owned(), records.parse().ok()?))
+        };
+        Ok(listed.lines().filter_map(scenario).collect())
     }
 
     pub(crate) fn run(&self, run: &Run<'_>) -> Result<RunResult, Trouble> {

@@ -26,8 +26,8 @@ use detection::{Detector, Findings};
 use driver::Driver;
 use reasons::Reasons;
 
-/// After how many seeds the progress is printed, and the time is looked at.
-const STEP: u64 = 10;
+/// After how many seconds the progress is printed again.
+const PROGRESS_SECONDS: u64 = 30;
 
 /// Plants errors in the library and says which of them the scenarios of the
 /// simulator find.
@@ -128,26 +128,25 @@ fn run(arguments: &Arguments) -> Result<(), Trouble> {
 fn detect(driver: &Driver, mutants: &[u32], arguments: &Arguments) -> Result<Findings, Trouble> {
     let mut scenarios = driver.scenarios()?;
     let named = &arguments.scenario;
-    scenarios.retain(|it| named.is_empty() || named.iter().any(|named| it.starts_with(named)));
+    scenarios.retain(|(it, _)| named.is_empty() || named.iter().any(|named| it.starts_with(named)));
     if scenarios.is_empty() {
         return Err(Trouble::NoScenarios);
     }
     let mut detector = Detector::new(&scenarios, mutants, arguments.jobs, |run| driver.run(run));
     let limit = arguments.seconds.saturating_mul(mutants.len() as u64);
     let begun = std::time::Instant::now();
-    let mut seeds = 0;
-    while seeds < arguments.seeds {
-        if limit > 0 && begun.elapsed().as_secs() >= limit {
-            println!("the time of --seconds was up after {seeds} seeds");
+    let mut printed = 0;
+    while let Some(seeds) = detector.seeds().filter(|seeds| *seeds < arguments.seeds) {
+        let (caught, seconds) = (detector.findings.caught.len(), begun.elapsed().as_secs());
+        if limit > 0 && seconds >= limit {
+            println!("the time of --seconds is up; the slowest scenario has had {seeds} seeds");
             break;
         }
-        seeds = arguments.seeds.min(seeds + STEP);
-        detector.run_until(seeds)?;
-        let (caught, seconds) = (detector.findings.caught.len(), begun.elapsed().as_secs());
-        eprintln!(
-            "{seeds} seeds, {seconds} s: {caught} of {} caught",
-            mutants.len()
-        );
+        if seconds >= printed + PROGRESS_SECONDS {
+            printed = seconds;
+            eprintln!("{seconds} s: {caught} caught, at least {seeds} seeds of each scenario");
+        }
+        detector.step(arguments.seeds)?;
     }
     Ok(detector.findings)
 }
