@@ -293,7 +293,11 @@ mod tests {
     #[test]
     fn whoever_has_faults_of_disks_has_stalled_and_slow_ones() {
         let mut with_disks = 0;
-        for scenario in catalogue() {
+        // The faults of the contract are fixed: those that it allows a runtime.
+        for scenario in catalogue()
+            .iter()
+            .filter(|it| it.name() != "runtime_contract")
+        {
             let episodes = (0..200).flat_map(|seed| scenario.plan(seed).episodes);
             let words = episodes.map(|episode| episode.fault.word_on(&episode.target));
             let words: BTreeSet<_> = words.collect();

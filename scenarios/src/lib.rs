@@ -9,6 +9,8 @@ mod draw;
 mod exit_code;
 mod fault_profiles;
 mod handles;
+mod models;
+mod panics;
 mod registry;
 mod settle;
 mod specimens;

@@ -15,10 +15,11 @@ use steadfast::process::{Context, ExitReason, Node, ProcessId};
 use steadfast::runtime::{Clock as _, Identity as _, NodeId};
 use steadfast::supervision::{Backoff, ChildSpec, Restart, Strategy, SupervisorSpec};
 use steadfast_sim::check::{BootNote, Boots, ChildFailures, ServiceRules};
-use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::draw::Draw;
 use crate::fault_profiles;
+use crate::panics;
 use crate::workers::{Command, StopBehavior, Workers, run_worker, start_top};
 
 const PHASES: [&str; 3] = ["infrastructure", "foundation", "application"];
@@ -251,7 +252,7 @@ async fn refuses_wrong_specs(node: &Node<SimRuntime>) -> Result<(), TestError> {
 
 /// The scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(
+    panics::builder(
         "boot",
         "services fail to start, crash and fail their health checks; those that depend on them follow",
     )

@@ -6,11 +6,12 @@ use std::time::Duration;
 use steadfast::Label;
 use steadfast::process::Node;
 use steadfast::supervision::{ChildSpec, Restart, RestartLimit, Strategy, SupervisorSpec};
-use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::bystanders::Bystanders;
 use crate::draw::Draw;
 use crate::fault_profiles;
+use crate::panics;
 use crate::workers::{Command, StopBehavior, Workers, run_worker, start_top};
 
 /// How many agents share one supervisor.
@@ -35,7 +36,7 @@ pub(crate) fn scenario(
     story: &'static str,
     limits: Limits,
 ) -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(name, story)
+    panics::builder(name, story)
         .plan(plan)
         .boot(move |node, _plan| boot(node, limits))
         .drive(drive)

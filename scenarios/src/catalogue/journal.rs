@@ -9,10 +9,11 @@ use steadfast::process::{Context, Node};
 use steadfast::runtime::{Clock as _, FileName, NodeId, Storage as _, StorageError};
 use steadfast::supervision::{Backoff, ChildSpec, Strategy, SupervisorSpec};
 use steadfast_sim::check::Claims;
-use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::draw::Draw;
 use crate::fault_profiles;
+use crate::panics;
 use crate::workers::start_top;
 
 /// One entry: its number and a copy of it, so that a torn entry shows.
@@ -137,7 +138,7 @@ pub(crate) fn scenario(
     story: &'static str,
     acknowledge: Acknowledge,
 ) -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(name, story)
+    panics::builder(name, story)
         .plan(plan)
         .boot(move |node, _plan| boot(node, acknowledge))
         .drive(drive)

@@ -14,10 +14,11 @@ use steadfast::runtime::{Identity as _, NodeId, Port};
 use steadfast::supervision::{ChildStatus, Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 use steadfast_sim::check::Membership as MembershipChecker;
 use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::draw::{Draw, network};
 use crate::fault_profiles;
+use crate::panics;
 
 const DRIVER: &str = "membership";
 /// How often a condition is looked at, in simulated time.
@@ -133,7 +134,7 @@ impl Views {
 
 /// The scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(
+    panics::builder(
         "membership",
         "nodes crash, leave and lose touch; healed ones see each other as they are",
     )

@@ -28,7 +28,9 @@ pub(crate) mod registry_split;
 mod registry_winner_crash;
 mod restart_loop;
 pub(crate) mod rolling_restart;
+mod runtime_contract;
 mod shutdown;
+mod store_contract;
 pub(crate) mod store_members;
 mod store_operations;
 pub(crate) mod store_registers;
@@ -94,6 +96,8 @@ pub fn catalogue() -> Vec<Arc<dyn Scenario>> {
     scenarios.push(registry_consistent::scenario());
     scenarios.extend(stores());
     scenarios.extend(coordination());
+    scenarios.extend([runtime_contract::scenario(), store_contract::scenario()]);
+    scenarios.extend(crate::models::scenarios());
     scenarios
 }
 
@@ -172,4 +176,17 @@ fn coordination() -> [Arc<dyn Scenario>; 7] {
             Operator::Patient,
         ),
     ]
+}
+
+#[cfg(test)]
+fn assert_passes(scenario: &dyn Scenario, seeds: impl Iterator<Item = u64>) {
+    use steadfast_sim::isolation::{Ending, on_fresh_thread};
+    use steadfast_sim::trace::Capture;
+    use steadfast_sim::{Outcome, run_plan};
+
+    for seed in seeds {
+        let run = || run_plan(scenario, &scenario.plan(seed), Capture::Nothing);
+        let ending = on_fresh_thread(|| run().report.outcome).unwrap();
+        assert_eq!(ending, Ending::Returned(Outcome::Passed), "seed {seed}");
+    }
 }

@@ -10,10 +10,11 @@ use steadfast::runtime::{
     BindError, Clock as _, Entropy as _, NodeId, Port, RequestLimits, Requester, Responder,
 };
 use steadfast::supervision::{ChildSpec, Strategy, SupervisorSpec};
-use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::draw::{Draw, network};
 use crate::fault_profiles;
+use crate::panics;
 use crate::workers::start_top;
 
 const QUESTIONS: Port = Port(1);
@@ -77,7 +78,7 @@ async fn ask(context: Context<SimRuntime>, nodes: u32) -> Result<ExitReason, Fai
 
 /// The scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(
+    panics::builder(
         "node_crash",
         "nodes crash, restart and lose touch; healed ones answer each other again",
     )

@@ -11,11 +11,12 @@ use steadfast::store::Store;
 use steadfast::supervision::ChildSpec;
 use steadfast_sim::check::Fencing;
 use steadfast_sim::check::linearizability::{Linearizable, Register};
-use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
 
 use crate::coordination::{Fixture, LockClient, LockImpl, TTL};
 use crate::draw::network;
 use crate::fault_profiles;
+use crate::panics;
 use crate::settle::safety_ends;
 use crate::store::{ClientBehavior, HISTORY, Registers, client};
 
@@ -24,7 +25,7 @@ const AGAIN: Duration = Duration::from_millis(100);
 
 /// The scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(
+    panics::builder(
         "outages",
         "clients write registers and use locks while nodes, links and disks fail; nothing is lost",
     )

@@ -12,10 +12,11 @@ use steadfast::process::{
 use steadfast::runtime::{Entropy as _, EntropyStream, timeout};
 use steadfast::supervision::{ChildSpec, ShutdownPolicy, Strategy, SupervisorSpec};
 use steadfast_sim::check::{SignalNote, Signals};
-use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::draw::Draw;
 use crate::fault_profiles;
+use crate::panics;
 use crate::workers::checked_mailbox::{
     CheckedAddress, CheckedDurableMailbox, CheckedMailbox, Letter, Way,
 };
@@ -365,7 +366,7 @@ async fn run_child(context: Context<SimRuntime>, traps: bool, value: u64) -> Exi
 
 /// The scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(
+    panics::builder(
         "processes",
         "processes link, monitor, end and write to each other; each is told what happens, once",
     )

@@ -14,10 +14,11 @@ use steadfast::store::{Limits, RaftOptions, RaftStore};
 use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 use steadfast_sim::check::linearizability::{Linearizable, Register};
 use steadfast_sim::history::{HistoryRecorder, RecordedCall, Value};
-use steadfast_sim::{Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Scenario, SimRuntime, TestError, World};
 
 use crate::fault_profiles;
 use crate::handles::Handles;
+use crate::panics;
 use crate::settle::safety_ends;
 
 /// The voters.
@@ -135,7 +136,7 @@ async fn play(context: Context<SimRuntime>, registry: Registry<SimRuntime>) {
 
 /// The scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(
+    panics::builder(
         "registry_consistent",
         "a replicated store gives names away; every history of a name has an order",
     )

@@ -8,9 +8,10 @@ use std::time::Duration;
 use steadfast::process::{Context, ExitReason, Node};
 use steadfast::runtime::{Clock as _, Identity as _, NodeId};
 use steadfast::supervision::{Backoff, ChildSpec, Strategy, SupervisorCallError, SupervisorSpec};
-use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::draw::Draw;
+use crate::panics;
 use crate::workers::{Command, StopBehavior, Workers, run_worker, start_top};
 use crate::{fault_profiles, settle};
 
@@ -65,7 +66,7 @@ async fn answers(world: &World, node: NodeId) -> Result<(), String> {
 
 /// The scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(
+    panics::builder(
         "restart_loop",
         "a child fails to start again and again; its supervisor answers calls all the while",
     )

@@ -12,7 +12,7 @@ use steadfast::supervision::ChildSpec;
 use steadfast_sim::check::linearizability::{Linearizable, Register};
 use steadfast_sim::check::{Fencing, Leaderships, LockHolders, Observers, Places};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
-use steadfast_sim::{Operation, Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::coordination::{
     ElectionImpl, Fixture, LAST, LockClient, LockImpl, NODES, Service, TTL, candidate, hold_session,
@@ -20,6 +20,7 @@ use crate::coordination::{
 use crate::draw::Draw;
 use crate::fault_profiles;
 use crate::handles::Handles;
+use crate::panics;
 use crate::settle::{in_time, safety_ends};
 use crate::store::{ClientBehavior, HISTORY, Registers, client};
 
@@ -122,7 +123,7 @@ pub(crate) fn scenario(
     story: &'static str,
     operator: Operator,
 ) -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(name, story)
+    panics::builder(name, story)
         .nodes_min(3)
         .plan(move |plan| {
             plan.limits.safety = LENGTH;

@@ -9,9 +9,10 @@ use steadfast::supervision::{
     ChildSpec, ShutdownPolicy, Strategy, SupervisorCallError, SupervisorRef, SupervisorSpec,
     TerminateChildError,
 };
-use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::draw::Draw;
+use crate::panics;
 use crate::workers::{Command, StopBehavior, Workers, run_worker, start_top};
 use crate::{fault_profiles, settle};
 
@@ -69,7 +70,7 @@ async fn cycle(leader: &SupervisorRef<SimRuntime>, group: &str) -> Result<(), St
 }
 /// The scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(
+    panics::builder(
         "shutdown_under_load",
         "groups are stopped in order, within their deadlines, while children fail",
     )

@@ -11,11 +11,12 @@ use steadfast::store::{Limits, RaftOptions, RaftStore};
 use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 use steadfast_sim::check::linearizability::{Linearizable, Register};
 use steadfast_sim::fault::{Episode, Start};
-use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::draw::Draw;
 use crate::fault_profiles;
 use crate::handles::Handles;
+use crate::panics;
 use crate::settle::{in_time, safety_ends};
 use crate::store::{CHANGES, ClientBehavior, ClusterAdmin, HISTORY, Registers, client};
 
@@ -129,7 +130,7 @@ pub(crate) fn scenario(
     story: &'static str,
     newcomer: Newcomer,
 ) -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(name, story)
+    panics::builder(name, story)
         .nodes_min(3)
         .simulated_only("its operator asks all nodes who leads before it changes who decides")
         .plan(plan)

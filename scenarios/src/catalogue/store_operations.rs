@@ -9,11 +9,12 @@ use steadfast::runtime::{Clock as _, NodeId};
 use steadfast::store::{LocalOptions, LocalStore, RaftOptions, RaftStore, Store};
 use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 use steadfast_sim::fault::Fault;
-use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::draw::Draw;
 use crate::fault_profiles;
 use crate::handles::Handles;
+use crate::panics;
 use crate::settle::{in_time, safety_ends};
 use crate::store::{
     Bounded, RESTARTS, StoreAnswers, hear_everything, keeps_its_promises, use_everything, windows,
@@ -37,7 +38,7 @@ const DRIFT_PPM_MAX: i64 = 40_000;
 
 /// The scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(
+    panics::builder(
         "store_operations",
         "clients use all that a store offers, up to its limits; every answer is what a model says",
     )

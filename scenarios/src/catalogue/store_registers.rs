@@ -11,11 +11,12 @@ use steadfast::store::{Limits, RaftOptions, RaftStore, Store};
 use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 use steadfast_sim::check::linearizability::{Linearizable, Register};
 use steadfast_sim::etcd::{Member, MemberWire};
-use steadfast_sim::{Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Scenario, SimRuntime, TestError, World};
 
 use crate::draw::network;
 use crate::fault_profiles;
 use crate::handles::Handles;
+use crate::panics;
 use crate::settle::safety_ends;
 use crate::store::{
     BrokenWire, ClientBehavior, Followers, HISTORY, Registers, WireBug, client, follow,
@@ -121,7 +122,7 @@ pub(crate) fn scenario(
     behavior: ClientBehavior,
     way: Way,
 ) -> Arc<dyn Scenario> {
-    let scenario = ScenarioBuilder::new(name, story)
+    let scenario = panics::builder(name, story)
         .plan(|plan| {
             network(plan);
             plan.episodes = fault_profiles::of_replicas_and_disks(plan);

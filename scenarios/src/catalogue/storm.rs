@@ -7,10 +7,11 @@ use std::time::Duration;
 use steadfast::Label;
 use steadfast::process::Node;
 use steadfast::supervision::{ChildSpec, Restart, ShutdownPolicy, Strategy, SupervisorSpec};
-use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::draw::Draw;
 use crate::fault_profiles;
+use crate::panics;
 use crate::settle;
 use crate::workers::{Command, StopBehavior, Workers, run_worker, start_top};
 
@@ -89,7 +90,7 @@ pub(super) fn scenarios() -> [Arc<dyn Scenario>; 3] {
 }
 
 fn scenario(name: &'static str, story: &'static str, strategy: Strategy) -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(name, story)
+    panics::builder(name, story)
         .plan(plan)
         .boot(move |node, plan| boot(node, plan, strategy))
         .drive(drive)

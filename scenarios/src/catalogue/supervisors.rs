@@ -18,10 +18,11 @@ use steadfast_sim::check::{
     BackoffRules, ChildFailures, ChildRules, Significance, SupervisorAnswer, SupervisorNote,
     SupervisorRules, Supervisors,
 };
-use steadfast_sim::{Operation, Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::draw::Draw;
 use crate::fault_profiles;
+use crate::panics;
 use crate::workers::supervisor_client::{SupervisorClient, limit_rules};
 use crate::workers::{
     Command, StopBehavior, Workers, ask_supervisor, obey, run_worker, start_top, wrong_specs,
@@ -277,7 +278,7 @@ async fn begin(
 
 /// The scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(
+    panics::builder(
         "supervisors",
         "callers ask supervisors for everything there is; each answer and delay is what the spec says",
     )

@@ -15,10 +15,11 @@ use steadfast::supervision::tasks::{
 };
 use steadfast::supervision::{ChildSpec, ShutdownPolicy, Strategy, SupervisorSpec};
 use steadfast_sim::check::ChildFailures;
-use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, World};
+use steadfast_sim::{Plan, Scenario, SimRuntime, TestError, World};
 
 use crate::draw::Draw;
 use crate::fault_profiles;
+use crate::panics;
 use crate::workers::{Workers, start_top};
 
 /// How many tasks there may be at once.
@@ -425,7 +426,7 @@ async fn run_tasks(
 
 /// The scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    ScenarioBuilder::new(
+    panics::builder(
         "tasks",
         "tasks panic, hang and are given up; none is orphaned and no failure is lost",
     )

@@ -13,6 +13,7 @@ use steadfast_sim::{Plan, ScenarioBuilder, SimRuntime, TestError, World};
 use super::fenced_resources::FencedResources;
 use crate::draw::network;
 use crate::handles::Handles;
+use crate::panics;
 use crate::settle::safety_ends;
 
 /// How many nodes decide, unless a plan has more.
@@ -121,7 +122,7 @@ where
     B: Future<Output = ()> + Send + 'static,
     W: Future<Output = bool> + Send + 'static,
 {
-    ScenarioBuilder::new(name, story)
+    panics::builder(name, story)
         .plan(move |plan| {
             network(plan);
             plan.episodes = faults(plan);

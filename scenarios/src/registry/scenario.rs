@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use steadfast_sim::check::{Agreement, Exclusive, Reports};
-use steadfast_sim::{Plan, Scenario, ScenarioBuilder, TestError, World};
+use steadfast_sim::{Plan, Scenario, TestError, World};
 
 use super::convergence::{converged, settled};
 use super::process_tree::{ProcessTree, perform};
 use super::setup::{NAMES, Open};
 use crate::draw::network;
+use crate::panics;
 
 /// A scenario about registries: of nodes that do not know of each other, or of one that
 /// all nodes share.
@@ -40,7 +41,7 @@ impl RegistryScenario {
             shared,
             ..
         } = self;
-        let scenario = ScenarioBuilder::new(self.name, self.story)
+        let scenario = panics::builder(self.name, self.story)
             .plan(move |plan| {
                 plan.topology.nodes = nodes(plan.seed);
                 network(plan);

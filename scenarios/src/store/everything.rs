@@ -150,6 +150,15 @@ impl Client<'_> {
     }
 
     fn keys(&mut self) -> Keys {
+        if self.below(40) == 0 {
+            // As long as a key may be, or one byte longer.
+            let long = "k".repeat(16 + self.below(2) as usize);
+            return match self.below(3) {
+                0 => Keys::One(long),
+                1 => Keys::Since(long),
+                _ => Keys::Between("a".to_owned(), long),
+            };
+        }
         match self.below(8) {
             0..=3 => Keys::One(self.one_of(&KEYS).to_owned()),
             4 | 5 => Keys::Prefix(self.one_of(&STARTS).to_owned()),

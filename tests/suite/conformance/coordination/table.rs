@@ -26,7 +26,7 @@ const ENGINES: &[(&str, [&str; 2])] = &[
         "local",
         [
             "core/src/store/local/tests/suite.rs",
-            "sim/tests/store_contract.rs",
+            "scenarios/src/catalogue/store_contract.rs",
         ],
     ),
     ("raft", ["tests/raft/on_tokio.rs", "tests/raft/contract.rs"]),

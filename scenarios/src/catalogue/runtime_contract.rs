@@ -1,4 +1,4 @@
-//! The simulator keeps the promises of the runtime.
+//! The contract of runtimes, one case a seed, with and without the faults that it allows.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -7,7 +7,9 @@ use std::time::Duration;
 use steadfast::runtime::NodeId;
 use steadfast::runtime::contract::{Harness, NODES, cases};
 use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
-use steadfast_sim::{SimRuntime, World, test};
+use steadfast_sim::{Scenario, SimRuntime, World};
+
+use crate::panics;
 
 /// How often a case may crash one node.
 const CRASHES_MAX: u32 = 8;
@@ -82,31 +84,44 @@ impl Harness for SimHarness {
     }
 }
 
-/// How many schedules each case meets.
-const SCHEDULES: u64 = 10;
-
-/// Runs every case in many schedules, each on nodes of its own: the seed names it.
-fn check(name: &'static str, episodes: fn() -> Vec<Episode>) {
-    let count = cases::<SimHarness>().len() as u64;
-    test(name)
-        .seeds(0..count * SCHEDULES)
-        .faults(move |_| episodes())
-        .plan(|plan| plan.limits.safety = Duration::from_secs(120))
-        .run(|world| async move {
-            let cases = cases::<SimHarness>();
-            let case = &cases[(world.plan().seed % cases.len() as u64) as usize];
-            let verdict = case.run(Arc::new(SimHarness(world))).await;
-            verdict
-                .map_err(|broken| format!("{}: {} But: {broken}", case.id(), case.claim()).into())
-        });
+/// The scenario.
+pub(super) fn scenario() -> Arc<dyn Scenario> {
+    panics::builder(
+        "runtime_contract",
+        "tasks, clocks, messages, requests and files keep each promise of the contract",
+    )
+    .nodes_min(3)
+    .simulated_only("each case uses all nodes at once")
+    .plan(|plan| {
+        plan.limits.safety = Duration::from_secs(120);
+        plan.episodes = crashes().collect();
+        if plan.seed % 2 == 1 {
+            plan.episodes.extend(liberties());
+        }
+    })
+    .drive(|world| async move {
+        let cases = cases::<SimHarness>();
+        let case = &cases[(world.plan().seed / 2 % cases.len() as u64) as usize];
+        let verdict = case.run(Arc::new(SimHarness(world.clone()))).await;
+        // The tasks of the case are aborted by now, and end when they are polled next.
+        world.sleep(Duration::from_millis(1)).await;
+        verdict.map_err(|broken| format!("{}: {} But: {broken}", case.id(), case.claim()).into())
+    })
+    .ends_with_drive(true)
+    .drive_must_end(true)
+    .build()
 }
 
-#[test]
-fn the_promises_are_kept_in_simulation() {
-    check("contract", || crashes().collect());
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-#[test]
-fn the_promises_promise_no_more_than_a_lossy_network_and_a_torn_disk_can_keep() {
-    check("lossy_contract", || crashes().chain(liberties()).collect());
+    /// How many schedules each case meets.
+    const SCHEDULES: u64 = 10;
+
+    #[test]
+    fn the_promises_are_kept_in_simulation_also_on_a_lossy_network_and_a_torn_disk() {
+        let count = cases::<SimHarness>().len() as u64;
+        crate::catalogue::assert_passes(&*scenario(), 0..2 * count * SCHEDULES);
+    }
 }

@@ -1,0 +1,70 @@
+//! Every way in which a failure can end.
+
+use std::sync::Arc;
+
+use steadfast::failure::Severity;
+use steadfast::process::{Context, ExitReason, ProcessSpec};
+use steadfast::runtime::BindError;
+use steadfast_sim::check::{Books, Checker as _};
+use steadfast_sim::{Scenario, World};
+
+use super::expected_failures::{ExpectedFailures, expect_announced};
+use super::fixture::{Checked, Workload, builder, ms, operations, standard_except, unknown};
+
+const ERROR: BindError = BindError::NoCapacity;
+
+const WORKLOAD: Workload = Workload {
+    nodes: 1,
+    operations: 8,
+    actions: &[
+        "return", "escalate", "report", "drop", "panic", "kill", "exit",
+    ],
+};
+
+pub(super) fn scenario() -> Arc<dyn Scenario> {
+    let story = "processes settle failures, drop them or end with them; each is announced as such";
+    builder("failure_model", story, WORKLOAD, |world, context| {
+        Box::pin(run(world, context))
+    })
+    // Failures are dropped on purpose here.
+    .checkers(|| standard_except(&[Books::new().name()]))
+    .checker(ExpectedFailures::default)
+    .build()
+}
+
+async fn hold(context: Context, action: String) -> ExitReason {
+    if let Err(failure) = context.track_failure(Err::<(), _>(ERROR)) {
+        match &*action {
+            "return" => drop(failure.into_error()),
+            "escalate" => return failure.escalate(),
+            "report" => failure.report(Severity::Warning),
+            "drop" => drop(failure),
+            "panic" => panic!("told to panic"),
+            _ => std::future::pending().await,
+        }
+    }
+    ExitReason::Normal
+}
+
+async fn run(world: World, context: Context) -> Checked {
+    for (action, _) in operations(&world) {
+        let spec = ProcessSpec::new("holder");
+        let holder = context.spawn_child(spec, |context| hold(context, action.to_owned()))?;
+        context.sleep(ms(1)).await;
+        match action {
+            "kill" => context.node().kill(holder),
+            _ => context.exit(holder, &ExitReason::SHUTDOWN),
+        }
+        drop(context.signal().await);
+        let event = match action {
+            "return" => "settled Returned",
+            "escalate" => "settled Escalated",
+            "report" => &format!("reported {ERROR}"),
+            "drop" => &format!("dropped {ERROR}"),
+            "panic" | "kill" | "exit" => "settled EndedWithHolder",
+            other => return unknown(other),
+        };
+        expect_announced(&world, 1, event);
+    }
+    Ok(())
+}

@@ -1,0 +1,194 @@
+//! A store in memory that fails when it is told to.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use steadfast::coordination::{Coordinator, CoordinatorOptions};
+use steadfast::process::Node;
+use steadfast::store::{
+    CompactError, Engine, Granted, LeaseError, LeaseId, LeaseInfo, Limits, LocalOptions,
+    LocalStore, Pending, Read, ReadError, Reading, Revision, Revoked, Store, TransactError,
+    Transacted, Transaction, Unavailable, Unknown, Watch, WatchError, WatchFrom,
+};
+use steadfast_sim::World;
+
+use super::fixture::{Checked, expect_matches, ms};
+use crate::draw::Draw;
+
+/// More requests than this during one outage mean that somebody retries without a pause.
+const REFUSED_MAX: u32 = 100;
+
+#[derive(Debug, Clone, Copy)]
+enum Fault {
+    /// Requests are refused for a while.
+    Outage,
+    /// A transaction is applied, and its answer is lost.
+    LostAnswer,
+    /// A transaction times out, and is applied much later.
+    LateRequest,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The next fault, and how many requests pass before it.
+    next: Option<(Fault, u64)>,
+    down_until: Duration,
+    refused: u32,
+    late: Vec<Transaction>,
+}
+
+#[derive(Debug)]
+pub(super) struct FaultyStore {
+    world: World,
+    /// The store behind it, which never fails.
+    pub(super) inner: Store,
+    state: Mutex<State>,
+}
+
+impl FaultyStore {
+    /// Starts a store with a short history, and a coordinator over it.
+    pub(super) async fn start(world: &World, node: &Node) -> Checked<(Arc<Self>, Coordinator)> {
+        let options = LocalOptions::default().limits(Limits::default().history_len_max(12));
+        let this = Arc::new(Self {
+            world: world.clone(),
+            inner: LocalStore::start(node, "store", options)?,
+            state: Mutex::default(),
+        });
+        // Few enough that a request which is never given back is noticed.
+        let options = CoordinatorOptions::default().requests_max(12);
+        let coordinator =
+            Coordinator::start(node, "coordination", Store::new(this.clone()), options);
+        Ok((this, coordinator.await?))
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Lets one of the next requests fail, most times.
+    pub(super) fn disturb(&self, draw: &mut Draw) {
+        let fault = draw.one_of(&[Fault::Outage, Fault::LostAnswer, Fault::LateRequest]);
+        self.state().next = draw
+            .chance(0.7)
+            .then_some((fault, draw.one_of(&[0, 0, 1, 2])));
+    }
+
+    pub(super) fn heal(&self) -> Checked {
+        let mut state = self.state();
+        (state.next, state.down_until) = (None, Duration::ZERO);
+        expect_matches!(
+            "requests during an outage",
+            std::mem::take(&mut state.refused),
+            ..REFUSED_MAX
+        )
+    }
+
+    /// Applies the transactions that were held back.
+    pub(super) async fn deliver_late(&self) {
+        let late = std::mem::take(&mut self.state().late);
+        for transaction in late {
+            // Nobody waits for the answer any more.
+            drop(self.inner.transact(transaction).await);
+        }
+    }
+
+    /// What becomes of the next request.
+    fn admit(&self) -> Result<Option<Fault>, Unavailable> {
+        let mut state = self.state();
+        let fault = state
+            .next
+            .take_if(|(_, before)| *before == 0)
+            .map(|(fault, _)| fault);
+        if let Some((_, before)) = &mut state.next {
+            *before -= 1;
+        }
+        if let Some(fault) = fault {
+            self.world.note(format!("store fault {fault:?}"));
+            if matches!(fault, Fault::Outage) {
+                state.down_until = self.world.time() + ms(60);
+            }
+        }
+        if self.world.time() < state.down_until && state.refused < REFUSED_MAX {
+            state.refused += 1;
+            return Err(Unavailable::NotRunning);
+        }
+        Ok(fault)
+    }
+}
+
+impl Engine for FaultyStore {
+    fn kind(&self) -> &'static str {
+        "faulty"
+    }
+
+    fn limits(&self) -> &Limits {
+        self.inner.limits()
+    }
+
+    fn read(&self, read: Read, _: Duration) -> Pending<'_, Reading, ReadError> {
+        Box::pin(async move {
+            self.admit()?;
+            self.inner.read(read).await
+        })
+    }
+
+    fn transact(
+        &self,
+        transaction: Transaction,
+        _: Duration,
+    ) -> Pending<'_, Transacted, TransactError> {
+        Box::pin(async move {
+            match self.admit()? {
+                None | Some(Fault::Outage) => return self.inner.transact(transaction).await,
+                Some(Fault::LostAnswer) => drop(self.inner.transact(transaction).await),
+                Some(Fault::LateRequest) => self.state().late.push(transaction),
+            }
+            Err(Unknown::LeaderChanged.into())
+        })
+    }
+
+    fn grant(
+        &self,
+        lease: Option<LeaseId>,
+        ttl: Duration,
+        _: Duration,
+    ) -> Pending<'_, Granted, LeaseError> {
+        match lease {
+            Some(lease) => Box::pin(self.inner.grant_as(lease, ttl)),
+            None => Box::pin(self.inner.grant(ttl)),
+        }
+    }
+
+    fn keep_alive(&self, lease: LeaseId, _: Duration) -> Pending<'_, Duration, LeaseError> {
+        Box::pin(self.inner.keep_alive(lease))
+    }
+
+    fn revoke(&self, lease: LeaseId, _: Duration) -> Pending<'_, Revoked, LeaseError> {
+        Box::pin(async move {
+            self.admit()?;
+            self.inner.revoke(lease).await
+        })
+    }
+
+    fn lease(&self, lease: LeaseId, _: Duration) -> Pending<'_, LeaseInfo, LeaseError> {
+        Box::pin(self.inner.lease(lease))
+    }
+
+    fn leases(&self, _: Duration) -> Pending<'_, Vec<LeaseId>, ReadError> {
+        Box::pin(self.inner.leases())
+    }
+
+    fn watch(&self, from: WatchFrom, _: Duration) -> Pending<'_, Watch, WatchError> {
+        Box::pin(async move {
+            self.admit()?;
+            match from.revision {
+                Some(revision) => self.inner.watch_from(from.range, revision).await,
+                None => self.inner.watch(from.range).await,
+            }
+        })
+    }
+
+    fn compact(&self, revision: Revision, _: Duration) -> Pending<'_, (), CompactError> {
+        Box::pin(self.inner.compact(revision))
+    }
+}

@@ -1,0 +1,149 @@
+//! What model-based scenarios share: their plans, their client and their assertions.
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use steadfast::process::{Context, ExitReason, Node, ProcessSpec};
+use steadfast::runtime::{BoxFuture, NodeId};
+use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorRef, SupervisorSpec};
+use steadfast_sim::check::{Checker, Claims, standard};
+use steadfast_sim::{ScenarioBuilder, TestError, World};
+
+use crate::draw::Draw;
+use crate::panics;
+
+pub(super) type Checked<T = ()> = Result<T, TestError>;
+
+/// A time limit that no call comes near.
+pub(super) const LONG: Duration = Duration::from_secs(600);
+
+pub(super) const fn ms(milliseconds: u64) -> Duration {
+    Duration::from_millis(milliseconds)
+}
+
+/// What plans are drawn from. Only the order of their operations counts, not the times.
+pub(super) struct Workload {
+    pub(super) nodes: u32,
+    pub(super) operations: u64,
+    pub(super) actions: &'static [&'static str],
+}
+
+/// A scenario whose client is a process on the first node.
+pub(super) fn builder(
+    name: &'static str,
+    story: &'static str,
+    Workload {
+        nodes,
+        operations,
+        actions,
+    }: Workload,
+    client: fn(World, Context) -> BoxFuture<'static, Checked>,
+) -> ScenarioBuilder {
+    panics::builder(name, story)
+        .nodes_min(nodes)
+        .simulated_only("its model says how long each operation takes")
+        .ends_with_drive(true)
+        .drive_must_end(true)
+        .plan(move |plan| {
+            plan.topology.nodes = nodes;
+            plan.limits.safety = LONG / 2;
+            let mut draw = Draw::new(plan.seed, name);
+            plan.operations = draw.operations(operations, ms(1_000), nodes, actions, 1 << 20);
+        })
+        .drive(move |world| async move {
+            let node = node(&world, NodeId(1))?;
+            let process = node.start(ProcessSpec::new("client"), |context| async move {
+                if let Err(error) = client(world.clone(), context).await {
+                    // What stands before its colon is the invariant, by which failures are grouped.
+                    world.note(format!("{}{error}", Claims::PREFIX));
+                }
+            })?;
+            let reason = node.exited(process).await;
+            if reason == ExitReason::Normal {
+                Ok(())
+            } else {
+                Err(reason.to_string().into())
+            }
+        })
+}
+
+/// The operations of the plan, each with a random stream for its arguments. Each is noted in the
+/// trace when it is taken.
+pub(super) fn operations(world: &World) -> impl Iterator<Item = (&str, Draw)> + Send {
+    world.plan().operations.iter().map(|operation| {
+        world.note(format!(
+            "operation {} {}",
+            operation.action, operation.value
+        ));
+        (&*operation.action, Draw::new(operation.value, "arguments"))
+    })
+}
+
+/// The standard checkers without those of these names.
+pub(super) fn standard_except(names: &[&str]) -> Vec<Box<dyn Checker>> {
+    let mut checkers = standard();
+    checkers.retain(|checker| !names.contains(&checker.name()));
+    checkers
+}
+
+pub(super) fn unknown(action: &str) -> Checked {
+    Err(format!("no action is called {action}").into())
+}
+
+pub(super) fn node(world: &World, id: NodeId) -> Checked<Node> {
+    Ok(world.node(id).ok_or(format!("{id} is down"))?.erased())
+}
+
+/// Starts a supervisor that restarts one child as often as it fails.
+pub(super) async fn supervise(node: &Node, child: ChildSpec) -> Checked<SupervisorRef> {
+    let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(1_000, ms(1_000));
+    Ok(Supervisor::start(node, "top", spec.child(child)).await?)
+}
+
+/// Kills a child and waits for its end.
+pub(super) async fn kill(node: &Node, supervisor: &SupervisorRef, child: &str) -> Checked {
+    let process = supervisor.which_child(child).await?.process;
+    let process = process.ok_or(format!("{child} does not run"))?;
+    node.kill(process);
+    drop(node.exited(process).await);
+    Ok(())
+}
+
+/// The result of a call that must end within a time. A lost wake-up makes it late.
+pub(super) async fn promptly<T>(
+    world: &World,
+    what: &str,
+    limit: Duration,
+    call: impl Future<Output = T>,
+) -> Checked<T> {
+    let deadline = world.time() + limit;
+    let result = world
+        .within(limit, call)
+        .await
+        .filter(|_| world.time() < deadline);
+    Ok(result.ok_or(format!("{what} ends in time: it takes more than {limit:?}"))?)
+}
+
+#[expect(
+    clippy::needless_pass_by_value,
+    reason = "callers pass the results of calls"
+)]
+pub(super) fn expect_eq<T: PartialEq + Debug>(what: &str, found: T, expected: T) -> Checked {
+    match found == expected {
+        true => Ok(()),
+        false => Err(format!("{what}: {found:?}, expected {expected:?}").into()),
+    }
+}
+
+/// As [`expect_eq`], with a pattern.
+macro_rules! expect_matches {
+    ($what:expr, $found:expr, $($pattern:tt)+) => {{
+        let found = $found;
+        let (what, expected) = ($what, stringify!($($pattern)+));
+        match &found {
+            $($pattern)+ => $crate::models::fixture::Checked::Ok(()),
+            _ => Err(format!("{what}: {found:?}, expected {expected}").into()),
+        }
+    }};
+}
+pub(super) use expect_matches;

@@ -1,0 +1,56 @@
+//! A call that is under way while its client does something else.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Wake, Waker};
+
+use steadfast::runtime::BoxFuture;
+
+#[derive(Default)]
+struct Woken(AtomicBool);
+
+impl Wake for Woken {
+    fn wake(self: Arc<Self>) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+/// A future that goes on only if the waker of its last poll was woken, so that a lost wake-up
+/// shows as a call that does not end.
+pub(super) struct Polled<'a, T> {
+    future: Option<BoxFuture<'a, T>>,
+    output: Option<T>,
+    woken: Arc<Woken>,
+}
+
+impl<'a, T> Polled<'a, T> {
+    /// Polls twice, with different wakers, as if the future had moved to another task.
+    pub(super) fn start(future: impl Future<Output = T> + Send + 'a) -> Self {
+        let mut this = Self {
+            future: Some(Box::pin(future)),
+            output: None,
+            woken: Arc::default(),
+        };
+        this.poll();
+        this.poll();
+        this
+    }
+
+    /// The output, once, if the future has come to its end.
+    pub(super) fn output(&mut self) -> Option<T> {
+        while self.woken.0.load(Ordering::Relaxed) {
+            self.poll();
+        }
+        self.output.take()
+    }
+
+    fn poll(&mut self) {
+        self.woken = Arc::default();
+        let waker = Waker::from(self.woken.clone());
+        if let Some(future) = &mut self.future
+            && let Poll::Ready(output) = future.as_mut().poll(&mut Context::from_waker(&waker))
+        {
+            (self.future, self.output) = (None, Some(output));
+        }
+    }
+}

@@ -1,0 +1,343 @@
+//! An operator's work on a healthy replicated store: each step succeeds, soon, and loses nothing.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::process::Node;
+use steadfast::runtime::{NodeId, Port, Storage as _};
+use steadfast::store::{
+    Backup, ChangeMembersError, FoundError, Limits, RaftOptions, RaftStatus, RaftStore, Revision,
+    TransferError, Unavailable,
+};
+use steadfast::supervision::SupervisorRef;
+use steadfast_sim::check::{Checker as _, RaftLogs, RaftTerms};
+use steadfast_sim::{Scenario, World};
+
+use super::fixture::{
+    Checked, LONG, Workload, builder, expect_eq, expect_matches, ms, node, operations, promptly,
+    standard_except, supervise, unknown,
+};
+use crate::draw::Draw;
+
+const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+const STORE: &str = "store";
+const KEY: &str = "key";
+/// Less than an election takes.
+const SOON: Duration = ms(150);
+/// Enough for several elections.
+const LIMIT: Duration = Duration::from_secs(5);
+
+const WORKLOAD: Workload = Workload {
+    nodes: 3,
+    operations: 4,
+    actions: &[
+        "write",
+        "transfer",
+        "ask_follower",
+        "stop",
+        "wipe",
+        "remove",
+        "voters",
+        "restore",
+    ],
+};
+
+pub(super) fn scenario() -> Arc<dyn Scenario> {
+    let story = "an operator moves the lead, replaces nodes and restores backups; each step works";
+    builder("raft_model", story, WORKLOAD, |world, _| {
+        Box::pin(run(world))
+    })
+    // They know one cluster a run, and disks that only crashes wipe.
+    .checkers(|| standard_except(&[RaftLogs::new().name(), RaftTerms::new().name()]))
+    .build()
+}
+
+fn options() -> RaftOptions {
+    RaftOptions::join(NODES)
+        .limits(Limits::default().history_len_max(4))
+        .snapshot_after(8, 2)
+}
+
+#[derive(Clone)]
+struct Member {
+    id: NodeId,
+    node: Node,
+    top: SupervisorRef,
+    raft: RaftStore,
+}
+
+impl Member {
+    async fn start(world: &World, id: NodeId, options: RaftOptions) -> Checked<Self> {
+        let node = node(world, id)?;
+        let (child, raft) = RaftStore::child_spec(node.runtime(), STORE, options);
+        let top = supervise(&node, child).await?;
+        Ok(Self {
+            id,
+            node,
+            top,
+            raft,
+        })
+    }
+
+    fn status(&self) -> Checked<RaftStatus> {
+        Ok(self.raft.status().ok_or("a member has no status")?)
+    }
+
+    async fn read(&self) -> Checked<Option<Revision>> {
+        Ok(self
+            .raft
+            .store()
+            .get(KEY)
+            .await?
+            .map(|entry| entry.mod_revision))
+    }
+
+    async fn stop_and_wipe(&self, prefix: &str) -> Checked {
+        drop(self.top.stop(LONG).await?);
+        for file in self.node.runtime().list(prefix).await? {
+            self.node.runtime().remove(&file).await?;
+        }
+        Ok(())
+    }
+}
+
+struct Model<'a> {
+    world: &'a World,
+    /// The leader first, after [`converge`](Self::converge).
+    members: Vec<Member>,
+    revision: Revision,
+}
+
+impl Model<'_> {
+    /// Waits until all vote, follow one leader and have applied the same.
+    async fn converge(&mut self) -> Checked {
+        let deadline = self.world.time() + LIMIT;
+        loop {
+            self.world.sleep(ms(50)).await;
+            let all = Vec::from_iter(self.members.iter().filter_map(|it| it.raft.status()));
+            let agrees = |it: &RaftStatus| {
+                (it.leader, it.applied_index, it.cluster)
+                    == (all[0].leader, all[0].last_index, all[0].cluster)
+                    && (it.voters.len(), &it.changing_to) == (NODES.len(), &None)
+            };
+            if all.len() == NODES.len()
+                && all.iter().all(agrees)
+                && let Some(leader) = all[0].leader
+            {
+                self.members.sort_by_key(|member| member.id != leader);
+                return Ok(());
+            }
+            if self.world.time() > deadline {
+                return Err(format!("the members do not converge: {all:?}").into());
+            }
+        }
+    }
+
+    async fn write(&mut self, by: &Member, len: usize, limit: Duration) -> Checked {
+        let store = by.raft.store();
+        let revision =
+            promptly(self.world, "a write", limit, store.put(KEY, vec![0; len])).await??;
+        self.revision = self.revision.next();
+        expect_eq("the revision of a write", revision, self.revision)
+    }
+
+    /// Writes cause no election, and old entries and snapshots leave the disk.
+    async fn write_much(&mut self, by: &Member) -> Checked {
+        let term = by.status()?.term;
+        for _ in 0..40 {
+            self.write(by, 5_000, SOON).await?;
+        }
+        self.converge().await?;
+        expect_eq("the term", by.status()?.term, term)?;
+        let (runtime, mut bytes) = (by.node.runtime(), 0);
+        for file in runtime.list(STORE).await? {
+            bytes += runtime.read(&file).await?.len();
+        }
+        expect_matches!("bytes on a disk", bytes, ..200_000)
+    }
+
+    async fn ask_follower(&self, leader: &Member, follower: &Member) -> Checked {
+        let elsewhere = Unavailable::NotLeader {
+            node: follower.id,
+            leader: Some(leader.id),
+        };
+        let (raft, node) = (&follower.raft, NodeId(9));
+        for changed in [
+            raft.change_voters([node], SOON).await,
+            raft.add_learner(node, SOON).await,
+            raft.remove_learner(node, SOON).await,
+        ] {
+            expect_eq(
+                "a change at a follower",
+                changed,
+                Err(elsewhere.clone().into()),
+            )?;
+        }
+        expect_eq(
+            "a transfer at a follower",
+            raft.transfer_lead(follower.id, SOON).await,
+            Err(elsewhere.into()),
+        )?;
+        let unknown = leader.raft.transfer_lead(node, SOON).await;
+        expect_eq(
+            "a transfer to a stranger",
+            unknown,
+            Err(TransferError::NoVoter { node }),
+        )?;
+        for voters in [vec![], vec![node]] {
+            let changed = leader.raft.change_voters(voters, LIMIT).await;
+            expect_matches!(
+                "impossible voters",
+                changed,
+                Err(ChangeMembersError::Refused { .. })
+            )?;
+        }
+        Ok(())
+    }
+
+    /// The others go on without a member, which then catches up.
+    async fn stop(&mut self, member: &Member, other: &Member, writes: u32) -> Checked {
+        let before = member.status()?;
+        member.top.terminate_child(STORE).await?;
+        expect_eq("the status of a stopped member", member.raft.status(), None)?;
+        let backup = RaftStore::backup_stopped(member.node.runtime(), &options()).await?;
+        expect_eq(
+            "a backup from files",
+            (backup.revision(), backup.cluster()),
+            (self.revision, before.cluster),
+        )?;
+        for _ in 0..writes {
+            self.write(other, 1, LIMIT).await?;
+        }
+        let RaftStatus {
+            term, purged_index, ..
+        } = other.status()?;
+        member.top.restart_child(STORE).await?;
+        self.converge().await?;
+        // It hears nothing while the leader waits for a part of a snapshot that was lost, and may
+        // start an election.
+        if purged_index >= before.last_index {
+            return Ok(());
+        }
+        expect_eq(
+            "the term after a member's return",
+            other.status()?.term,
+            term,
+        )
+    }
+
+    /// The third member leaves the voters, learns, is removed, and is added again.
+    async fn change_voters(&self, leader: &Member) -> Checked {
+        let (pair, third) = (
+            BTreeSet::from([leader.id, self.members[1].id]),
+            self.members[2].id,
+        );
+        promptly(
+            self.world,
+            "a change of voters",
+            SOON * 2,
+            leader.raft.change_voters(pair.clone(), LIMIT),
+        )
+        .await??;
+        expect_eq("voters", leader.status()?.voters, pair)?;
+        leader.raft.add_learner(third, LIMIT).await?;
+        Ok(leader.raft.change_voters(NODES, LIMIT).await?)
+    }
+
+    /// A backup makes another cluster, whose revisions are above all of this one.
+    async fn restore(&self, member: &Member, draw: &mut Draw) -> Checked {
+        let mut bytes = member.raft.backup(LIMIT).await?.to_bytes();
+        let backup = Backup::from_bytes(&bytes)?;
+        expect_eq(
+            "a backup",
+            (backup.revision(), backup.cluster()),
+            (self.revision, member.status()?.cluster),
+        )?;
+        bytes[draw.between(0, 60) as usize] ^= 1;
+        expect_matches!("a damaged backup", Backup::from_bytes(&bytes), Err(_))?;
+        let mut options = RaftOptions::join([member.id]);
+        (options.files, options.port) = ("restored".into(), Port(100));
+        let cluster = RaftStore::restore(member.node.runtime(), &options, &backup).await?;
+        let again = RaftStore::bootstrap(member.node.runtime(), &options).await;
+        expect_eq("founding twice", again, Err(FoundError::Exists { cluster }))?;
+        let restored = Member::start(self.world, member.id, options).await?;
+        expect_eq(
+            "a restored key",
+            restored.read().await?,
+            Some(self.revision),
+        )?;
+        let revision = restored.raft.store().put(KEY, "").await?;
+        expect_matches!("skipped revisions", revision.0 - self.revision.0, 1_000..)?;
+        expect_eq("the new cluster", restored.status()?.cluster, Some(cluster))?;
+        restored.stop_and_wipe("restored").await
+    }
+
+    async fn perform(&mut self, action: &str, draw: &mut Draw) -> Checked {
+        let place = draw.between(0, 2) as usize;
+        let [leader, member, other] =
+            [0, place, (place + 1) % 3].map(|it| self.members[it].clone());
+        match action {
+            "write" => self.write_much(&member).await,
+            "transfer" => {
+                promptly(
+                    self.world,
+                    "a transfer",
+                    SOON,
+                    leader.raft.transfer_lead(member.id, LIMIT),
+                )
+                .await??;
+                expect_eq("the leader", member.status()?.leader, Some(member.id))?;
+                self.write(&other, 1, SOON).await
+            }
+            "ask_follower" => self.ask_follower(&leader, &self.members[1]).await,
+            "stop" => self.stop(&member, &other, draw.one_of(&[1, 12])).await,
+            "wipe" | "remove" => {
+                if action == "remove" {
+                    other.raft.remove_node(member.id, LIMIT).await?;
+                    self.world.sleep(ms(1_000)).await;
+                    let status = other.status()?;
+                    expect_eq(
+                        "voters, learners",
+                        (status.voters.len(), status.learners.len()),
+                        (2, 0),
+                    )?;
+                }
+                member.stop_and_wipe(STORE).await?;
+                // Its handles keep its port.
+                let id = self.members.remove(place).id;
+                drop((leader, member));
+                self.members
+                    .push(Member::start(self.world, id, options()).await?);
+                Ok(())
+            }
+            "voters" => self.change_voters(&leader).await,
+            "restore" => self.restore(&member, draw).await,
+            other => unknown(other),
+        }
+    }
+}
+
+async fn run(world: World) -> Checked {
+    RaftStore::bootstrap(node(&world, NODES[0])?.runtime(), &options()).await?;
+    let mut members = Vec::new();
+    for id in NODES {
+        members.push(Member::start(&world, id, options()).await?);
+    }
+    let revision = members[0].raft.store().put(KEY, "").await?;
+    let mut model = Model {
+        world: &world,
+        members,
+        revision,
+    };
+    model.converge().await?;
+    for (action, mut draw) in operations(&world) {
+        model.perform(action, &mut draw).await?;
+        model.converge().await?;
+        for member in &model.members {
+            let read = promptly(&world, "a read", SOON, member.read()).await??;
+            expect_eq("the last write", read, Some(model.revision))?;
+        }
+    }
+    Ok(())
+}
