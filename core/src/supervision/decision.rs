@@ -65,7 +65,7 @@ fn dependents<F>(children: &Children<F>, failed: ChildKey) -> Vec<ChildKey> {
         let Some(child) = children.get(key) else {
             continue;
         };
-        let mut dependencies = child.policy.dependencies.iter();
+        let mut dependencies = child.dependencies();
         if key == failed || dependencies.any(|needed| labels.contains(needed)) {
             labels.insert(&child.label);
             group.push(key);

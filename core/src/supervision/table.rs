@@ -102,6 +102,9 @@ pub(super) struct Child<F> {
     pub(super) info: Option<StartInfo>,
     /// Why a nested supervisor last gave up; `None` once it runs again.
     pub(super) gave_up: Option<Label>,
+    /// What a stopped child depended on through a sibling that was removed, or by an earlier spec.
+    /// It may have been stopped for the restart of one of them, which must start it again.
+    former_dependencies: BTreeSet<Label>,
     last: Option<ProcessId>,
     state: State,
     deadline: Option<Timestamp>,
@@ -127,6 +130,14 @@ impl<F> Child<F> {
 
     pub(super) const fn deadline(&self) -> Option<Timestamp> {
         self.deadline
+    }
+
+    /// The siblings that it is restarted with.
+    pub(super) fn dependencies(&self) -> impl Iterator<Item = &Label> {
+        self.policy
+            .dependencies
+            .iter()
+            .chain(&self.former_dependencies)
     }
 
     pub(super) fn info(&self) -> ChildInfo {
@@ -199,6 +210,7 @@ impl<F> Children<F> {
             restarts: 0,
             info: None,
             gave_up: None,
+            former_dependencies: BTreeSet::new(),
             last: None,
             state: State::Stopped,
             deadline: None,
@@ -212,7 +224,10 @@ impl<F> Children<F> {
         if let Some(child) = self.entries.get_mut(&key) {
             self.supervisors -= usize::from(child.policy.kind == ChildKind::Supervisor);
             self.supervisors += usize::from(policy.kind == ChildKind::Supervisor);
-            child.policy = policy;
+            let former = std::mem::replace(&mut child.policy, policy).dependencies;
+            if child.state == State::Stopped {
+                child.former_dependencies.extend(former);
+            }
             child.factory = factory;
         }
     }
@@ -228,6 +243,17 @@ impl<F> Children<F> {
         let child = self.entries.remove(&key)?;
         self.labels.remove(&child.label);
         self.supervisors -= usize::from(child.policy.kind == ChildKind::Supervisor);
+        if child.dependencies().next().is_some() {
+            for (_, later) in self.entries.range_mut(key..) {
+                if later.state == State::Stopped
+                    && later.dependencies().any(|it| *it == child.label)
+                {
+                    later
+                        .former_dependencies
+                        .extend(child.dependencies().cloned());
+                }
+            }
+        }
         Some(child)
     }
 
@@ -290,6 +316,9 @@ impl<F> Children<F> {
                 &mut self.limits
             };
             deadlines.insert((deadline, key));
+        }
+        if state != State::Stopped {
+            child.former_dependencies.clear();
         }
         child.deadline = deadline;
         child.state = state;

@@ -6,7 +6,7 @@ use super::fixture::*;
 use crate::process::{Context, ExitReason};
 use crate::supervision::error::CallError;
 use crate::supervision::{
-    Backoff, ChildSpec, RestartGroupError, SpecError, Strategy, SupervisorSpec,
+    Backoff, ChildSpec, Restart, RestartGroupError, SpecError, Strategy, SupervisorSpec,
 };
 
 /// `d` needs `b`, which needs `a`; `c` stands between them and needs nothing.
@@ -46,6 +46,37 @@ fn dependents_are_restarted_with_their_dependency_and_bystanders_are_not() {
 fn dependents_are_stopped_before_the_wait_of_a_back_off() {
     let spec = |control: &ChildControl| four(control).backoff(slow());
     crash_of("b", spec, "!b ~b .d -d +b +d");
+}
+
+#[test]
+fn a_dependent_starts_again_although_its_tie_was_lost_during_the_back_off() {
+    for upgrades in [false, true] {
+        story(|node| async move {
+            let control = ChildControl::default();
+            let spec = || SupervisorSpec::new(Strategy::DependentsForOne).backoff(slow());
+            let restart = if upgrades {
+                Restart::Permanent
+            } else {
+                Restart::Temporary
+            };
+            let chain = spec()
+                .child(control.worker("a"))
+                .child(idle("b").restart(restart).depends_on(["a"]))
+                .child(idle("c").depends_on(["b"]));
+            let supervisor = start(&node, chain).await;
+            for _ in 0..2 {
+                control.end("a", crash());
+                pass(&node, millis(50)).await;
+                if upgrades {
+                    supervisor.upgrade(spec().child(idle("c"))).await.unwrap();
+                }
+                pass(&node, seconds(10)).await;
+                // The second restart does not concern it.
+                let child = supervisor.which_child("c").await.unwrap();
+                assert_eq!((child.process.is_some(), child.starts), (true, 2));
+            }
+        });
+    }
 }
 
 #[test]
