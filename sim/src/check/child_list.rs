@@ -28,8 +28,8 @@ struct Child {
     process: Option<ProcessId>,
     /// The record of its latest start.
     started: u64,
-    /// Whether it was asked to stop since then.
-    asked: bool,
+    /// The record at which it was asked to stop since then.
+    asked: Option<u64>,
     /// Whether it ended by itself, which has not been dealt with.
     failed: bool,
 }
@@ -97,7 +97,7 @@ impl ChildList {
             tried: 0,
             process: None,
             started: 0,
-            asked: false,
+            asked: None,
             failed: false,
         };
         self.children.insert(index.min(self.children.len()), child);
@@ -147,7 +147,7 @@ impl ChildList {
         let child = &mut self.children[position];
         child.process = Some(process);
         child.started = index;
-        child.asked = false;
+        child.asked = None;
         child.failed = false;
     }
 
@@ -155,6 +155,7 @@ impl ChildList {
     pub(super) fn ignored(&mut self, id: &Label, report: &mut impl FnMut(&'static str, String)) {
         if let Some(position) = self.position(id) {
             self.start_in_group(position, report);
+            self.children[position].asked = None;
         }
     }
 
@@ -195,7 +196,7 @@ impl ChildList {
             && child.process == Some(process)
         {
             child.process = None;
-            child.failed = !child.asked;
+            child.failed = child.asked.is_none();
         }
     }
 
@@ -241,7 +242,7 @@ impl ChildList {
             }
         }
         self.asked_for_group(position, report);
-        self.children[position].asked = true;
+        self.children[position].asked = Some(index);
     }
 
     fn position(&self, id: &Label) -> Option<usize> {
@@ -311,7 +312,7 @@ impl ChildList {
             Strategy::DependentsForOne => {
                 !child.temporary
                     && child.process.is_none()
-                    && child.asked
+                    && child.asked > Some(group.decided)
                     && child.started < group.decided
             }
         };

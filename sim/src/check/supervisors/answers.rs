@@ -19,6 +19,7 @@ pub(super) struct Step {
     /// `None` for what it was when the call began, and for the start of a process.
     pub(super) event: Option<SupervisionEvent>,
     pub(super) view: View,
+    pub(super) max_children: Option<usize>,
 }
 
 /// A call, and everything that its supervisor did until the answer.
@@ -26,8 +27,6 @@ pub(super) struct Dialogue<'a> {
     pub(super) asked: &'a Call,
     pub(super) steps: &'a [Step],
     pub(super) rules: &'a SupervisorRules,
-    /// The present maximum of children.
-    pub(super) max_children: Option<usize>,
     /// Why the supervisor has ended, if it has.
     pub(super) ended: Option<&'a ExitReason>,
     /// Whether it was killed: it answers nobody from then on, and its end is known later.
@@ -292,7 +291,9 @@ impl Dialogue<'_> {
             id.is_some_and(|id| self.at_some_time(|view| holds(view, id)))
         };
         match refusal {
-            Refusal::Gone => self.killed || self.ended.is_some(),
+            Refusal::Gone => {
+                self.killed || self.ended.is_some() || last.is_some_and(|view| view.stopped)
+            }
             Refusal::Stopping => last.is_some_and(|view| view.stopping) || self.ended.is_some(),
             // When it may come is looked at elsewhere.
             Refusal::TimedOut(_) => true,
@@ -325,10 +326,10 @@ impl Dialogue<'_> {
                 let removed = |event: &SupervisionEvent| matches!(event, SupervisionEvent::ChildRemoved { child, .. } if is_it(child));
                 failed_so || *why == ExitReason::SHUTDOWN && self.happened(removed)
             }
-            Refusal::MaxChildren(max) => {
-                Some(*max) == self.max_children
-                    && self.at_some_time(|view| view.children.len() >= *max)
-            }
+            Refusal::MaxChildren(max) => self
+                .steps
+                .iter()
+                .any(|step| step.max_children == Some(*max) && step.view.children.len() >= *max),
             Refusal::Killed(_) => self.ended == Some(&ExitReason::Killed),
         }
     }

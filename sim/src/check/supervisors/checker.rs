@@ -307,7 +307,6 @@ impl Supervisor {
             asked: &call.asked,
             steps: &self.steps[call.from..],
             rules: &self.rules,
-            max_children: self.max_children,
             ended: self.ended.as_ref(),
             killed: self.killed || self.calls.values().any(kills),
             since: call.record,
@@ -321,6 +320,10 @@ impl Supervisor {
             SupervisorRefusal::TimedOut(limit) | SupervisorRefusal::Killed(limit),
         ) = answer
         {
+            if let SupervisorCall::RestartGroup(_) = call.asked {
+                // It goes on without its caller.
+                self.conduct.group_restarts();
+            }
             let earliest = clocks.earliest(id.node, call.time, record.time, call.limit);
             let reads = matches!(
                 call.asked,
@@ -345,6 +348,7 @@ impl Supervisor {
         self.steps.push(Step {
             event: event.cloned(),
             view: self.view.clone(),
+            max_children: self.max_children,
         });
     }
 
@@ -539,9 +543,19 @@ impl Supervisor {
             let detail = format!("{}: {child} is one more than {max}", self.path);
             findings.violated("no_more_children_than_allowed", detail);
         }
-        if let E::SupervisorReconfigured { .. } = event {
+        if let E::SupervisorReconfigured {
+            intensity, period, ..
+        } = event
+        {
+            // Several callers may be asking.
             let reconfigured = self.calls.values().find_map(|call| {
-                if let SupervisorCall::Reconfigure { max_children, .. } = &call.asked {
+                if let SupervisorCall::Reconfigure {
+                    max_children,
+                    limit,
+                    ..
+                } = &call.asked
+                    && (limit.intensity, limit.period) == (*intensity, *period)
+                {
                     *max_children
                 } else {
                     None

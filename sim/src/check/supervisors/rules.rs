@@ -71,6 +71,13 @@ impl Conduct {
         self.ready.insert(process);
     }
 
+    /// The restart of a group takes children along, whatever they wait for.
+    pub(super) fn group_restarts(&mut self) {
+        for past in self.children.values_mut() {
+            past.due = past.due.map(|(since, _)| (since, Duration::ZERO));
+        }
+    }
+
     /// A process is spawned for a child.
     pub(super) fn spawned(
         &mut self,
@@ -233,10 +240,7 @@ impl Conduct {
         let backoff = own.and_then(|rule| rule.backoff).or(moment.rules.backoff);
         let limit = own.and_then(|rule| rule.limit);
         if !view.dynamic && view.strategy != Strategy::OneForOne {
-            // This one takes the others along, whatever they wait for.
-            for past in self.children.values_mut() {
-                past.due = past.due.map(|(since, _)| (since, Duration::ZERO));
-            }
+            self.group_restarts();
         }
         let is_taken_along = self.children.iter().any(|(other, past)| {
             let group = || along(view, view.strategy, moment.rules, other);

@@ -72,6 +72,8 @@ pub(super) struct View {
     pub(super) auto_shutdown: AutoShutdown,
     pub(super) dynamic: bool,
     pub(super) stopping: bool,
+    /// It has stopped all children and takes no calls; its exit follows.
+    pub(super) stopped: bool,
     /// In the order in which they start.
     pub(super) children: Vec<Child>,
 }
@@ -84,6 +86,7 @@ impl View {
             auto_shutdown: AutoShutdown::Never,
             dynamic: false,
             stopping: false,
+            stopped: false,
             children: Vec::new(),
         }
     }
@@ -119,6 +122,7 @@ impl View {
                 auto_shutdown: *auto_shutdown,
                 dynamic: *dynamic,
                 stopping: false,
+                stopped: false,
                 children: Vec::new(),
             });
         }
@@ -158,7 +162,10 @@ impl View {
                 auto_shutdown,
                 ..
             } => self.reconfigured(*strategy, *auto_shutdown),
-            E::SupervisorStopping { .. } => self.stopping = true,
+            E::SupervisorStopping { .. } => {
+                self.stopping = true;
+                self.end_waits();
+            }
             E::ChildAdded {
                 child,
                 index,
@@ -208,8 +215,8 @@ impl View {
             E::SupervisorStarted { .. }
             | E::ChildStartFailed { .. }
             | E::IntensityExceeded { .. }
-            | E::AutoShutdown { .. }
-            | E::SupervisorStopped { .. } => {}
+            | E::AutoShutdown { .. } => {}
+            E::SupervisorStopped { .. } => self.stopped = true,
         }
     }
 
@@ -222,6 +229,11 @@ impl View {
     fn reconfigured(&mut self, strategy: Strategy, auto_shutdown: AutoShutdown) {
         self.strategy = strategy;
         self.auto_shutdown = auto_shutdown;
+        self.end_waits();
+    }
+
+    /// Restarts that wait may be called off without an event.
+    fn end_waits(&mut self) {
         let waiting = self.children.iter_mut();
         for child in waiting.filter(|child| child.outlook == Outlook::Waits) {
             child.outlook = Outlook::Undecided;
