@@ -42,9 +42,9 @@ struct Arguments {
     /// How many mutants of each domain are run; which ones depends on --draw.
     #[arg(long, default_value_t = 25)]
     each: usize,
-    /// Another number draws other mutants.
-    #[arg(long, default_value_t = 0)]
-    draw: usize,
+    /// Another number draws other mutants; can be repeated.
+    #[arg(long, default_value = "0")]
+    draw: Vec<usize>,
     /// How many seeds of each scenario a mutant may survive.
     #[arg(long, default_value_t = 300)]
     seeds: u64,

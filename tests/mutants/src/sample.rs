@@ -39,10 +39,15 @@ pub(crate) fn drawn<'a>(all: &'a [Mutant], arguments: &Arguments) -> Vec<&'a Mut
     let mut drawn: Vec<_> = if arguments.unreached || !arguments.only.is_empty() {
         all.iter().collect()
     } else {
-        let before = arguments.each.saturating_mul(arguments.draw);
-        let domains = shuffled(all).map(Vec::into_iter);
-        domains
-            .flat_map(|it| it.skip(before).take(arguments.each))
+        let is_drawn = |place: usize| {
+            place
+                .checked_div(arguments.each)
+                .is_some_and(|draw| arguments.draw.contains(&draw))
+        };
+        let places = shuffled(all).flat_map(|domain| domain.into_iter().enumerate());
+        places
+            .filter(|(place, _)| is_drawn(*place))
+            .map(|(_, mutant)| mutant)
             .collect()
     };
     drawn.retain(|mutant| is_selected(mutant, arguments));
