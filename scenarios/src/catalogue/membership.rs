@@ -179,7 +179,9 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
         .child(membership.child_spec(DRIVER));
     let mut stranger = None;
     if plan.seed.is_multiple_of(4) {
+        // Its departure would be announced like that of the other one.
         let alone = MembershipConfig::fast(format!("alone{}", node.runtime().node()))
+            .leaves_at_shutdown(false)
             .port(Port(1_234))
             .seeds(plan.topology.ids());
         let other = Membership::new(node.runtime(), alone)?;

@@ -262,6 +262,8 @@ impl Actor {
         match how {
             "link" => {
                 self.context.link(other);
+                // A link to a process that has ended is an exit signal.
+                self.is_ending |= !self.traps && !self.context.node().is_alive(other);
                 self.note(&SignalNote::Links { process, other });
             }
             "unlink" => {

@@ -8,7 +8,7 @@ use steadfast_sim::trace::{Record, RunEvent, TraceEvent};
 const PREFIX: &str = "expected: ";
 
 /// Since this was last said of it, `event` was announced so often: `reported ERROR`,
-/// `dropped ERROR` or `settled HOW`.
+/// `dropped ERROR` or `settled HOW`. The beginning of an error will do.
 pub(super) fn expect_announced(world: &World, count: usize, event: &str) {
     world.note(format!("{PREFIX}{count} {event}"));
 }
@@ -37,7 +37,10 @@ impl Checker for ExpectedFailures {
             && let Some(note) = text.strip_prefix(PREFIX)
             && let Some((expected, event)) = note.split_once(' ')
         {
-            let count = self.0.extract_if(.., |seen| seen == event).count();
+            let count = self
+                .0
+                .extract_if(.., |seen| seen.starts_with(event))
+                .count();
             if expected.parse() != Ok(count) {
                 let detail = format!("{count} times, expected {expected}: {event}");
                 findings.violated("failures_are_announced", detail);

@@ -4,6 +4,7 @@
 //! Under random faults nearly every error and delay is allowed. Here a fault is an operation, so
 //! that exactly one result is right. A run takes a few milliseconds.
 
+mod adapter;
 mod barriers;
 mod boot;
 mod expected_failures;
@@ -15,6 +16,8 @@ mod mailboxes;
 mod membership;
 mod polled;
 mod raft;
+mod raft_start;
+mod registry;
 mod requests;
 mod state_machine;
 mod store_restarts;
@@ -24,8 +27,9 @@ use std::sync::Arc;
 
 use steadfast_sim::Scenario;
 
-pub(crate) fn scenarios() -> [Arc<dyn Scenario>; 11] {
+pub(crate) fn scenarios() -> [Arc<dyn Scenario>; 14] {
     [
+        adapter::scenario(),
         failures::scenario(),
         mailboxes::scenario(),
         requests::scenario(),
@@ -34,7 +38,9 @@ pub(crate) fn scenarios() -> [Arc<dyn Scenario>; 11] {
         membership::scenario(),
         state_machine::scenario(),
         store_restarts::scenario(),
+        raft_start::scenario(),
         raft::scenario(),
+        registry::scenario(),
         locks::scenario(),
         barriers::scenario(),
     ]

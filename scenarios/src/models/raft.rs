@@ -296,6 +296,15 @@ impl Model<'_> {
                 if action == "remove" {
                     other.raft.remove_node(member.id, LIMIT).await?;
                     self.world.sleep(ms(1_000)).await;
+                    self.write(&member, 1, LIMIT).await?;
+                    // It hears of no election, and must find a new leader by asking.
+                    let third = self.members[(place + 2) % 3].clone();
+                    let (from, to) = match other.status()?.leader == Some(other.id) {
+                        true => (&other, &third),
+                        false => (&third, &other),
+                    };
+                    from.raft.transfer_lead(to.id, LIMIT).await?;
+                    self.write(&member, 1, LIMIT).await?;
                     let status = other.status()?;
                     expect_eq(
                         "voters, learners",

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use steadfast::process::Context;
 use steadfast::runtime::NodeId;
 use steadfast::store::{
-    KeyRange, LocalOptions, LocalStore, RaftOptions, RaftStore, ReadError, Store, Unavailable,
-    WatchError,
+    KeyRange, LeaseError, LocalOptions, LocalStore, RaftOptions, RaftStore, ReadError, Store,
+    Unavailable, WatchError,
 };
 use steadfast::supervision::SupervisorRef;
 use steadfast_sim::{Scenario, World};
 
 use super::fixture::{
-    Checked, LONG, Workload, builder, expect_eq, expect_matches, ms, operations, promptly,
+    Checked, LONG, Workload, builder, expect_eq, expect_matches, kill, ms, operations, promptly,
     supervise, unknown,
 };
 use super::polled::Polled;
@@ -23,7 +23,7 @@ const WATCHES_MAX: usize = 2;
 const WORKLOAD: Workload = Workload {
     nodes: 1,
     operations: 6,
-    actions: &["restart", "restart", "stop", "watch"],
+    actions: &["restart", "restart", "stop", "kill", "watch", "expire"],
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
@@ -55,6 +55,22 @@ async fn run(world: World, context: Context) -> Checked {
                 expect_matches!("a watch of a stopped store", next.output(), Some(Err(_)))?;
                 expect_stopped(&world, &store, 1_100).await?;
                 top.restart_child("store").await?;
+            }
+            "kill" => {
+                // Long after the time that an earlier stop has given the store to come back.
+                world.sleep(ms(1_100)).await;
+                kill(context.node(), &top, "store").await?;
+                store.get("key").await?;
+            }
+            "expire" => {
+                let lease = store.grant(ms(200)).await?.lease;
+                context.sleep(store.lease(lease).await?.remaining).await;
+                let renewed = store.keep_alive(lease).await;
+                expect_eq(
+                    "a renewal at the deadline",
+                    renewed,
+                    Err(LeaseError::NotFound { lease }),
+                )?;
             }
             "watch" => watch(&store).await?,
             other => unknown(other)?,

@@ -10,7 +10,7 @@ use steadfast::supervision::tasks::{
 };
 use steadfast::supervision::{
     Backoff, ChildKind, ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisor,
-    DynamicSupervisorSpec, RestartChildError, ShutdownPolicy, StartChildError, StartError,
+    DynamicSupervisorSpec, Restart, RestartChildError, ShutdownPolicy, StartChildError, StartError,
     Strategy, Supervisor, SupervisorCallError, SupervisorSpec,
 };
 use steadfast_sim::{Scenario, World};
@@ -29,6 +29,7 @@ const WORKLOAD: Workload = Workload {
         "back_off",
         "fail_start",
         "kind",
+        "peers",
         "call_up",
         "pool",
         "task_limit",
@@ -52,6 +53,7 @@ async fn run(world: World, context: Context) -> Checked {
         match action {
             "back_off" => back_off(&world, &context, draw).await?,
             "fail_start" => fail_start(&context, draw).await?,
+            "peers" => peers(&world, &context).await?,
             "kind" => kind(&world, &context).await?,
             "call_up" => call_up(&world, &context, draw).await?,
             "pool" => pool(&world, &context, draw).await?,
@@ -192,6 +194,31 @@ async fn kind(world: &World, context: &Context) -> Checked {
     let begun = world.time();
     drop(top.stop(LONG).await?);
     expect_eq("seconds to stop", (world.time() - begun).as_secs(), 20)
+}
+
+/// A child is told which of its peers has ended, and how.
+async fn peers(world: &World, context: &Context) -> Checked {
+    let (address, mut signals) = context.mailbox(1, FullPolicy::DropNewest);
+    let listener = ChildSpec::worker("listener", move |context: Context| {
+        let address = address.clone();
+        async move { address.try_send(context.signal().await) }
+    });
+    let top = supervise(context.node(), idle("first").restart(Restart::Temporary)).await?;
+    top.start_child(listener.trap_exit(true).peers(["first"]))
+        .await?;
+    let from = top.which_child("first").await?.process;
+    kill(context.node(), &top, "first").await?;
+    let signal = promptly(world, "the signal of a peer", ms(5), signals.receive()).await?;
+    expect_eq(
+        "the signal of a peer",
+        signal,
+        Some(Signal::Exit {
+            from,
+            reason: ExitReason::Killed,
+            linked: true,
+        }),
+    )?;
+    Ok(top.stop(LONG).await.map(drop)?)
 }
 
 /// A child that changes its supervisor is refused while its start is awaited, and only then.

@@ -193,11 +193,19 @@ impl Player {
     /// Clears a scope and opens it again. No other scope is touched.
     pub(super) async fn clear(&self) {
         use steadfast::registry::Keys;
-        let count = |scope| self.registry().count(scope, &Query::all());
+        // A replicated backend first completes the snapshots of other nodes that it is taking in.
+        let is_replicated = self.registry().backend_kind() == "replicated";
+        let count = |scope| {
+            let entries = self.registry().list(scope)?;
+            let certain = entries
+                .iter()
+                .filter(|it| !is_replicated || it.process.node == self.id().node);
+            Ok::<_, RegistryError>(certain.count())
+        };
         let before = (count(TEST), count(TESTS), count(SERVICES));
         let cleared = self.registry().close_scope(TEST).await;
         if let (Ok(held), Ok(gone)) = (&before.0, &cleared)
-            && held != gone
+            && (gone < held || gone > held && !is_replicated)
         {
             let detail = format!("{held} registrations, {gone} went");
             self.failed("a clear takes everything", detail);
