@@ -71,12 +71,14 @@ impl<T: Clone + Send + 'static> Handles<T> {
 
 /// Whether the core cannot elect a leader of its replicated store: a node that nobody had
 /// reached since the others founded it has no data, and does not vote before it gets some from
-/// a leader. The core is no more than a majority.
+/// a leader; nor does one that crashed just after it got its first snapshot.
+/// The core is no more than a majority.
 fn lacks_voters(world: &World) -> bool {
     let stores = world.board::<Handles<RaftStore<SimRuntime>>>();
     let stores = stores.lock();
     let core = world.core();
     let status = || core.iter().filter_map(|node| stores.get(node)?.1.status());
     status().any(|status| status.cluster.is_some())
-        && status().any(|status| status.cluster.is_none() && status.last_index.is_none())
+        && status()
+            .any(|status| status.cluster.is_none() && status.last_index <= status.snapshot_index)
 }

@@ -34,7 +34,9 @@ async fn can_be_won(coordinator: Coordinator<SimRuntime>) -> bool {
         return false;
     };
     let election = Election::new(&session, ELECTION);
-    let elected = election.campaign("last", LAST).await.is_ok();
+    // Observers expect a leader to say its session.
+    let value = format!("{} last", session.id().0);
+    let elected = election.campaign(value, LAST).await.is_ok();
     // Unconfirmed: the run is over.
     drop(session.close().await);
     elected

@@ -9,7 +9,7 @@ use steadfast::Label;
 use steadfast::process::{Context, Node, ProcessId};
 use steadfast::registry::consistent::{Consistent, ConsistentConfig, OnLoss};
 use steadfast::registry::{Keys, Registration, Registry, RegistryError, Removal};
-use steadfast::runtime::{Clock as _, Entropy as _, Incarnation, NodeId};
+use steadfast::runtime::{Clock as _, Entropy as _, Identity as _, Incarnation, NodeId};
 use steadfast::store::{Limits, RaftOptions, RaftStore};
 use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 use steadfast_sim::check::linearizability::{Linearizable, Register};
@@ -104,6 +104,23 @@ impl LockClient {
     }
 }
 
+fn names() -> Vec<Label> {
+    (0..NAMES).map(|name| format!("n{name}").into()).collect()
+}
+
+/// What this node held before it crashed may go from here on.
+fn record_releases(runtime: &SimRuntime) {
+    let (recorder, node) = (HistoryRecorder::of_node(runtime, HISTORY), runtime.node());
+    for before in 1..runtime.incarnation().0 {
+        for name in names() {
+            let change: Value = (holder(node, Incarnation(before)), Value::Null).into();
+            recorder
+                .invoke(node.to_string(), "cas", Some(name.as_str()), change)
+                .unknown();
+        }
+    }
+}
+
 async fn play(context: Context<SimRuntime>, registry: Registry<SimRuntime>) {
     let id = context.id();
     let runtime = context.runtime();
@@ -113,14 +130,7 @@ async fn play(context: Context<SimRuntime>, registry: Registry<SimRuntime>) {
         recorder: HistoryRecorder::of_node(runtime, HISTORY),
         held: BTreeSet::new(),
     };
-    let names: Vec<Label> = (0..NAMES).map(|name| format!("n{name}").into()).collect();
-    // What this node held before it crashed may go from here on.
-    for before in 1..id.incarnation.0 {
-        let before = holder(id.node, Incarnation(before));
-        for name in &names {
-            client.asks(name, before.clone(), Value::Null).unknown();
-        }
-    }
+    let names = names();
     let mut draw = runtime.stream(&format!("player {}", id.node));
     loop {
         let pause = Duration::from_millis(1 + draw.below(PAUSE_MAX));
@@ -170,6 +180,7 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     let top = Supervisor::start(&node, "top", spec).await?;
     Handles::offer(runtime, raft);
     Handles::offer(runtime, registry.clone());
+    record_releases(runtime);
     // It has no session before a majority is there.
     let backend = backend.ok_or("it was made")?;
     let session = || backend.child_spec("session", store.clone());

@@ -124,6 +124,8 @@ async fn run(world: World) -> Checked {
                 first.store().put("key", ""),
             )
             .await??;
+            // The leader checks its quorum meanwhile.
+            world.sleep(ms(1_000)).await;
         }
         "majority" => {
             let first = voter(1)?;

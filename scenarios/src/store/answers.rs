@@ -237,6 +237,12 @@ impl StoreAnswers {
             }
             Call::Read(_) | Call::Compact(_) | Call::Watch(..) => None,
         };
+        // A revocation that is under way may end a lease that was granted after it was asked for.
+        for other in self.open.values() {
+            if let Call::Revoke(lease) = other.what {
+                self.leases.revoke(lease);
+            }
+        }
         if let Some(wrong) = wrong {
             findings.violated("leases_last", wrong);
         }
@@ -555,7 +561,13 @@ impl StoreAnswers {
         let Some(bounds) = self.bounds.clone() else {
             return;
         };
-        for (revision, (changes, at)) in &self.told {
+        // A deletion can have several causes, and must not use up the only one of a put.
+        let mut told = Vec::from_iter(&self.told);
+        told.retain(|(revision, _)| self.ends.get(revision) != Some(&false));
+        told.sort_by_key(|(_, (changes, _))| {
+            !changes.iter().any(|it| matches!(it, Change::Put { .. }))
+        });
+        for (revision, (changes, at)) in told {
             let before = self.rows.get(&(revision - 1));
             let Some(before) = before.filter(|_| !self.causes.contains_key(revision)) else {
                 continue;
@@ -578,16 +590,12 @@ impl StoreAnswers {
                 self.open.remove(&call);
                 continue;
             }
-            match self.ends.get(revision) {
-                Some(false) => {}
-                Some(true) => {
-                    let detail = format!("a lease ended early in {revision}: {changes:?}");
-                    findings.violated("leases_last", detail);
-                }
-                None => {
-                    let detail = format!("nobody asked for revision {revision}: {changes:?}");
-                    findings.violated("every_change_was_asked_for", detail);
-                }
+            if self.ends.contains_key(revision) {
+                let detail = format!("a lease ended early in {revision}: {changes:?}");
+                findings.violated("leases_last", detail);
+            } else {
+                let detail = format!("nobody asked for revision {revision}: {changes:?}");
+                findings.violated("every_change_was_asked_for", detail);
             }
         }
     }

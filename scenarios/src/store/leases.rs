@@ -129,7 +129,10 @@ impl Leases {
                 || self.was_gone(*lease, asked))
             .then(|| format!("lease {lease} is said to exist, {wanted:?} was asked for")),
             Told::Refused(Refusal::TooManyLeases(most)) => {
-                let possible = self.known.values().filter(|lease| lease.gone.is_none());
+                let possible = self
+                    .known
+                    .values()
+                    .filter(|lease| lease.gone.is_none_or(|gone| gone >= asked));
                 let possible = possible.count() + uncertain;
                 (*most != bounds.leases || possible < *most)
                     .then(|| format!("{most} leases are too many, and there are {possible}"))
