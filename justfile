@@ -29,7 +29,7 @@ sweep seeds="0..2000" *args:
 replay *args:
     cargo run --release -- replay {{args}}
 
-# Plant errors in the library, one at a time, and see which of them the scenarios find.
+# Plant errors in the library and see which of them the scenarios find.
 mutants *args:
     cargo run -p steadfast-mutants -- {{args}}
 
