@@ -368,7 +368,7 @@ fn boot_on_stalled_disk(until: u64, always_fails: bool) -> Run {
     let script = script().boot(move |node, _| async move {
         let runtime = node.runtime();
         runtime.sleep(ms(10)).await;
-        timeout(runtime, ms(100), runtime.read(&file("log"))).await??;
+        timeout(runtime, ms(100), runtime.list("")).await??;
         match always_fails && runtime.node() == NodeId(1) {
             true => Err("broken".into()),
             false => Ok(()),
