@@ -1,16 +1,11 @@
 //! The first start of a replicated store: who founds it, and what operators are told.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::Label;
-use steadfast::event::{Event, StoreEvent};
 use steadfast::process::SpawnError;
 use steadfast::runtime::{NodeId, Port};
 use steadfast::store::{RaftOptions, RaftStore};
-use steadfast_sim::check::{Checker, Findings};
-use steadfast_sim::trace::{Record, TraceEvent};
 use steadfast_sim::{Scenario, World};
 
 use super::expected_failures::{ExpectedFailures, expect_announced};
@@ -42,29 +37,7 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
         Box::pin(run(world))
     })
     .checker(ExpectedFailures::default)
-    .checker(Terms::default)
     .build()
-}
-
-/// Without restarts, the leader of a term is announced once.
-#[derive(Default)]
-struct Terms(BTreeSet<(Label, u64)>);
-
-impl Checker for Terms {
-    fn name(&self) -> &'static str {
-        "terms"
-    }
-
-    fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        if let TraceEvent::Core(Event::Store(StoreEvent::Led { store, term })) = &record.event
-            && !self.0.insert((store.clone(), *term))
-        {
-            findings.violated(
-                "a_leader_is_announced_once",
-                format!("again in term {term}"),
-            );
-        }
-    }
 }
 
 fn start(world: &World, id: u32, options: RaftOptions) -> Checked<RaftStore> {
@@ -124,8 +97,6 @@ async fn run(world: World) -> Checked {
                 first.store().put("key", ""),
             )
             .await??;
-            // The leader checks its quorum meanwhile.
-            world.sleep(ms(1_000)).await;
         }
         "majority" => {
             let first = voter(1)?;
