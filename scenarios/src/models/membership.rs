@@ -12,7 +12,7 @@ use steadfast::supervision::SupervisorRef;
 use steadfast_sim::check::{Checker as _, Membership as MembershipChecker};
 use steadfast_sim::{Scenario, World};
 
-use super::expected_failures::{ExpectedFailures, expect_announced};
+use super::expected_events::{ExpectedEvents, expect_announced};
 use super::fixture::{
     Checked, LONG, Workload, builder, expect_eq, expect_matches, kill, ms, node, operations,
     promptly, standard_except, supervise, unknown,
@@ -49,7 +49,7 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
     })
     // It knows one cluster for each node, and each operation here has its own.
     .checkers(|| standard_except(&[MembershipChecker::new().name()]))
-    .checker(ExpectedFailures::default)
+    .checker(ExpectedEvents::default)
     .build()
 }
 

@@ -7,7 +7,7 @@
 mod adapter;
 mod barriers;
 mod boot;
-mod expected_failures;
+mod expected_events;
 mod failures;
 mod faulty_store;
 mod fixture;

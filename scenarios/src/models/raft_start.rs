@@ -8,7 +8,7 @@ use steadfast::runtime::{NodeId, Port};
 use steadfast::store::{RaftOptions, RaftStore};
 use steadfast_sim::{Scenario, World};
 
-use super::expected_failures::{ExpectedFailures, expect_announced};
+use super::expected_events::{ExpectedEvents, expect_announced};
 use super::fixture::{
     Checked, Workload, builder, expect_eq, expect_matches, ms, node, operations, promptly, unknown,
 };
@@ -36,7 +36,7 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
     builder("raft_start_model", story, WORKLOAD, |world, _| {
         Box::pin(run(world))
     })
-    .checker(ExpectedFailures::default)
+    .checker(ExpectedEvents::default)
     .build()
 }
 

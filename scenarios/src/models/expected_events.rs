@@ -14,11 +14,11 @@ pub(super) fn expect_announced(world: &World, count: usize, event: &str) {
 }
 
 #[derive(Default)]
-pub(super) struct ExpectedFailures(Vec<String>);
+pub(super) struct ExpectedEvents(Vec<String>);
 
-impl Checker for ExpectedFailures {
+impl Checker for ExpectedEvents {
     fn name(&self) -> &'static str {
-        "expected_failures"
+        "expected_events"
     }
 
     fn reads_traffic(&self) -> bool {
