@@ -15,7 +15,7 @@ use super::queue::PlaceKeys;
 use super::retry_until_known::RetryUntilKnown;
 use super::session::{Hold, HoldEnd, SessionState};
 use super::withdrawal::{Slot, Withdrawal};
-use crate::runtime::{BoxFuture, timeout};
+use crate::runtime::{BoxFuture, Clock as _, Timestamp, timeout};
 use crate::store::{
     Change, Compare, Entry, Key, KeyRange, Operand, Operation, Read, Relation, Revision,
     TransactError, Transacted, Transaction, Unavailable, WatchError,
@@ -268,6 +268,7 @@ impl Held {
     ) -> Result<Changed, TransactError> {
         let (value, session) = (encode(permits, payload), self.session.id());
         let keys = || self.places.iter().map(|place| &place.key);
+        let begun = self.session.runtime().now();
         loop {
             let written = Revision(self.written.load(Ordering::Acquire));
             let mut compares = self.still_held();
@@ -275,7 +276,7 @@ impl Held {
             let put = Transaction::when(compares)
                 .then(keys().map(|key| Operation::put_leased(key, &value, session)))
                 .otherwise(keys().map(Operation::read));
-            let (done, in_doubt) = match self.transact(put, doing).await? {
+            let (done, in_doubt) = match self.transact(put, doing, begun).await? {
                 Ok(answer) => answer,
                 Err(end) => return Ok(Changed::SessionEnded(end)),
             };
@@ -306,24 +307,28 @@ impl Held {
         change: Transaction,
         doing: &'static str,
     ) -> Result<Changed, TransactError> {
-        Ok(match self.transact(change, doing).await? {
+        let begun = self.session.runtime().now();
+        Ok(match self.transact(change, doing, begun).await? {
             Ok((done, _)) if done.succeeded => Changed::Done,
             Ok((_, in_doubt)) => Changed::NotHeld { in_doubt },
             Err(end) => Changed::SessionEnded(end),
         })
     }
 
-    /// The store's answer, and whether an earlier attempt may have taken effect.
+    /// The store's answer, and whether an earlier attempt may have taken effect. The store's time
+    /// limit counts from `begun`.
     async fn transact(
         &self,
         change: Transaction,
         doing: &'static str,
+        begun: Timestamp,
     ) -> Result<Result<(Transacted, bool), SessionEnd>, TransactError> {
         let session = &self.session;
         let limit = session.store().limit();
         let (mut retry, mut patience) = (RetryUntilKnown::default(), Patience::new());
         let changing = retry.transact(session, &mut patience, change, doing);
-        let changing = timeout(session.runtime(), limit, changing);
+        let rest = limit.saturating_sub(session.runtime().now().since(begun));
+        let changing = timeout(session.runtime(), rest, changing);
         match session.unless_ended(changing).await {
             Err(end) => Ok(Err(end)),
             Ok(Ok(Ok(done))) => Ok(Ok((done, retry.in_doubt))),

@@ -12,7 +12,7 @@ use super::session::{SessionState, watch_sessions};
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason};
 use crate::store::{
-    Compare, Key, KeyRange, Operand, Operation, Relation, TransactError, Transaction,
+    Compare, Key, KeyRange, LeaseId, Operand, Operation, Relation, TransactError, Transaction,
 };
 use crate::types::FencingToken;
 
@@ -100,6 +100,13 @@ impl Withdrawals {
             done
         };
         drop(done);
+    }
+
+    /// Whether a place that may be under this session is still to be removed.
+    pub(super) fn is_pending(&self, session: LeaseId, key: &Key) -> bool {
+        let state = self.lock();
+        let mut all = state.queues.iter().flatten();
+        all.any(|it| it.session.id() == session && it.keys.contains(key))
     }
 
     fn push(&self, withdrawal: Withdrawal) {
@@ -202,12 +209,15 @@ async fn delete(session: &SessionState, withdrawal: &Withdrawal) -> bool {
         // A place may have been taken over by another session.
         let own = Operand::Lease(Some(session.id()));
         let own = Compare::new(KeyRange::key(key), Relation::Equal, own);
-        let mut compares = vec![own];
-        compares.extend(
-            withdrawal
-                .token
-                .map(|token| Compare::create_revision(key, token.0)),
-        );
+
+        let compares = [
+            own,
+            match withdrawal.token {
+                Some(token) => Compare::create_revision(key, token.0),
+                // A late copy of this request must leave alone what the session resumes afterwards.
+                None => session.unchanged_since_fence(key),
+            },
+        ];
         let delete = Transaction::when(compares).then([Operation::delete(key)]);
         loop {
             match session.store().transact(delete.clone()).await {

@@ -1,6 +1,7 @@
 //! Moving a saved leadership to another session.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::leader::LeaderRecord;
 use crate::coordination::error::QueueError;
@@ -18,6 +19,8 @@ use crate::runtime::{Clock as _, timeout};
 use crate::store::{
     Compare, KeyRange, Operation, Reading, Revision, TransactError, Transacted, Transaction, Value,
 };
+
+const REMOVAL_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// A saved leadership, and the session that it is to be under.
 pub(super) struct Resume<'a> {
@@ -42,7 +45,8 @@ impl Resume<'_> {
         let withdrawal = Withdrawal {
             session: session.clone(),
             keys: vec![key.clone()],
-            token: Some(term),
+            // A request to move it may be under way.
+            token: None,
             resource: resource.clone(),
         };
         let mut removal = Removal::new(slot, withdrawal);
@@ -83,6 +87,10 @@ impl Resume<'_> {
         let mut patience = Patience::new();
         let (term, key) = (self.record.term, &self.record.key);
         let value = encode(PermitRequest::ALL_OF_ONE, &self.value);
+        // The removal after an earlier call would also remove what this one takes.
+        while session.withdrawals().is_pending(session.id(), key) {
+            session.runtime().sleep(REMOVAL_POLL_INTERVAL).await;
+        }
         let mut written = term.0;
         loop {
             // A copy of the request that arrives late must not undo what has happened since.

@@ -23,8 +23,8 @@ use crate::failure::Severity;
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, Timestamp};
 use crate::store::{
-    Compare, Key, LeaseEnd, LeaseError, LeaseHandle, LeaseId, LeaseState, Operation, Revision,
-    Store, TransactError, Transaction, Value,
+    Compare, Key, KeyRange, LeaseEnd, LeaseError, LeaseHandle, LeaseId, LeaseState, Operand,
+    Operation, Relation, Revision, Store, TransactError, Transaction, Value,
 };
 use crate::types::{LossCause, SessionEnd};
 
@@ -321,6 +321,16 @@ impl SessionState {
     pub(in crate::coordination) fn fence(&self) -> Compare {
         let revision = Revision(self.fence_revision.load(Ordering::Acquire));
         Compare::mod_revision(&self.fence, revision)
+    }
+
+    /// A comparison that succeeds if a key was last changed before the fence was raised.
+    pub(in crate::coordination) fn unchanged_since_fence(&self, key: &Key) -> Compare {
+        let revision = Revision(self.fence_revision.load(Ordering::Acquire));
+        Compare::new(
+            KeyRange::key(key),
+            Relation::Less,
+            Operand::ModRevision(revision),
+        )
     }
 
     /// The key that it compares.
