@@ -126,7 +126,7 @@ impl<R: Runtime> Membership<R> {
     }
 
     /// Joins the cluster through a node, as through a seed. A node that has left takes part
-    /// again. Does not wait.
+    /// again; one that is leaving does so when it has left. Does not wait.
     ///
     /// # Errors
     ///

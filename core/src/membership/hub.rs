@@ -30,8 +30,8 @@ enum Stage {
     Absent,
     /// It takes part.
     Running,
-    /// It has left; whether anyone has acknowledged that.
-    Departed { answered: bool },
+    /// It has left.
+    Departed,
 }
 
 /// What users have asked for and the driver has not yet taken up.
@@ -50,6 +50,8 @@ struct State {
     driver: Option<Waker>,
     /// Whether a driver has been asked to leave, and still runs.
     leaving: bool,
+    /// How the last leave ended, for callers who look when the node has joined again.
+    left: Result<(), LeaveError>,
     leavers: Vec<Waker>,
     queues: BTreeMap<u64, Queue>,
     subscriptions: u64,
@@ -74,6 +76,7 @@ impl Hub {
             wishes: Wishes::default(),
             driver: None,
             leaving: false,
+            left: Err(LeaveError::NotRunning),
             leavers: Vec::new(),
             queues: BTreeMap::new(),
             subscriptions: 0,
@@ -114,7 +117,7 @@ impl Hub {
     }
 
     pub(super) fn has_departed(&self) -> bool {
-        matches!(self.state().stage, Stage::Departed { .. })
+        self.state().stage == Stage::Departed
     }
 
     pub(super) fn counts(&self) -> MembershipCounts {
@@ -136,7 +139,7 @@ impl Hub {
         context: &Context,
     ) -> Result<(Identity, Vec<foca::Member<Identity>>), Identity> {
         let mut state = self.state();
-        if let Stage::Departed { .. } = state.stage {
+        if state.stage == Stage::Departed {
             return Err(self.identity(state.generation.unwrap_or(0)));
         }
         state.stage = Stage::Running;
@@ -183,7 +186,8 @@ impl Hub {
         let mut wakers = Vec::new();
         {
             let mut state = self.state();
-            state.stage = Stage::Departed { answered };
+            state.stage = Stage::Departed;
+            state.left = answered.then_some(()).ok_or(LeaveError::Unanswered);
             state.wishes.leave = false;
             state.leaving = false;
             state.roster.clear();
@@ -240,11 +244,15 @@ impl Hub {
     fn wish_to_leave(&self) {
         let driver = {
             let mut state = self.state();
+            if state.stage != Stage::Absent {
+                state.wishes.join.clear();
+            }
             if state.stage != Stage::Running {
                 return;
             }
             state.wishes.leave = true;
             state.leaving = true;
+            state.left = Err(LeaveError::NotRunning);
             state.driver.take()
         };
         driver.into_iter().for_each(Waker::wake);
@@ -266,9 +274,8 @@ impl Hub {
         let mut state = self.state();
         match state.stage {
             Stage::Absent => Poll::Ready(Err(LeaveError::NotRunning)),
-            Stage::Departed { answered: true } => Poll::Ready(Ok(())),
-            Stage::Departed { answered: false } => Poll::Ready(Err(LeaveError::Unanswered)),
-            Stage::Running if !state.leaving => Poll::Ready(Err(LeaveError::NotRunning)),
+            Stage::Departed => Poll::Ready(state.left),
+            Stage::Running if !state.leaving => Poll::Ready(state.left),
             Stage::Running => {
                 if !state.leavers.iter().any(|known| known.will_wake(waker)) {
                     state.leavers.push(waker.clone());
@@ -281,7 +288,14 @@ impl Hub {
     /// What users wish, for the driver.
     pub(super) fn poll_wishes(&self, waker: &Waker) -> Poll<Wishes> {
         let mut state = self.state();
-        if state.wishes.leave || !state.wishes.join.is_empty() {
+        if std::mem::take(&mut state.wishes.leave) {
+            return Poll::Ready(Wishes {
+                leave: true,
+                join: BTreeSet::new(),
+            });
+        }
+        // A join waits for the end of a leave.
+        if !state.leaving && !state.wishes.join.is_empty() {
             return Poll::Ready(std::mem::take(&mut state.wishes));
         }
         match &state.driver {
