@@ -91,7 +91,8 @@ impl<F: Clone> ChildLifecycle<F> {
         let started = self.children.state(key).and_then(State::process).is_some();
         let retained = policy.restart != Restart::Temporary || !started;
         let factory = retained.then_some(factory);
-        self.children.respecify(key, policy, factory);
+        let is_held = decision::waits_for_dependency(&self.children, key);
+        self.children.respecify(key, policy, factory, is_held);
     }
 
     /// Removes a child that has no process.

@@ -56,6 +56,12 @@ pub(super) fn held<F>(
         .collect()
 }
 
+/// Whether a child is stopped while one that it depends on waits for its restart.
+pub(super) fn waits_for_dependency<F>(children: &Children<F>, key: ChildKey) -> bool {
+    children.state(key) == Some(&State::Stopped)
+        && held(Strategy::DependentsForOne, children, &[]).contains(&key)
+}
+
 /// The child and those that depend on it, directly or through others.
 fn dependents<F>(children: &Children<F>, failed: ChildKey) -> Vec<ChildKey> {
     let mut labels = BTreeSet::new();

@@ -219,13 +219,20 @@ impl<F> Children<F> {
         key
     }
 
-    /// Gives a child another spec with the same id.
-    pub(super) fn respecify(&mut self, key: ChildKey, policy: ChildPolicy, factory: Option<F>) {
+    /// Gives a child another spec with the same id. `is_held` says that it is stopped until a
+    /// dependency is restarted.
+    pub(super) fn respecify(
+        &mut self,
+        key: ChildKey,
+        policy: ChildPolicy,
+        factory: Option<F>,
+        is_held: bool,
+    ) {
         if let Some(child) = self.entries.get_mut(&key) {
             self.supervisors -= usize::from(child.policy.kind == ChildKind::Supervisor);
             self.supervisors += usize::from(policy.kind == ChildKind::Supervisor);
             let former = std::mem::replace(&mut child.policy, policy).dependencies;
-            if child.state == State::Stopped {
+            if is_held {
                 child.former_dependencies.extend(former);
             }
             child.factory = factory;
