@@ -1,9 +1,12 @@
 //! What core offers to adapters of runtimes, in ways that the simulator does not use it.
 
+use std::collections::BTreeSet;
 use std::future::pending;
 use std::sync::Arc;
 
-use steadfast::runtime::{FileName, Inbox, Message, NodeId, Offer, TaskEnd, supervised_task};
+use steadfast::runtime::{
+    EntropyStream, FileName, Inbox, Message, NodeId, Offer, TaskEnd, supervised_task,
+};
 use steadfast_sim::{Scenario, World};
 
 use super::fixture::{Checked, Workload, builder, expect_eq, operations, unknown};
@@ -13,7 +16,7 @@ use crate::draw::Draw;
 const WORKLOAD: Workload = Workload {
     nodes: 1,
     operations: 20,
-    actions: &["inbox", "task", "file_name"],
+    actions: &["inbox", "task", "file_name", "shuffle"],
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
@@ -29,6 +32,7 @@ fn run(world: &World) -> Checked {
         "inbox" => inbox(&mut draw),
         "task" => task(&mut draw),
         "file_name" => file_name(&mut draw),
+        "shuffle" => shuffle(&mut draw),
         other => unknown(other),
     })
 }
@@ -111,5 +115,20 @@ fn file_name(draw: &mut Draw) -> Checked {
         &format!("a file name is valid: {name}"),
         FileName::new(name).is_ok(),
         is_valid,
+    )
+}
+
+/// Every order comes up.
+fn shuffle(draw: &mut Draw) -> Checked {
+    let mut stream = EntropyStream::from_seed([draw.between(0, 255) as u8; 32]);
+    let orders = (0..200).map(|_| {
+        let mut items = [1, 2, 3];
+        stream.shuffle(&mut items);
+        items
+    });
+    expect_eq(
+        "orders of three items",
+        BTreeSet::from_iter(orders).len(),
+        6,
     )
 }

@@ -12,6 +12,7 @@ use steadfast::process::Context;
 use steadfast::store::Value;
 use steadfast_sim::{Scenario, World};
 
+use super::expected_events::expect_counts;
 use super::faulty_store::FaultyStore;
 use super::fixture::{
     Checked, LONG, Workload, builder, expect_eq, expect_matches, ms, operations, unknown,
@@ -56,6 +57,10 @@ struct Model {
 }
 
 impl Model {
+    fn expect_events(&self, counts: &[(&str, usize)]) {
+        expect_counts(&self.world, "coordination.barrier", counts);
+    }
+
     /// The results of those calls that end soon.
     async fn settle<T>(&self, calls: &mut [Polled<'_, T>]) -> Checked<Vec<T>> {
         let mut ended = Vec::new();
@@ -114,7 +119,9 @@ impl Model {
             "an opened barrier",
             self.settle(&mut waiting).await?,
             vec![Ok(())],
-        )
+        )?;
+        self.expect_events(&[("held", 1), ("lifted", 1), ("passed", 2), ("errors", 2)]);
+        Ok(())
     }
 
     async fn double_barrier(&self, draw: &mut Draw) -> Checked {
@@ -137,7 +144,14 @@ impl Model {
         let extra = all[3].enter(SETTLED).await;
         expect_matches!("one too many", extra, Err(BarrierError::TooMany { .. }))?;
         let leaving = inside.into_iter().map(|it| it.leave(LONG)).collect();
-        self.together(leaving, draw).await.map(drop)
+        let count = self.together(leaving, draw).await?.len();
+        self.expect_events(&[
+            ("wait", count),
+            ("passed", count),
+            ("left", count),
+            ("errors", 1),
+        ]);
+        Ok(())
     }
 
     /// A double barrier at which not all arrive.
@@ -169,8 +183,10 @@ impl Model {
             Err(BarrierError::Incomplete { arrived: 1, .. })
         )?;
         self.store.heal()?;
+        self.expect_events(&[("wait", 2), ("withdrawn", 1), ("errors", 2)]);
         if draw.chance(0.5) {
             expect_matches!("a reset", barrier(2, count).reset().await?, Some(_))?;
+            self.expect_events(&[("reset", 1)]);
             let ended = self.settle(&mut waiting).await?.pop();
             expect_matches!(
                 "a participant at a reset",

@@ -1,5 +1,6 @@
 //! Boots of random graphs of services: order, restarts, health and status.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -14,6 +15,7 @@ use steadfast::process::{Context, ExitReason, Node};
 use steadfast::supervision::{Backoff, ChildSpec};
 use steadfast_sim::{Scenario, World};
 
+use super::expected_events::expect_counts;
 use super::fixture::{
     Checked, LONG, Workload, builder, expect_eq, expect_matches, ms, operations, unknown,
 };
@@ -161,10 +163,33 @@ async fn run(world: World, context: Context) -> Checked {
             "restart" | "crash" | "fail_check" => {
                 let boot = Boot::start(node, "boot", graph.spec()).await?;
                 expect_eq("the order", boot.plan().order(), names(graph.order()))?;
+                expect_counts(
+                    &world,
+                    "boot",
+                    &[
+                        ("planned", 1),
+                        ("phase_started", PHASES.len()),
+                        ("completed", 1),
+                    ],
+                );
                 world.sleep(ms(100)).await;
                 match action {
                     "fail_check" => fail_check(&world, &graph, &boot, service).await?,
-                    _ => restart(&context, &graph, &boot, service, action == "crash").await?,
+                    _ => {
+                        restart(&context, &graph, &boot, service, action == "crash").await?;
+                        let restarted = (0..NAMES.len())
+                            .filter(|it| graph.depends(*it, service))
+                            .count();
+                        expect_counts(
+                            &world,
+                            "boot",
+                            &[
+                                ("service_stopped", restarted),
+                                ("dependent_restarted", restarted - 1),
+                                ("health_changed", 2 * restarted),
+                            ],
+                        );
+                    }
                 }
                 end(node, &boot, draw.chance(0.5)).await?;
             }
@@ -189,7 +214,10 @@ fn cycle(graph: &mut Graph, service: usize) -> Checked {
     let is_path = path
         .windows(2)
         .all(|pair| graph.needs[pair[0]].contains(&pair[1]));
-    let is_cycle = is_path && path.len() > 1 && path.first() == path.last();
+    let is_cycle = is_path
+        && path.len() > 1
+        && BTreeSet::from_iter(&path).len() == path.len() - 1
+        && path.first() == path.last();
     expect_eq(
         &format!("the error names a cycle: {path:?}"),
         is_cycle,
@@ -269,6 +297,7 @@ async fn fail_check(world: &World, graph: &Graph, boot: &BootRef, service: usize
         world.sleep(CHECK_INTERVAL).await;
         expect_eq("health", boot.status().overall(), health)?;
     }
+    expect_counts(world, "boot", &[("health_changed", 2)]);
     Ok(())
 }
 

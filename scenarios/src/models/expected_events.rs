@@ -1,20 +1,53 @@
-//! A checker by which a client says which failures must have been announced.
+//! A checker by which a client says which events an operation must have caused.
+
+use std::collections::BTreeMap;
 
 use steadfast::event::{Event, FailureEvent};
 use steadfast_sim::World;
 use steadfast_sim::check::{Checker, Findings};
-use steadfast_sim::trace::{Record, RunEvent, TraceEvent};
+use steadfast_sim::trace::{EventKind, Record, RunEvent, TraceEvent};
 
 const PREFIX: &str = "expected: ";
+const SOME: &str = "some";
 
-/// Since this was last said of it, `event` was announced so often: `reported ERROR`,
-/// `dropped ERROR` or `settled HOW`. The beginning of an error will do.
+/// The beginning of the note of an operation. Events are counted from there.
+pub(super) const OPERATION: &str = "operation ";
+
+/// Since this was last said of it, `event` was announced so often: the name of a kind of event,
+/// `reported ERROR`, `dropped ERROR` or `settled HOW`. The beginning of an error will do.
 pub(super) fn expect_announced(world: &World, count: usize, event: &str) {
     world.note(format!("{PREFIX}{count} {event}"));
 }
 
+/// As [`expect_announced`], for once or more.
+pub(super) fn expect_some(world: &World, event: &str) {
+    world.note(format!("{PREFIX}{SOME} {event}"));
+}
+
+/// As [`expect_announced`], for several kinds of one domain.
+pub(super) fn expect_counts(world: &World, domain: &str, counts: &[(&str, usize)]) {
+    for (kind, count) in counts {
+        expect_announced(world, *count, &format!("{domain}.{kind}"));
+    }
+}
+
 #[derive(Default)]
-pub(super) struct ExpectedEvents(Vec<String>);
+pub(super) struct ExpectedEvents {
+    kinds: BTreeMap<EventKind, usize>,
+    failures: Vec<String>,
+}
+
+impl ExpectedEvents {
+    fn take(&mut self, event: &str) -> usize {
+        match EventKind::named(event) {
+            Some(kind) => self.kinds.remove(&kind).unwrap_or(0),
+            None => self
+                .failures
+                .extract_if(.., |seen| seen.starts_with(event))
+                .count(),
+        }
+    }
+}
 
 impl Checker for ExpectedEvents {
     fn name(&self) -> &'static str {
@@ -26,24 +59,27 @@ impl Checker for ExpectedEvents {
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        *self.kinds.entry(EventKind::of(&record.event)).or_default() += 1;
         if let TraceEvent::Core(Event::Failure(event)) = &record.event {
-            self.0.extend(match event {
+            self.failures.extend(match event {
                 FailureEvent::Delivered { .. } => None,
                 FailureEvent::Settled { how, .. } => Some(format!("settled {how:?}")),
                 FailureEvent::Dropped { what, .. } => Some(format!("dropped {what}")),
                 FailureEvent::Incident { what, .. } => Some(format!("reported {what}")),
             });
-        } else if let TraceEvent::Run(RunEvent::Note { text }) = &record.event
-            && let Some(note) = text.strip_prefix(PREFIX)
+        }
+        let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
+            return;
+        };
+        if text.starts_with(OPERATION) {
+            *self = Self::default();
+        } else if let Some(note) = text.strip_prefix(PREFIX)
             && let Some((expected, event)) = note.split_once(' ')
         {
-            let count = self
-                .0
-                .extract_if(.., |seen| seen.starts_with(event))
-                .count();
-            if expected.parse() != Ok(count) {
+            let count = self.take(event);
+            if expected.parse() != Ok(count) && (expected != SOME || count == 0) {
                 let detail = format!("{count} times, expected {expected}: {event}");
-                findings.violated("failures_are_announced", detail);
+                findings.violated("events_are_announced", detail);
             }
         }
     }

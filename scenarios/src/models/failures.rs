@@ -8,7 +8,7 @@ use steadfast::runtime::BindError;
 use steadfast_sim::check::{Books, Checker as _};
 use steadfast_sim::{Scenario, World};
 
-use super::expected_events::{ExpectedEvents, expect_announced};
+use super::expected_events::expect_announced;
 use super::fixture::{Checked, Workload, builder, ms, operations, standard_except, unknown};
 
 const ERROR: BindError = BindError::NoCapacity;
@@ -28,7 +28,6 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
     })
     // Failures are dropped on purpose here.
     .checkers(|| standard_except(&[Books::new().name()]))
-    .checker(ExpectedEvents::default)
     .build()
 }
 

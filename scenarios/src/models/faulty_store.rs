@@ -1,14 +1,17 @@
 //! A store in memory that fails when it is told to.
 
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use steadfast::coordination::{Coordinator, CoordinatorOptions};
 use steadfast::process::Node;
 use steadfast::store::{
-    CompactError, Engine, Granted, LeaseError, LeaseId, LeaseInfo, Limits, LocalOptions,
+    Changes, CompactError, Engine, Granted, LeaseError, LeaseId, LeaseInfo, Limits, LocalOptions,
     LocalStore, Pending, Read, ReadError, Reading, Revision, Revoked, Store, TransactError,
-    Transacted, Transaction, Unavailable, Unknown, Watch, WatchError, WatchFrom,
+    Transacted, Transaction, Unavailable, Unknown, Watch, WatchError, WatchFrom, WatchSource,
 };
 use steadfast_sim::World;
 
@@ -19,19 +22,27 @@ use crate::draw::Draw;
 const REFUSED_MAX: u32 = 100;
 
 #[derive(Debug, Clone, Copy)]
-enum Fault {
+pub(super) enum Fault {
     /// Requests are refused for a while.
     Outage,
     /// A transaction is applied, and its answer is lost.
     LostAnswer,
     /// A transaction times out, and is applied much later.
     LateRequest,
+    /// A transaction is refused as by a full etcd.
+    Full { is_applied: bool },
+    /// A transaction takes so long to arrive.
+    Slow(Duration),
 }
 
 #[derive(Debug, Default)]
 struct State {
     /// The next fault, and how many requests pass before it.
     next: Option<(Fault, u64)>,
+    /// The fault of every request.
+    always: Option<Fault>,
+    /// Set when the watches that are open now break.
+    broken: Arc<AtomicBool>,
     down_until: Duration,
     refused: u32,
     late: Vec<Transaction>,
@@ -46,14 +57,19 @@ pub(super) struct FaultyStore {
 }
 
 impl FaultyStore {
-    /// Starts a store with a short history, and a coordinator over it.
-    pub(super) async fn start(world: &World, node: &Node) -> Checked<(Arc<Self>, Coordinator)> {
+    /// Starts a store with a short history.
+    pub(super) fn new(world: &World, node: &Node) -> Checked<Arc<Self>> {
         let options = LocalOptions::default().limits(Limits::default().history_len_max(12));
-        let this = Arc::new(Self {
+        Ok(Arc::new(Self {
             world: world.clone(),
             inner: LocalStore::start(node, "store", options)?,
             state: Mutex::default(),
-        });
+        }))
+    }
+
+    /// Starts a store, and a coordinator over it.
+    pub(super) async fn start(world: &World, node: &Node) -> Checked<(Arc<Self>, Coordinator)> {
+        let this = Self::new(world, node)?;
         // Few enough that a request which is never given back is noticed.
         let options = CoordinatorOptions::default().requests_max(12);
         let coordinator =
@@ -73,9 +89,23 @@ impl FaultyStore {
             .then_some((fault, draw.one_of(&[0, 0, 1, 2])));
     }
 
+    pub(super) fn fail_next(&self, fault: Fault) {
+        self.state().next = Some((fault, 0));
+    }
+
+    /// Lets all requests fail until it is healed. In such an outage, renewals fail too.
+    pub(super) fn fail_always(&self, fault: Fault) {
+        self.state().always = Some(fault);
+    }
+
+    /// The open watches answer with an error when they are next read.
+    pub(super) fn break_watches(&self) {
+        std::mem::take(&mut self.state().broken).store(true, Ordering::Relaxed);
+    }
+
     pub(super) fn heal(&self) -> Checked {
         let mut state = self.state();
-        (state.next, state.down_until) = (None, Duration::ZERO);
+        (state.next, state.always, state.down_until) = (None, None, Duration::ZERO);
         expect_matches!(
             "requests during an outage",
             std::mem::take(&mut state.refused),
@@ -98,7 +128,8 @@ impl FaultyStore {
         let fault = state
             .next
             .take_if(|(_, before)| *before == 0)
-            .map(|(fault, _)| fault);
+            .map(|(fault, _)| fault)
+            .or(state.always);
         if let Some((_, before)) = &mut state.next {
             *before -= 1;
         }
@@ -140,6 +171,19 @@ impl Engine for FaultyStore {
         Box::pin(async move {
             match self.admit()? {
                 None | Some(Fault::Outage) => return self.inner.transact(transaction).await,
+                Some(Fault::Slow(delay)) => {
+                    self.world.sleep(delay).await;
+                    return self.inner.transact(transaction).await;
+                }
+                Some(Fault::Full { is_applied }) => {
+                    if is_applied {
+                        self.inner.transact(transaction).await?;
+                    }
+                    return Err(Unknown::Full {
+                        reason: "over its quota".into(),
+                    }
+                    .into());
+                }
                 Some(Fault::LostAnswer) => drop(self.inner.transact(transaction).await),
                 Some(Fault::LateRequest) => self.state().late.push(transaction),
             }
@@ -160,7 +204,12 @@ impl Engine for FaultyStore {
     }
 
     fn keep_alive(&self, lease: LeaseId, _: Duration) -> Pending<'_, Duration, LeaseError> {
-        Box::pin(self.inner.keep_alive(lease))
+        Box::pin(async move {
+            if self.state().always.is_some() {
+                self.admit()?;
+            }
+            self.inner.keep_alive(lease).await
+        })
     }
 
     fn revoke(&self, lease: LeaseId, _: Duration) -> Pending<'_, Revoked, LeaseError> {
@@ -181,14 +230,34 @@ impl Engine for FaultyStore {
     fn watch(&self, from: WatchFrom, _: Duration) -> Pending<'_, Watch, WatchError> {
         Box::pin(async move {
             self.admit()?;
-            match from.revision {
-                Some(revision) => self.inner.watch_from(from.range, revision).await,
-                None => self.inner.watch(from.range).await,
-            }
+            let inner = match from.revision {
+                Some(revision) => self.inner.watch_from(from.range, revision).await?,
+                None => self.inner.watch(from.range).await?,
+            };
+            let broken = self.state().broken.clone();
+            Ok(Watch::new(FaultyWatch { inner, broken }))
         })
     }
 
     fn compact(&self, revision: Revision, _: Duration) -> Pending<'_, (), CompactError> {
         Box::pin(self.inner.compact(revision))
+    }
+}
+
+struct FaultyWatch {
+    inner: Watch,
+    broken: Arc<AtomicBool>,
+}
+
+impl WatchSource for FaultyWatch {
+    fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Changes, WatchError>> {
+        if self.broken.load(Ordering::Relaxed) {
+            return Poll::Ready(Err(Unavailable::NotRunning.into()));
+        }
+        pin!(self.inner.next()).poll(context)
+    }
+
+    fn position(&self) -> Revision {
+        self.inner.position()
     }
 }

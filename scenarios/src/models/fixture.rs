@@ -9,6 +9,8 @@ use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorRef, Sup
 use steadfast_sim::check::{Checker, Claims, standard};
 use steadfast_sim::{ScenarioBuilder, TestError, World};
 
+use super::expected_events::{ExpectedEvents, OPERATION};
+use super::host::{Host, HostOrphans};
 use crate::draw::Draw;
 use crate::panics;
 
@@ -40,6 +42,8 @@ pub(super) fn builder(
     client: fn(World, Context) -> BoxFuture<'static, Checked>,
 ) -> ScenarioBuilder {
     panics::builder(name, story)
+        .checkers(|| standard_except(&[]))
+        .checker(ExpectedEvents::default)
         .nodes_min(nodes)
         .simulated_only("its model says how long each operation takes")
         .ends_with_drive(true)
@@ -52,6 +56,7 @@ pub(super) fn builder(
         })
         .drive(move |world| async move {
             let node = node(&world, NodeId(1))?;
+            let outside = world.clone();
             let process = node.start(ProcessSpec::new("client"), |context| async move {
                 if let Err(error) = client(world.clone(), context).await {
                     // What stands before its colon is the invariant, by which failures are grouped.
@@ -59,6 +64,7 @@ pub(super) fn builder(
                 }
             })?;
             let reason = node.exited(process).await;
+            Host::stop_all(&outside).await?;
             if reason == ExitReason::Normal {
                 Ok(())
             } else {
@@ -72,7 +78,7 @@ pub(super) fn builder(
 pub(super) fn operations(world: &World) -> impl Iterator<Item = (&str, Draw)> + Send {
     world.plan().operations.iter().map(|operation| {
         world.note(format!(
-            "operation {} {}",
+            "{OPERATION}{} {}",
             operation.action, operation.value
         ));
         (&*operation.action, Draw::new(operation.value, "arguments"))
@@ -82,7 +88,9 @@ pub(super) fn operations(world: &World) -> impl Iterator<Item = (&str, Draw)> + 
 /// The standard checkers without those of these names.
 pub(super) fn standard_except(names: &[&str]) -> Vec<Box<dyn Checker>> {
     let mut checkers = standard();
-    checkers.retain(|checker| !names.contains(&checker.name()));
+    let orphans = HostOrphans::default();
+    checkers.retain(|it| it.name() != orphans.name() && !names.contains(&it.name()));
+    checkers.push(Box::new(orphans));
     checkers
 }
 
@@ -92,6 +100,11 @@ pub(super) fn unknown(action: &str) -> Checked {
 
 pub(super) fn node(world: &World, id: NodeId) -> Checked<Node> {
     Ok(world.node(id).ok_or(format!("{id} is down"))?.erased())
+}
+
+/// A child that does nothing.
+pub(super) fn idle(id: &str) -> ChildSpec {
+    ChildSpec::worker(id, |_| std::future::pending::<()>())
 }
 
 /// Starts a supervisor that restarts one child as often as it fails.

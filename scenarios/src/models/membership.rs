@@ -6,24 +6,22 @@ use std::time::Duration;
 use steadfast::membership::{
     JoinError, LeaveError, MemberChange, Membership, MembershipConfig, MembershipError, PeerState,
 };
-use steadfast::process::Node;
-use steadfast::runtime::{Network as _, NodeId, Port};
-use steadfast::supervision::SupervisorRef;
-use steadfast_sim::check::{Checker as _, Membership as MembershipChecker};
+use steadfast::runtime::{Network as _, NodeId};
+use steadfast_sim::check::{Checker, Membership as MembershipChecker};
 use steadfast_sim::{Scenario, World};
 
-use super::expected_events::{ExpectedEvents, expect_announced};
+use super::expected_events::expect_announced;
 use super::fixture::{
     Checked, LONG, Workload, builder, expect_eq, expect_matches, kill, ms, node, operations,
-    promptly, standard_except, supervise, unknown,
+    promptly, standard_except, unknown,
 };
+use super::host::{Host, NODES, Service};
 use super::polled::Polled;
 use crate::draw::Draw;
 
-const DRIVER: &str = "membership";
-const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+pub(super) const DRIVER: &str = "membership";
 /// By then all members know of a change.
-const SETTLED: Duration = Duration::from_secs(4);
+pub(super) const SETTLED: Duration = Duration::from_secs(4);
 
 const WORKLOAD: Workload = Workload {
     nodes: 3,
@@ -47,42 +45,64 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
     builder("membership_model", story, WORKLOAD, |world, _| {
         Box::pin(run(world))
     })
-    // It knows one cluster for each node, and each operation here has its own.
-    .checkers(|| standard_except(&[MembershipChecker::new().name()]))
-    .checker(ExpectedEvents::default)
+    .checkers(checkers)
     .build()
 }
 
-#[derive(Clone)]
-struct Member {
-    node: Node,
-    top: SupervisorRef,
-    membership: Membership,
+/// The checker of memberships knows one cluster for each node, and each operation has its own.
+pub(super) fn checkers() -> Vec<Box<dyn Checker>> {
+    standard_except(&[MembershipChecker::new().name()])
 }
+
+type Member = Service<Membership>;
 
 /// The members of one operation.
-struct Cluster<'a> {
-    world: &'a World,
-    config: MembershipConfig,
-    members: Vec<Member>,
+pub(super) struct Cluster<'a> {
+    pub(super) world: &'a World,
+    pub(super) config: MembershipConfig,
+    pub(super) members: Vec<Member>,
 }
 
-impl Cluster<'_> {
-    async fn start(&mut self, id: NodeId, config: MembershipConfig) -> Checked<Member> {
-        let node = node(self.world, id)?;
-        let membership = Membership::new(node.runtime(), config)?;
-        let top = supervise(&node, membership.child_spec(DRIVER)).await?;
-        let member = Member {
-            node,
-            top,
-            membership,
-        };
+impl<'a> Cluster<'a> {
+    pub(super) fn new(world: &'a World, draw: &mut Draw) -> Self {
+        let config = MembershipConfig::fast("model")
+            .seeds([NODES[0]])
+            .leaves_at_shutdown(draw.chance(0.5));
+        Self {
+            world,
+            config,
+            members: Vec::new(),
+        }
+    }
+
+    pub(super) async fn start(&mut self, id: NodeId, config: MembershipConfig) -> Checked<Member> {
+        self.start_on(Host::new(self.world, id)?, config).await
+    }
+
+    pub(super) async fn start_on(
+        &mut self,
+        host: Host,
+        config: MembershipConfig,
+    ) -> Checked<Member> {
+        let membership = Membership::new(host.node.runtime(), config)?;
+        let member = host
+            .supervise(membership.child_spec(DRIVER), membership)
+            .await?;
         self.members.push(member.clone());
         Ok(member)
     }
 
+    /// Stops all members, and waits until their messages are gone.
+    pub(super) async fn stop(self) -> Checked {
+        Host::stop_all(self.world).await?;
+        self.world.sleep(ms(50)).await;
+        self.members
+            .iter()
+            .try_for_each(|it| expect_eq("messages to itself", it.take_sent(it.id), 0))
+    }
+
     /// Starts so many members; answers the first and the last.
-    async fn form(&mut self, count: usize) -> Checked<(Member, Member)> {
+    pub(super) async fn form(&mut self, count: usize) -> Checked<(Member, Member)> {
         for id in &NODES[..count] {
             self.start(*id, self.config.clone()).await?;
         }
@@ -91,11 +111,11 @@ impl Cluster<'_> {
     }
 
     /// After some time, the first so many nodes see each other and nobody else.
-    async fn expect_members(&self, count: usize, after: Duration) -> Checked {
+    pub(super) async fn expect_members(&self, count: usize, after: Duration) -> Checked {
         self.world.sleep(after).await;
         for member in &self.members[..count] {
             let found = member
-                .membership
+                .handle
                 .members()
                 .into_iter()
                 .map(|it| (it.member.node, it.state));
@@ -105,16 +125,16 @@ impl Cluster<'_> {
         Ok(())
     }
 
-    fn expect_reported(&self, count: usize, error: &MembershipError) {
+    pub(super) fn expect_reported(&self, count: usize, error: &MembershipError) {
         expect_announced(self.world, count, &format!("reported {error}"));
     }
 
     /// A member goes and returns, twice. The others are told how it went.
     async fn go_and_return(&mut self, leaves: bool) -> Checked {
         let (first, last) = self.form(3).await?;
-        let own = last.membership.own();
+        let own = last.handle.own();
         for round in 0..2 {
-            let mut changes = first.membership.subscribe();
+            let mut changes = first.handle.subscribe();
             expect_matches!(
                 "the first change",
                 changes.try_next(),
@@ -122,7 +142,7 @@ impl Cluster<'_> {
             )?;
             let mut next = Polled::start(changes.next());
             if leaves {
-                promptly(self.world, "leaving", ms(100), last.membership.leave(LONG)).await??;
+                promptly(self.world, "leaving", ms(100), last.handle.leave(LONG)).await??;
                 if round == 1 {
                     kill(&last.node, &last.top, DRIVER).await?;
                 }
@@ -134,8 +154,7 @@ impl Cluster<'_> {
                     last.top.terminate_child(DRIVER),
                 )
                 .await??;
-                let left =
-                    promptly(self.world, "leaving", ms(5), last.membership.leave(LONG)).await?;
+                let left = promptly(self.world, "leaving", ms(5), last.handle.leave(LONG)).await?;
                 expect_eq(
                     "leaving without a driver",
                     left,
@@ -153,10 +172,10 @@ impl Cluster<'_> {
             if leaves {
                 expect_eq(
                     "members of one that has left",
-                    last.membership.members(),
+                    last.handle.members(),
                     vec![],
                 )?;
-                last.membership.join(NODES[0])?;
+                last.handle.join(NODES[0])?;
             } else {
                 last.top.restart_child(DRIVER).await?;
             }
@@ -170,6 +189,7 @@ impl Cluster<'_> {
         let (_, last) = self.form(3).await?;
         kill(&last.node, &last.top, DRIVER).await?;
         self.expect_members(3, ms(1)).await?;
+        expect_announced(self.world, 1, "membership.identity_renewed");
         self.expect_members(3, SETTLED).await
     }
 
@@ -178,13 +198,7 @@ impl Cluster<'_> {
         let (first, last) = self.form(2).await?;
         first.top.terminate_child(DRIVER).await?;
         let begun = self.world.time();
-        let left = promptly(
-            self.world,
-            "leaving",
-            ms(1_000),
-            last.membership.leave(LONG),
-        )
-        .await?;
+        let left = promptly(self.world, "leaving", ms(1_000), last.handle.leave(LONG)).await?;
         expect_matches!(
             "ms of trying",
             (self.world.time() - begun).as_millis(),
@@ -208,10 +222,11 @@ impl Cluster<'_> {
                 is_foreign.into(),
                 &MembershipError::ForeignCluster { peer: NODES[1] },
             );
+            expect_announced(self.world, is_foreign.into(), "membership.foreign_cluster");
             drop(other.top.stop(LONG).await?);
             self.members.pop();
         }
-        expect_matches!("foreign messages", first.membership.counts().foreign, 2..)
+        expect_matches!("foreign messages", first.handle.counts().foreign, 2..)
     }
 
     async fn garbage(&mut self) -> Checked {
@@ -224,7 +239,7 @@ impl Cluster<'_> {
                     .send(NODES[0], self.config.port, bytes)?;
             }
             self.expect_members(2, ms(1_000)).await?;
-            let counts = first.membership.counts();
+            let counts = first.handle.counts();
             let found = [
                 counts.garbage,
                 counts.other_version,
@@ -261,7 +276,7 @@ impl Cluster<'_> {
         );
         expect_matches!(
             "messages that were not admitted",
-            first.membership.counts().unadmitted,
+            first.handle.counts().unadmitted,
             1..
         )
     }
@@ -269,7 +284,7 @@ impl Cluster<'_> {
     /// A node whose seed never answers says so, once.
     async fn alone(&mut self) -> Checked {
         let config = self.config.clone().seeds([NODES[1]]);
-        let own = self.start(NODES[0], config).await?.membership.own();
+        let own = self.start(NODES[0], config).await?.handle.own();
         self.expect_members(1, ms(60_000)).await?;
         self.expect_reported(1, &MembershipError::Unanswered { own });
         Ok(())
@@ -294,11 +309,7 @@ impl Cluster<'_> {
         let sent = std::iter::from_fn(|| inbox.try_receive()).count();
         expect_matches!("messages in two seconds", sent, 20..=30)?;
         self.expect_reported(1, &MembershipError::RationExceeded { per_second });
-        expect_matches!(
-            "withheld messages",
-            member.membership.counts().over_ration,
-            1..
-        )
+        expect_matches!("withheld messages", member.handle.counts().over_ration, 1..)
     }
 
     /// Each setting is accepted at its bound and refused one step beyond it.
@@ -341,20 +352,9 @@ impl Cluster<'_> {
     }
 }
 
-fn config(port: u16, draw: &mut Draw) -> MembershipConfig {
-    let config = MembershipConfig::fast("model")
-        .port(Port(port))
-        .seeds([NODES[0]]);
-    config.leaves_at_shutdown(draw.chance(0.5))
-}
-
 async fn run(world: World) -> Checked {
-    for ((action, mut draw), port) in operations(&world).zip(1..) {
-        let mut cluster = Cluster {
-            world: &world,
-            config: config(port, &mut draw),
-            members: Vec::new(),
-        };
+    for (action, mut draw) in operations(&world) {
+        let mut cluster = Cluster::new(&world, &mut draw);
         match action {
             "leave" | "stop" => cluster.go_and_return(action == "leave").await?,
             "kill" => cluster.kill().await?,
@@ -367,9 +367,7 @@ async fn run(world: World) -> Checked {
             "config" => cluster.config()?,
             other => unknown(other)?,
         }
-        for member in cluster.members.iter().rev() {
-            drop(member.top.stop(LONG).await?);
-        }
+        cluster.stop().await?;
     }
     Ok(())
 }

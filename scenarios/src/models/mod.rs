@@ -7,41 +7,61 @@
 mod adapter;
 mod barriers;
 mod boot;
+mod crdts;
+mod etcd;
 mod expected_events;
 mod failures;
+mod faulty_runtime;
 mod faulty_store;
 mod fixture;
+mod host;
 mod locks;
 mod mailboxes;
 mod membership;
+mod membership_faults;
 mod polled;
 mod raft;
+mod raft_faults;
 mod raft_start;
 mod registry;
+mod replication;
 mod requests;
+mod sessions;
 mod state_machine;
 mod store_restarts;
+mod subscriptions;
 mod supervision;
+mod supervisor_calls;
+mod task_streams;
 
 use std::sync::Arc;
 
 use steadfast_sim::Scenario;
 
-pub(crate) fn scenarios() -> [Arc<dyn Scenario>; 14] {
+pub(crate) fn scenarios() -> [Arc<dyn Scenario>; 23] {
     [
         adapter::scenario(),
         failures::scenario(),
         mailboxes::scenario(),
         requests::scenario(),
         supervision::scenario(),
+        supervisor_calls::scenario(),
+        task_streams::scenario(),
         boot::scenario(),
         membership::scenario(),
+        membership_faults::scenario(),
         state_machine::scenario(),
         store_restarts::scenario(),
         raft_start::scenario(),
         raft::scenario(),
+        raft_faults::scenario(),
+        etcd::scenario(),
         registry::scenario(),
+        subscriptions::scenario(),
+        replication::scenario(),
+        sessions::scenario(),
         locks::scenario(),
         barriers::scenario(),
+        crdts::scenario(),
     ]
 }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 
 use steadfast::runtime::BoxFuture;
+use steadfast_sim::World;
 
 #[derive(Default)]
 struct Woken(AtomicBool);
@@ -42,6 +43,16 @@ impl<'a, T> Polled<'a, T> {
             self.poll();
         }
         self.output.take()
+    }
+
+    /// Waits for the output.
+    pub(super) async fn wait(&mut self, world: &World) -> T {
+        loop {
+            match self.output() {
+                Some(output) => return output,
+                None => world.sleep(World::POLL_INTERVAL).await,
+            }
+        }
     }
 
     fn poll(&mut self) {

@@ -4,29 +4,27 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use steadfast::process::Node;
 use steadfast::runtime::{NodeId, Port, Storage as _};
 use steadfast::store::{
     Backup, ChangeMembersError, FoundError, Limits, RaftOptions, RaftStatus, RaftStore, Revision,
     TransferError, Unavailable,
 };
-use steadfast::supervision::SupervisorRef;
-use steadfast_sim::check::{Checker as _, RaftLogs, RaftTerms};
+use steadfast_sim::check::{Checker, RaftLogs, RaftTerms};
 use steadfast_sim::{Scenario, World};
 
 use super::fixture::{
     Checked, LONG, Workload, builder, expect_eq, expect_matches, ms, node, operations, promptly,
-    standard_except, supervise, unknown,
+    standard_except, unknown,
 };
+use super::host::{Host, NODES, Service};
 use crate::draw::Draw;
 
-const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
-const STORE: &str = "store";
-const KEY: &str = "key";
+pub(super) const STORE: &str = "store";
+pub(super) const KEY: &str = "key";
 /// Less than an election takes.
-const SOON: Duration = ms(150);
+pub(super) const SOON: Duration = ms(150);
 /// Enough for several elections.
-const LIMIT: Duration = Duration::from_secs(5);
+pub(super) const LIMIT: Duration = Duration::from_secs(5);
 
 const WORKLOAD: Workload = Workload {
     nodes: 3,
@@ -48,9 +46,13 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
     builder("raft_model", story, WORKLOAD, |world, _| {
         Box::pin(run(world))
     })
-    // They know one cluster a run, and disks that only crashes wipe.
-    .checkers(|| standard_except(&[RaftLogs::new().name(), RaftTerms::new().name()]))
+    .checkers(checkers)
     .build()
+}
+
+/// The checkers of Raft know one cluster a run, and disks that only crashes wipe.
+pub(super) fn checkers() -> Vec<Box<dyn Checker>> {
+    standard_except(&[RaftLogs::new().name(), RaftTerms::new().name()])
 }
 
 fn options() -> RaftOptions {
@@ -59,34 +61,22 @@ fn options() -> RaftOptions {
         .snapshot_after(8, 2)
 }
 
-#[derive(Clone)]
-struct Member {
-    id: NodeId,
-    node: Node,
-    top: SupervisorRef,
-    raft: RaftStore,
-}
+pub(super) type Member = Service<RaftStore>;
 
 impl Member {
-    async fn start(world: &World, id: NodeId, options: RaftOptions) -> Checked<Self> {
-        let node = node(world, id)?;
-        let (child, raft) = RaftStore::child_spec(node.runtime(), STORE, options);
-        let top = supervise(&node, child).await?;
-        Ok(Self {
-            id,
-            node,
-            top,
-            raft,
-        })
+    pub(super) async fn start(world: &World, id: NodeId, options: RaftOptions) -> Checked<Self> {
+        let host = Host::new(world, id)?;
+        let (child, raft) = RaftStore::child_spec(host.node.runtime(), STORE, options);
+        host.supervise(child, raft).await
     }
 
-    fn status(&self) -> Checked<RaftStatus> {
-        Ok(self.raft.status().ok_or("a member has no status")?)
+    pub(super) fn status(&self) -> Checked<RaftStatus> {
+        Ok(self.handle.status().ok_or("a member has no status")?)
     }
 
-    async fn read(&self) -> Checked<Option<Revision>> {
+    pub(super) async fn read(&self) -> Checked<Option<Revision>> {
         Ok(self
-            .raft
+            .handle
             .store()
             .get(KEY)
             .await?
@@ -102,20 +92,45 @@ impl Member {
     }
 }
 
-struct Model<'a> {
-    world: &'a World,
+pub(super) struct Model<'a> {
+    pub(super) world: &'a World,
     /// The leader first, after [`converge`](Self::converge).
-    members: Vec<Member>,
-    revision: Revision,
+    pub(super) members: Vec<Member>,
+    pub(super) revision: Revision,
 }
 
-impl Model<'_> {
+impl<'a> Model<'a> {
+    pub(super) async fn start(world: &'a World, options: RaftOptions) -> Checked<Self> {
+        let mut members = Vec::new();
+        for id in NODES {
+            members.push(Member::start(world, id, options.clone()).await?);
+        }
+        let revision = members[0].handle.store().put(KEY, "").await?;
+        let mut model = Self {
+            world,
+            members,
+            revision,
+        };
+        model.converge().await?;
+        Ok(model)
+    }
+
+    /// After they have converged, all members read the last write.
+    pub(super) async fn converge_and_read(&mut self) -> Checked {
+        self.converge().await?;
+        for member in &self.members {
+            let read = promptly(self.world, "a read", SOON, member.read()).await??;
+            expect_eq("the last write", read, Some(self.revision))?;
+        }
+        Ok(())
+    }
+
     /// Waits until all vote, follow one leader and have applied the same.
-    async fn converge(&mut self) -> Checked {
+    pub(super) async fn converge(&mut self) -> Checked {
         let deadline = self.world.time() + LIMIT;
         loop {
             self.world.sleep(ms(50)).await;
-            let all = Vec::from_iter(self.members.iter().filter_map(|it| it.raft.status()));
+            let all = Vec::from_iter(self.members.iter().filter_map(|it| it.handle.status()));
             let agrees = |it: &RaftStatus| {
                 (it.leader, it.applied_index, it.cluster)
                     == (all[0].leader, all[0].last_index, all[0].cluster)
@@ -134,8 +149,8 @@ impl Model<'_> {
         }
     }
 
-    async fn write(&mut self, by: &Member, len: usize, limit: Duration) -> Checked {
-        let store = by.raft.store();
+    pub(super) async fn write(&mut self, by: &Member, len: usize, limit: Duration) -> Checked {
+        let store = by.handle.store();
         let revision =
             promptly(self.world, "a write", limit, store.put(KEY, vec![0; len])).await??;
         self.revision = self.revision.next();
@@ -162,7 +177,7 @@ impl Model<'_> {
             node: follower.id,
             leader: Some(leader.id),
         };
-        let (raft, node) = (&follower.raft, NodeId(9));
+        let (raft, node) = (&follower.handle, NodeId(9));
         for changed in [
             raft.change_voters([node], SOON).await,
             raft.add_learner(node, SOON).await,
@@ -179,14 +194,14 @@ impl Model<'_> {
             raft.transfer_lead(follower.id, SOON).await,
             Err(elsewhere.into()),
         )?;
-        let unknown = leader.raft.transfer_lead(node, SOON).await;
+        let unknown = leader.handle.transfer_lead(node, SOON).await;
         expect_eq(
             "a transfer to a stranger",
             unknown,
             Err(TransferError::NoVoter { node }),
         )?;
         for voters in [vec![], vec![node]] {
-            let changed = leader.raft.change_voters(voters, LIMIT).await;
+            let changed = leader.handle.change_voters(voters, LIMIT).await;
             expect_matches!(
                 "impossible voters",
                 changed,
@@ -200,7 +215,11 @@ impl Model<'_> {
     async fn stop(&mut self, member: &Member, other: &Member, writes: u32) -> Checked {
         let before = member.status()?;
         member.top.terminate_child(STORE).await?;
-        expect_eq("the status of a stopped member", member.raft.status(), None)?;
+        expect_eq(
+            "the status of a stopped member",
+            member.handle.status(),
+            None,
+        )?;
         let backup = RaftStore::backup_stopped(member.node.runtime(), &options()).await?;
         expect_eq(
             "a backup from files",
@@ -237,17 +256,17 @@ impl Model<'_> {
             self.world,
             "a change of voters",
             SOON * 2,
-            leader.raft.change_voters(pair.clone(), LIMIT),
+            leader.handle.change_voters(pair.clone(), LIMIT),
         )
         .await??;
         expect_eq("voters", leader.status()?.voters, pair)?;
-        leader.raft.add_learner(third, LIMIT).await?;
-        Ok(leader.raft.change_voters(NODES, LIMIT).await?)
+        leader.handle.add_learner(third, LIMIT).await?;
+        Ok(leader.handle.change_voters(NODES, LIMIT).await?)
     }
 
     /// A backup makes another cluster, whose revisions are above all of this one.
     async fn restore(&self, member: &Member, draw: &mut Draw) -> Checked {
-        let mut bytes = member.raft.backup(LIMIT).await?.to_bytes();
+        let mut bytes = member.handle.backup(LIMIT).await?.to_bytes();
         let backup = Backup::from_bytes(&bytes)?;
         expect_eq(
             "a backup",
@@ -267,7 +286,7 @@ impl Model<'_> {
             restored.read().await?,
             Some(self.revision),
         )?;
-        let revision = restored.raft.store().put(KEY, "").await?;
+        let revision = restored.handle.store().put(KEY, "").await?;
         expect_matches!("skipped revisions", revision.0 - self.revision.0, 1_000..)?;
         expect_eq("the new cluster", restored.status()?.cluster, Some(cluster))?;
         restored.stop_and_wipe("restored").await
@@ -284,7 +303,7 @@ impl Model<'_> {
                     self.world,
                     "a transfer",
                     SOON,
-                    leader.raft.transfer_lead(member.id, LIMIT),
+                    leader.handle.transfer_lead(member.id, LIMIT),
                 )
                 .await??;
                 expect_eq("the leader", member.status()?.leader, Some(member.id))?;
@@ -294,7 +313,7 @@ impl Model<'_> {
             "stop" => self.stop(&member, &other, draw.one_of(&[1, 12])).await,
             "wipe" | "remove" => {
                 if action == "remove" {
-                    other.raft.remove_node(member.id, LIMIT).await?;
+                    other.handle.remove_node(member.id, LIMIT).await?;
                     self.world.sleep(ms(1_000)).await;
                     self.write(&member, 1, LIMIT).await?;
                     // It hears of no election, and must find a new leader by asking.
@@ -303,7 +322,7 @@ impl Model<'_> {
                         true => (&other, &third),
                         false => (&third, &other),
                     };
-                    from.raft.transfer_lead(to.id, LIMIT).await?;
+                    from.handle.transfer_lead(to.id, LIMIT).await?;
                     self.write(&member, 1, LIMIT).await?;
                     let status = other.status()?;
                     expect_eq(
@@ -329,24 +348,10 @@ impl Model<'_> {
 
 async fn run(world: World) -> Checked {
     RaftStore::bootstrap(node(&world, NODES[0])?.runtime(), &options()).await?;
-    let mut members = Vec::new();
-    for id in NODES {
-        members.push(Member::start(&world, id, options()).await?);
-    }
-    let revision = members[0].raft.store().put(KEY, "").await?;
-    let mut model = Model {
-        world: &world,
-        members,
-        revision,
-    };
-    model.converge().await?;
+    let mut model = Model::start(&world, options()).await?;
     for (action, mut draw) in operations(&world) {
         model.perform(action, &mut draw).await?;
-        model.converge().await?;
-        for member in &model.members {
-            let read = promptly(&world, "a read", SOON, member.read()).await??;
-            expect_eq("the last write", read, Some(model.revision))?;
-        }
+        model.converge_and_read().await?;
     }
     Ok(())
 }

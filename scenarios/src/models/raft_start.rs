@@ -8,12 +8,11 @@ use steadfast::runtime::{NodeId, Port};
 use steadfast::store::{RaftOptions, RaftStore};
 use steadfast_sim::{Scenario, World};
 
-use super::expected_events::{ExpectedEvents, expect_announced};
+use super::expected_events::expect_announced;
 use super::fixture::{
     Checked, Workload, builder, expect_eq, expect_matches, ms, node, operations, promptly, unknown,
 };
-
-const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+use super::host::NODES;
 
 /// A node waits two seconds for missing voters, and three before it reports that it cannot join.
 const WAITED: Duration = ms(3_500);
@@ -36,7 +35,6 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
     builder("raft_start_model", story, WORKLOAD, |world, _| {
         Box::pin(run(world))
     })
-    .checker(ExpectedEvents::default)
     .build()
 }
 

@@ -64,7 +64,7 @@ fn metadata(tier: i64) -> Metadata {
     Metadata::new().with(TIER, tier)
 }
 
-fn member(node: &Node) -> Member {
+pub(super) fn member(node: &Node) -> Member {
     Member {
         node: node.runtime().node(),
         incarnation: node.runtime().incarnation(),
@@ -88,7 +88,7 @@ fn replicated(feed: &ManualFeed, starts: &Arc<AtomicUsize>) -> Checked<BackendSp
 /// Name, holder and metadata.
 type Row = (String, ProcessId, Metadata);
 
-fn rows(entries: &[RegistryEntry]) -> Vec<Row> {
+pub(super) fn rows(entries: &[RegistryEntry]) -> Vec<Row> {
     let row = |it: &RegistryEntry| (it.key.name.to_string(), it.process, it.metadata.clone());
     entries.iter().map(row).collect()
 }

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use steadfast::runtime::{
     AnyRuntime, Inbox, Network as _, NodeId, Port, Request, RequestCounts, RequestError,
-    RequestLimits, Requester, Responder,
+    RequestLimits, Requester, Responder, SendError,
 };
 use steadfast_sim::{Scenario, World};
 
 use super::fixture::{
     Checked, Workload, builder, expect_eq, expect_matches, ms, node, operations, promptly, unknown,
 };
+use super::host::Host;
 use super::polled::Polled;
 
 const CLIENT: NodeId = NodeId(1);
@@ -34,6 +35,8 @@ const WORKLOAD: Workload = Workload {
         "wrong_peer",
         "garbage",
         "overload",
+        "close",
+        "probe",
     ],
 };
 
@@ -151,9 +154,33 @@ impl<'a> Model<'a> {
                 let refused = Some(Err(RequestError::TooManyInFlight { limit }));
                 expect_eq("one request too many", self.ask(REQUESTS).output(), refused)
             }
+            "close" | "probe" => lose_network(self.world, action == "close").await,
             other => unknown(other),
         }
     }
+}
+
+/// A request ends when its port is closed or its peer is gone, but not when the queue is full.
+async fn lose_network(world: &World, closes: bool) -> Checked {
+    let (host, peer) = (Host::new(world, CLIENT)?, SERVERS[0]);
+    host.faults().inboxes = Some(Vec::new());
+    let limits = RequestLimits::default().probe_interval(ms(100));
+    let requester = Requester::open(host.node.runtime(), ANSWERS, limits)?;
+    let ask = || Polled::start(requester.request(peer, Port(9), vec![], ms(1_000)));
+    let mut asking = ask();
+    host.faults().refusal = Some(SendError::QueueFull { peer });
+    world.sleep(ms(110)).await;
+    expect_eq("a request behind a full queue", asking.output(), None)?;
+    let error = if closes {
+        host.close_inboxes();
+        RequestError::Closed { node: CLIENT }
+    } else {
+        host.faults().refusal = Some(SendError::Unreachable { peer });
+        world.sleep(ms(110)).await;
+        RequestError::NoConnection { peer }
+    };
+    expect_eq("a request under way", asking.output(), Some(Err(error)))?;
+    expect_eq("the next request", ask().output(), Some(Err(error)))
 }
 
 async fn run(world: World) -> Checked {

@@ -16,8 +16,8 @@ use steadfast::supervision::{
 use steadfast_sim::{Scenario, World};
 
 use super::fixture::{
-    Checked, LONG, Workload, builder, expect_eq, expect_matches, kill, ms, operations, promptly,
-    supervise, unknown,
+    Checked, LONG, Workload, builder, expect_eq, expect_matches, idle, kill, ms, operations,
+    promptly, supervise, unknown,
 };
 use super::polled::Polled;
 use crate::draw::Draw;
@@ -66,10 +66,6 @@ async fn run(world: World, context: Context) -> Checked {
         expect_eq("a signal that is left", context.try_signal(), None)?;
     }
     Ok(())
-}
-
-fn idle(id: &str) -> ChildSpec {
-    ChildSpec::worker(id, |_| pending::<()>())
 }
 
 /// Delays double up to their cap, begin anew after a quiet time, and vary if there is jitter.

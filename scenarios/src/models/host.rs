@@ -1,0 +1,157 @@
+//! Nodes that a client starts, cuts off and stops by itself.
+
+use std::ops::Deref;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use steadfast::event::{Event, ProcessEvent};
+use steadfast::process::{Node, ProcessId};
+use steadfast::runtime::{Incarnation, NodeId};
+use steadfast::supervision::{ChildSpec, SupervisorRef};
+use steadfast_sim::World;
+use steadfast_sim::check::{Checker, Findings, Orphans};
+use steadfast_sim::trace::{Record, TraceEvent};
+
+use super::faulty_runtime::{Faults, FaultyRuntime};
+use super::fixture::{Checked, LONG, expect_eq, node, supervise};
+
+pub(super) const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+
+/// Incarnations of hosts are above this one.
+const INCARNATION_BASE: u32 = 100;
+
+/// The hosts of a run.
+#[derive(Default)]
+struct Hosts {
+    made: u32,
+    running: Vec<Node>,
+}
+
+fn with_hosts<T>(world: &World, change: impl FnOnce(&mut Hosts) -> T) -> T {
+    let hosts = world.board::<Mutex<Hosts>>();
+    change(&mut hosts.lock().unwrap_or_else(PoisonError::into_inner))
+}
+
+/// One more incarnation of a simulated node, with its network and disk.
+#[derive(Clone)]
+pub(super) struct Host {
+    pub(super) id: NodeId,
+    pub(super) node: Node,
+    runtime: FaultyRuntime,
+}
+
+impl Host {
+    /// Its incarnation is above all earlier ones.
+    pub(super) fn new(world: &World, id: NodeId) -> Checked<Self> {
+        let inner = node(world, id)?.runtime().clone();
+        with_hosts(world, |hosts| {
+            hosts.made += 1;
+            let runtime = FaultyRuntime::new(inner, Incarnation(INCARNATION_BASE + hosts.made));
+            let node = Node::new(runtime.clone()).erased();
+            hosts.running.push(node.clone());
+            Ok(Self { id, node, runtime })
+        })
+    }
+
+    /// Stops every host of the run, the last first.
+    pub(super) async fn stop_all(world: &World) -> Checked {
+        while let Some(node) = with_hosts(world, |hosts| hosts.running.pop()) {
+            expect_eq("a node stops in time", node.stop(LONG).await, true)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn faults(&self) -> MutexGuard<'_, Faults> {
+        self.runtime.faults()
+    }
+
+    /// All messages between the two are lost from now on.
+    pub(super) fn cut(&self, other: &Self) {
+        self.faults().cut.insert(other.id);
+        other.faults().cut.insert(self.id);
+    }
+
+    /// Its own messages arrive again.
+    pub(super) fn heal(&self) {
+        let mut faults = self.faults();
+        faults.cut.clear();
+        faults.refusal = None;
+    }
+
+    /// Closes the inboxes in [`Faults::inboxes`]. Later ones work.
+    pub(super) fn close_inboxes(&self) {
+        let inboxes = self.faults().inboxes.take();
+        inboxes
+            .into_iter()
+            .flatten()
+            .for_each(|inbox| inbox.close());
+    }
+
+    /// How many messages it has sent to a node since this was last asked.
+    pub(super) fn take_sent(&self, to: NodeId) -> usize {
+        self.faults().sent.remove(&to).unwrap_or(0)
+    }
+
+    /// Runs a child under a supervisor. `handle` is how the child is used.
+    pub(super) async fn supervise<T>(self, child: ChildSpec, handle: T) -> Checked<Service<T>> {
+        let top = supervise(&self.node, child).await?;
+        Ok(Service {
+            host: self,
+            top,
+            handle,
+        })
+    }
+}
+
+/// A host with one supervised child.
+#[derive(Clone)]
+pub(super) struct Service<T> {
+    host: Host,
+    pub(super) top: SupervisorRef,
+    pub(super) handle: T,
+}
+
+impl<T> Deref for Service<T> {
+    type Target = Host;
+
+    fn deref(&self) -> &Host {
+        &self.host
+    }
+}
+
+/// The checker of orphans knows one incarnation of a node at a time. This one shows it the
+/// processes of hosts as processes of their simulated node, under other numbers.
+#[derive(Default)]
+pub(super) struct HostOrphans(Orphans);
+
+impl Checker for HostOrphans {
+    fn name(&self) -> &'static str {
+        self.0.name()
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        let renumber = |process: &mut ProcessId| {
+            if process.incarnation.0 > INCARNATION_BASE {
+                process.local += u64::from(process.incarnation.0) * 1_000_000;
+                process.incarnation = Incarnation(1);
+            }
+        };
+        let mut record = record.clone();
+        if let TraceEvent::Core(Event::Process(event)) = &mut record.event {
+            match event {
+                ProcessEvent::Spawned {
+                    process, parent, ..
+                } => {
+                    renumber(process);
+                    parent.iter_mut().for_each(renumber);
+                }
+                ProcessEvent::Exited { process, .. }
+                | ProcessEvent::MessageDiscarded { process, .. } => renumber(process),
+            }
+        }
+        self.0.observe(&record, findings);
+    }
+}

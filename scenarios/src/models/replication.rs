@@ -1,0 +1,318 @@
+//! Three replicated registries behind links that fail in one known way.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::event::HealthStatus;
+use steadfast::process::{ProcessId, ProcessSpec};
+use steadfast::registry::replicated::{
+    ManualFeed, MemberNews, Replicated, ReplicatedConfig, ReplicationError,
+};
+use steadfast::registry::{
+    BackendConfig, Keys, Metadata, MonitorConfig, Registration, Registry, RegistryConfig, Removal,
+    SwitchError, SwitchOptions, Update,
+};
+use steadfast::runtime::SendError;
+use steadfast_sim::{Scenario, World};
+
+use super::expected_events::{expect_announced, expect_counts};
+use super::fixture::{
+    Checked, LONG, Workload, builder, expect_eq, expect_matches, ms, operations, unknown,
+};
+use super::host::{Host, NODES, Service};
+use super::registry::{member, rows};
+use crate::draw::Draw;
+
+const NAMES: &str = "names";
+/// By then a change has arrived that is sent at once.
+const PUSHED: Duration = ms(100);
+/// By then the periodic comparison has brought what was lost.
+const REPAIRED: Duration = ms(6_000);
+const LAG_MAX: Duration = ms(2_000);
+
+const WORKLOAD: Workload = Workload {
+    nodes: 3,
+    operations: 1,
+    actions: &[
+        "meta", "repair", "repair", "lag", "large", "refuse", "switch", "foreign",
+    ],
+};
+
+pub(super) fn scenario() -> Arc<dyn Scenario> {
+    let story = "replicas get what they missed, also through others, and say when they are behind";
+    builder("replication_model", story, WORKLOAD, |world, _| {
+        Box::pin(run(world))
+    })
+    .build()
+}
+
+struct Model<'a> {
+    world: &'a World,
+    replicas: [Service<Registry>; 3],
+    feeds: [ManualFeed; 3],
+    /// A process of the first replica.
+    holder: ProcessId,
+}
+
+async fn start(host: Host, name: &str, feed: ManualFeed) -> Checked<Service<Registry>> {
+    let mut config = ReplicatedConfig::default().log(16, 1 << 20);
+    (config.pending_max, config.apply_batch_max, config.lag_max) = (4, 20, LAG_MAX);
+    let backend = Replicated::spec(config, move || feed.reader())?;
+    let monitor = MonitorConfig::new().interval_ms(200).threshold(2);
+    let config = RegistryConfig::new()
+        .scope(NAMES, Keys::Unique)
+        .monitor(monitor);
+    let registry = Registry::new_on(&host.node, name, backend, config).await?;
+    expect_eq(
+        "health without a driver",
+        registry.health().status,
+        HealthStatus::Unhealthy,
+    )?;
+    host.supervise(registry.child_spec(), registry).await
+}
+
+impl Model<'_> {
+    /// Registers, updates and removes names at the first replica.
+    async fn change(&self, count: u64, draw: &mut Draw) -> Checked {
+        let registry = &self.replicas[0].handle;
+        for _ in 0..count {
+            let (name, metadata) = (
+                draw.between(0, 40).to_string(),
+                Metadata::new().with("n", draw.between(0, 1 << 40) as i64),
+            );
+            match registry.whereis(NAMES, &name)? {
+                None => drop(
+                    registry
+                        .register(Registration::new(NAMES, name, self.holder))
+                        .await?,
+                ),
+                Some(_) if draw.chance(0.5) => {
+                    drop(registry.unregister(Removal::new(NAMES, name)).await?)
+                }
+                Some(_) => drop(
+                    registry
+                        .update(Update::replace(NAMES, name, metadata))
+                        .await?,
+                ),
+            }
+            self.world.sleep(ms(15)).await;
+        }
+        Ok(())
+    }
+
+    async fn expect_agreement(&self, after: Duration) -> Checked {
+        self.world.sleep(after).await;
+        let expected = rows(&self.replicas[0].handle.list(NAMES)?);
+        for Service { handle, .. } in &self.replicas {
+            expect_eq("names", &rows(&handle.list(NAMES)?), &expected)?;
+            expect_eq("health", handle.health().status, HealthStatus::Healthy)?;
+            expect_eq("findings of an audit", handle.audit(), vec![])?;
+        }
+        Ok(())
+    }
+
+    /// Replicas that agree send one summary each half second, and nothing else.
+    async fn expect_quiet(&self) -> Checked {
+        self.replicas.iter().for_each(|it| it.heal());
+        self.expect_agreement(REPAIRED).await?;
+        let [first, _, last] = &self.replicas;
+        last.take_sent(first.id);
+        self.expect_agreement(ms(5_000)).await?;
+        expect_matches!("messages in five seconds", last.take_sent(first.id), 8..=14)
+    }
+
+    /// The last write of a field wins everywhere, also if its message is lost.
+    async fn meta(&self, draw: &mut Draw) -> Checked {
+        let mut value = None;
+        for number in 0..5_i64 {
+            let (writer, is_lost) = (
+                &self.replicas[draw.between(0, 2) as usize],
+                draw.chance(0.5),
+            );
+            writer
+                .faults()
+                .cut
+                .extend(NODES.into_iter().filter(|_| is_lost));
+            let next = draw.chance(0.7).then_some(number);
+            let before = match next {
+                Some(number) => writer.handle.put_meta("field", number).await?,
+                None => writer.handle.delete_meta("field").await?,
+            };
+            expect_eq("the value before", before, value)?;
+            value = next.map(Into::into);
+            self.world.sleep(PUSHED).await;
+            writer.heal();
+            self.world.sleep(ms(700) * u32::from(is_lost)).await;
+            for replica in &self.replicas {
+                expect_eq("a field", &replica.handle.meta("field"), &value)?;
+            }
+        }
+        self.expect_quiet().await
+    }
+
+    /// Lost changes come from the log, from a snapshot, or through the third replica.
+    async fn repair(&self, draw: &mut Draw) -> Checked {
+        let [first, _, last] = &self.replicas;
+        self.change(draw.one_of(&[5, 50]), draw).await?;
+        self.expect_agreement(PUSHED).await?;
+        first.cut(last);
+        let (count, is_relayed) = (draw.one_of(&[1, 16, 17, 40]), draw.chance(0.3));
+        self.change(count, draw).await?;
+        if !is_relayed {
+            first.heal();
+            last.heal();
+        }
+        self.expect_agreement(REPAIRED).await?;
+        expect_announced(
+            self.world,
+            (is_relayed || count > 16).into(),
+            "registry.peer_synced",
+        );
+        self.expect_quiet().await
+    }
+
+    /// A replica that cannot ask for a lost change is degraded: after a time, or when too many
+    /// later ones wait.
+    async fn lag(&self, draw: &mut Draw) -> Checked {
+        let [first, _, last] = &self.replicas;
+        last.faults().cut.extend(NODES);
+        first.cut(last);
+        self.change(1, draw).await?;
+        first.heal();
+        let waiting = draw.between(4, 5);
+        self.change(waiting, draw).await?;
+        expect_matches!(
+            "waiting changes, health",
+            (waiting, last.handle.health().status),
+            (4, HealthStatus::Healthy) | (5, HealthStatus::Degraded)
+        )?;
+        self.world.sleep(LAG_MAX * 2).await;
+        expect_eq(
+            "health later",
+            last.handle.health().status,
+            HealthStatus::Degraded,
+        )?;
+        self.expect_quiet().await?;
+        expect_announced(self.world, 2, "registry.health_changed");
+        Ok(())
+    }
+
+    /// A snapshot of more parts than are sent at once arrives, also if some are lost.
+    async fn large(&self, draw: &mut Draw) -> Checked {
+        let [first, _, last] = &self.replicas;
+        self.feeds[2].tell(MemberNews::Down(member(&first.node)));
+        let metadata = Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX / 2));
+        let named = |it: u32| {
+            Registration::new(NAMES, it.to_string(), self.holder).metadata(metadata.clone())
+        };
+        first
+            .handle
+            .register_all((0..100).map(named).collect())
+            .await?;
+        self.world.sleep(ms(1_500)).await;
+        self.feeds[2].tell(MemberNews::Up(member(&first.node)));
+        if draw.chance(0.5) {
+            self.world.sleep(draw.time(ms(1), ms(20))).await;
+            first.cut(last);
+            self.world.sleep(PUSHED).await;
+        } else {
+            self.expect_agreement(PUSHED * 3).await?;
+        }
+        expect_announced(self.world, 1, "registry.peer_dropped");
+        self.expect_quiet().await
+    }
+
+    /// Refused messages are reported once for each peer and period.
+    async fn refuse(&self) -> Checked {
+        let refusal = SendError::QueueFull { peer: NODES[1] };
+        self.replicas[0].faults().refusal = Some(refusal);
+        self.world.sleep(LAG_MAX * 2).await;
+        expect_announced(self.world, 4, &format!("reported {refusal}"));
+        self.expect_quiet().await
+    }
+
+    /// A switch to a local backend gives up the names of other nodes only if it is told to.
+    async fn switch(&self, draw: &mut Draw) -> Checked {
+        self.change(1, draw).await?;
+        self.expect_agreement(PUSHED).await?;
+        let (registry, options) = (&self.replicas[2].handle, SwitchOptions::within(LONG));
+        let local = || {
+            RegistryConfig::new()
+                .backend(BackendConfig::memory())
+                .backend_spec()
+        };
+        expect_matches!(
+            "a switch",
+            registry.switch_to(local()?, options).await,
+            Err(SwitchError::RemoteEntries { entries: 1 })
+        )?;
+        let switched = registry
+            .switch_to(local()?, options.giving_up_remote_entries())
+            .await?;
+        self.world.sleep(PUSHED).await;
+        expect_counts(
+            self.world,
+            "registry",
+            &[
+                ("switch_refused", 1),
+                ("backend_switched", 1),
+                ("unregistered", 1),
+                ("peer_dropped", 2),
+            ],
+        );
+        expect_eq("names that were given up", switched.given_up, 1)
+    }
+
+    /// Another registry on the same port is reported once by each replica.
+    async fn foreign(&self) -> Checked {
+        let peer = self.replicas[2].id;
+        drop(self.replicas[2].top.stop(LONG).await?);
+        start(Host::new(self.world, peer)?, "other", self.feeds[2].clone()).await?;
+        self.world.sleep(REPAIRED).await;
+        expect_announced(
+            self.world,
+            2,
+            &format!("reported {}", ReplicationError::OtherRegistry { peer }),
+        );
+        Ok(())
+    }
+}
+
+async fn run(world: World) -> Checked {
+    let feeds: [ManualFeed; 3] = Default::default();
+    let replica = async |place: usize| {
+        let host = Host::new(&world, NODES[place])?;
+        host.faults().payload_len_max = Some(4 * Metadata::WEIGHT_MAX);
+        feeds
+            .iter()
+            .for_each(|feed| feed.tell(MemberNews::Up(member(&host.node))));
+        start(host, "registry", feeds[place].clone()).await
+    };
+    let replicas = [replica(0).await?, replica(1).await?, replica(2).await?];
+    let holder = replicas[0]
+        .node
+        .start(ProcessSpec::new("holder"), |_| std::future::pending::<()>())?;
+    let model = Model {
+        world: &world,
+        replicas,
+        feeds,
+        holder,
+    };
+    model.expect_agreement(PUSHED).await?;
+    expect_counts(&world, "registry", &[("started", 3), ("peer_synced", 6)]);
+    // From here on, no snapshot of the start is used again.
+    world.sleep(ms(1_000)).await;
+    let Some((action, mut draw)) = operations(&world).next() else {
+        return Ok(());
+    };
+    match action {
+        "meta" => model.meta(&mut draw).await,
+        "repair" => model.repair(&mut draw).await,
+        "lag" => model.lag(&mut draw).await,
+        "large" => model.large(&mut draw).await,
+        "refuse" => model.refuse().await,
+        "switch" => model.switch(&mut draw).await,
+        "foreign" => model.foreign().await,
+        other => unknown(other),
+    }
+}

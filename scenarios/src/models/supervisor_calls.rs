@@ -1,0 +1,388 @@
+//! Calls of supervisors that are busy, stopping or overloaded; upgrades; trees.
+
+use std::future::pending;
+use std::sync::Arc;
+
+use steadfast::process::{Context, ExitReason, FullPolicy};
+use steadfast::supervision::tasks::{TaskSupervisor, TaskSupervisorOptions};
+use steadfast::supervision::{
+    Backoff, ChildKind, ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisor,
+    DynamicSupervisorSpec, ReconfigureError, RestartChildError, ShutdownPolicy, StartChildError,
+    StopError, Strategy, Supervisor, SupervisorCallError as CallError, SupervisorSpec,
+};
+use steadfast_sim::{Scenario, World};
+
+use super::expected_events::expect_announced;
+use super::fixture::{
+    Checked, LONG, Workload, builder, expect_eq, expect_matches, idle, kill, ms, operations,
+    promptly, supervise, unknown,
+};
+use super::polled::Polled;
+use crate::draw::Draw;
+
+const BACKOFF: Backoff = Backoff {
+    base: ms(40),
+    factor: 1.0,
+    cap: ms(40),
+    jitter: 0.0,
+    reset_after: LONG,
+};
+
+const WORKLOAD: Workload = Workload {
+    nodes: 1,
+    operations: 4,
+    actions: &[
+        "upgrade",
+        "upgrade_waiting",
+        "tree",
+        "busy",
+        "restarting",
+        "pool",
+        "stop_self",
+    ],
+};
+
+pub(super) fn scenario() -> Arc<dyn Scenario> {
+    let story = "a supervisor that is busy, upgraded or stopping gives each call the right answer";
+    builder(
+        "supervisor_call_model",
+        story,
+        WORKLOAD,
+        |world, context| Box::pin(run(world, context)),
+    )
+    .build()
+}
+
+async fn run(world: World, context: Context) -> Checked {
+    for (action, mut draw) in operations(&world) {
+        match action {
+            "upgrade" => upgrade(&context).await?,
+            "upgrade_waiting" => upgrade_waiting(&context, &mut draw).await?,
+            "tree" => tree(&context).await?,
+            "busy" => busy(&context).await?,
+            "restarting" => restarting(&context).await?,
+            "pool" => pool(&world, &context).await?,
+            "stop_self" => stop_self(&world, &context, &mut draw).await?,
+            other => unknown(other)?,
+        }
+        expect_eq("processes that are left", context.node().process_count(), 1)?;
+    }
+    Ok(())
+}
+
+/// A child that takes 50 ms to stop.
+fn slow(id: &str) -> ChildSpec {
+    idle(id)
+        .trap_exit(true)
+        .shutdown(ShutdownPolicy::Timeout(ms(50)))
+}
+
+fn spec(strategy: Strategy, children: impl IntoIterator<Item = ChildSpec>) -> SupervisorSpec {
+    children.into_iter().fold(
+        SupervisorSpec::new(strategy).intensity(100, ms(1_000)),
+        SupervisorSpec::child,
+    )
+}
+
+/// A new spec takes effect at the next start; a wrong one changes nothing.
+async fn upgrade(context: &Context) -> Checked {
+    let old = [
+        idle("a"),
+        idle("b")
+            .depends_on(["a"])
+            .kind(ChildKind::Supervisor)
+            .shutdown(ShutdownPolicy::Brutal),
+    ];
+    let top =
+        Supervisor::start(context.node(), "top", spec(Strategy::DependentsForOne, old)).await?;
+    for wrong in [
+        spec(Strategy::OneForAll, [idle("a"), idle("a")]),
+        spec(Strategy::OneForAll, [idle("a").depends_on(["b"])]),
+        spec(Strategy::OneForAll, []).intensity(1, ms(0)),
+        spec(
+            Strategy::OneForAll,
+            [ChildSpec::supervisor(
+                "c",
+                spec(Strategy::OneForAll, [idle("")]),
+            )],
+        ),
+    ] {
+        expect_matches!(
+            "a wrong upgrade",
+            top.upgrade(wrong).await,
+            Err(ReconfigureError::Invalid(_))
+        )?;
+    }
+    let nested = ChildSpec::supervisor("a", spec(Strategy::OneForOne, []));
+    top.upgrade(spec(
+        Strategy::DependentsForOne,
+        [nested, idle("b"), idle("c")],
+    ))
+    .await?;
+    let count = top.count_children().await?;
+    expect_eq(
+        "specs, active, supervisors",
+        [count.specs, count.active, count.supervisors],
+        [3, 2, 1],
+    )?;
+    kill(context.node(), &top, "a").await?;
+    context.sleep(ms(5)).await;
+    top.child_supervisor("a").await?;
+    expect_eq(
+        "starts of a former dependent",
+        top.which_child("b").await?.starts,
+        1,
+    )?;
+    top.terminate_child("a").await?;
+    top.delete_child("a").await?;
+    expect_eq("supervisors", top.count_children().await?.supervisors, 0)?;
+    Ok(top.stop(LONG).await.map(drop)?)
+}
+
+/// An upgrade unties a stopped child. It starts again only if it was stopped for a restart.
+async fn upgrade_waiting(context: &Context, draw: &mut Draw) -> Checked {
+    let old = spec(
+        Strategy::DependentsForOne,
+        [idle("a"), idle("b").depends_on(["a"])],
+    );
+    let top = Supervisor::start(context.node(), "top", old.backoff(BACKOFF)).await?;
+    let by_caller = draw.chance(0.5);
+    match by_caller {
+        true => top.terminate_child("b").await?,
+        false => kill(context.node(), &top, "a").await?,
+    }
+    context.sleep(ms(5)).await;
+    top.upgrade(spec(
+        draw.one_of(&[Strategy::OneForOne, Strategy::DependentsForOne]),
+        [idle("b")],
+    ))
+    .await?;
+    context.sleep(BACKOFF.cap).await;
+    kill(context.node(), &top, "a").await?;
+    context.sleep(ms(5)).await;
+    let child = top.which_child("b").await?;
+    expect_matches!(
+        "stopped by a caller, status, starts",
+        (by_caller, child.status, child.starts),
+        (true, ChildStatus::Stopped, 1) | (false, ChildStatus::Running, 2)
+    )?;
+    Ok(top.stop(LONG).await.map(drop)?)
+}
+
+async fn tree(context: &Context) -> Checked {
+    let (child, tasks) = TaskSupervisor::child_spec("tasks", TaskSupervisorOptions::default());
+    let pool = ChildSpec::dynamic_supervisor("pool", DynamicSupervisorSpec::new());
+    let nested = ChildSpec::supervisor("nested", spec(Strategy::OneForOne, [child, idle("a")]));
+    let top = Supervisor::start(
+        context.node(),
+        "top",
+        spec(Strategy::OneForOne, [nested, pool]),
+    )
+    .await?;
+    tasks.start_child(context, "task", |_| pending::<()>())?;
+    let job = top
+        .child_dynamic_supervisor("pool")
+        .await?
+        .start_child(idle("job"))
+        .await?
+        .process;
+    let tree = top.tree().await?;
+    let text = tree.to_string();
+    let lines = Vec::from_iter(text.lines());
+    let beginnings = [
+        "top ",
+        "├─ nested ",
+        "│  ├─ tasks ",
+        "│  │  └─ task#1 ",
+        "│  └─ a ",
+        "└─ pool ",
+    ];
+    expect_matches!("a tree", &lines, lines if lines.len() == 7 && lines.iter().zip(beginnings).all(|(line, it)| line.starts_with(it)))?;
+    expect_eq(
+        "its first line",
+        lines[0],
+        &format!("top {} supervisor", top.id()),
+    )?;
+    expect_eq(
+        "its last line",
+        lines[6],
+        &format!("   └─ job#1 {job} worker, running"),
+    )?;
+    Ok(top.stop(LONG).await.map(drop)?)
+}
+
+/// While a child is stopped, questions are answered and changes wait, up to their limits.
+async fn busy(context: &Context) -> Checked {
+    let top = Supervisor::start(
+        context.node(),
+        "top",
+        spec(Strategy::OneForOne, [slow("a"), slow("b")]),
+    )
+    .await?;
+    let mut terminating = Polled::start(top.terminate_child("a"));
+    let (limit, mut waiting) = (ms(5), Vec::new());
+    let hasty = top.clone().with_limit(limit);
+    expect_eq(
+        "a call that waits too long",
+        hasty.start_child(idle("c")).await.err(),
+        Some(CallError::TimedOut { limit }.into()),
+    )?;
+    let refused = loop {
+        let mut call = Polled::start(top.delete_child("a"));
+        expect_eq(
+            "a child",
+            hasty.which_child("a").await?.status,
+            ChildStatus::Stopping,
+        )?;
+        match call.output() {
+            Some(result) => break result,
+            None => waiting.push(call),
+        }
+    };
+    expect_eq(
+        "one call too many",
+        refused,
+        Err(CallError::Overloaded {
+            limit: waiting.len() + 1,
+        }
+        .into()),
+    )?;
+    drop(waiting);
+    context.sleep(ms(50)).await;
+    expect_eq("a termination", terminating.output(), Some(Ok(())))?;
+    expect_eq(
+        "children after abandoned calls",
+        top.count_children().await?.specs,
+        2,
+    )?;
+    drop(Polled::start(top.stop(LONG)));
+    context.sleep(limit).await;
+    expect_eq(
+        "a call during the stop",
+        top.delete_child("a").await,
+        Err(CallError::Stopping.into()),
+    )?;
+    expect_eq(
+        "a stop that takes too long",
+        top.stop(limit).await,
+        Err(StopError::Killed { limit }),
+    )
+}
+
+/// Calls about a child whose restart is under way do not wait for it.
+async fn restarting(context: &Context) -> Checked {
+    let child = ChildSpec::worker("a", |context: Context| async move {
+        context.sleep(ms(50)).await;
+        context.ready();
+        pending::<()>().await;
+    });
+    let top = supervise(context.node(), child.acknowledged(LONG))
+        .await?
+        .with_limit(ms(5));
+    kill(context.node(), &top, "a").await?;
+    context.sleep(ms(5)).await;
+    expect_eq(
+        "a start",
+        top.start_child(idle("a")).await.err(),
+        Some(StartChildError::AlreadyPresent),
+    )?;
+    expect_eq(
+        "a restart",
+        top.restart_child("a").await.err(),
+        Some(RestartChildError::Restarting),
+    )?;
+    expect_eq(
+        "a deletion",
+        top.delete_child("a").await,
+        Err(DeleteChildError::Restarting),
+    )?;
+    top.terminate_child("a").await?;
+    top.delete_child("a").await?;
+    Ok(top.stop(LONG).await.map(drop)?)
+}
+
+/// A dynamic supervisor takes new settings, cancels a restart, and refuses all while it stops.
+async fn pool(world: &World, context: &Context) -> Checked {
+    let spec = DynamicSupervisorSpec::new;
+    let pool = DynamicSupervisor::start(context.node(), "pool", spec().max_children(1)).await?;
+    expect_matches!(
+        "wrong settings",
+        pool.reconfigure(spec().intensity(1, ms(0)).flags()).await,
+        Err(ReconfigureError::Invalid(_))
+    )?;
+    pool.reconfigure(spec().backoff(BACKOFF).flags()).await?;
+    expect_announced(world, 1, "supervisor.reconfigured");
+    drop(Polled::start(pool.start_child(idle("abandoned"))));
+    let (first, second) = (
+        pool.start_child(slow("a")).await?.process,
+        pool.start_child(slow("b")).await?.process,
+    );
+    context.node().kill(first);
+    context.sleep(ms(5)).await;
+    pool.terminate_child(first).await?;
+    expect_announced(world, 1, "child.restart_cancelled");
+    expect_eq("children", pool.count_children().await?.specs, 1)?;
+    let limit = ms(5);
+    expect_eq(
+        "a call that waits too long",
+        pool.clone().with_limit(limit).terminate_child(second).await,
+        Err(CallError::TimedOut { limit }.into()),
+    )?;
+    drop(Polled::start(pool.stop(LONG)));
+    context.sleep(ms(5)).await;
+    expect_eq(
+        "a late start",
+        pool.start_child(idle("c")).await.err(),
+        Some(CallError::Stopping.into()),
+    )?;
+    expect_eq(
+        "a late termination",
+        pool.terminate_child(second).await,
+        Err(CallError::Stopping.into()),
+    )?;
+    expect_eq(
+        "late settings",
+        pool.reconfigure(spec().flags()).await,
+        Err(CallError::Stopping.into()),
+    )?;
+    expect_eq("its end", pool.ended().await, ExitReason::SHUTDOWN)
+}
+
+/// A child whose call would wait for its own end is told so at once.
+async fn stop_self(world: &World, context: &Context, draw: &mut Draw) -> Checked {
+    let top = supervise(
+        context.node(),
+        ChildSpec::dynamic_supervisor("pool", DynamicSupervisorSpec::new()),
+    )
+    .await?;
+    let pool = top.child_dynamic_supervisor("pool").await?;
+    let (address, mut results) = context.mailbox(1, FullPolicy::DropNewest);
+    let (handles, way) = ((top.clone(), pool.clone(), address), draw.between(0, 3));
+    let child = ChildSpec::worker("child", move |context: Context| {
+        let (top, pool, address) = handles.clone();
+        async move {
+            context.sleep(ms(5)).await;
+            let refusal = CallError::WouldDeadlock;
+            address.try_send(match way {
+                0 => pool.terminate_child(context.id()).await == Err(refusal.into()),
+                1 => top.terminate_child("child").await == Err(refusal.into()),
+                2 => top.restart_group("child").await == Err(refusal.into()),
+                _ => top.stop(LONG).await == Err(StopError::WouldDeadlock),
+            })
+        }
+    });
+    match way {
+        0 => pool.start_child(child.trap_exit(true)).await?,
+        _ => top.start_child(child.trap_exit(true)).await?,
+    };
+    expect_eq(
+        "it is refused",
+        promptly(world, "a call about the caller", ms(10), results.receive()).await?,
+        Some(true),
+    )?;
+    expect_matches!(
+        "the stop",
+        top.stop(LONG).await,
+        Ok(_) | Err(StopError::Gone)
+    )
+}
