@@ -222,7 +222,7 @@ impl Search {
             Step::Idle => self.of_variants(1, |_| variants::without_idle(smallest)),
             Step::OneEpisode => self.of_variants(1, |_| variants::with_one_episode(plan)),
             Step::Nodes => self
-                .of_variants(1, |_| variants::with_fewer_nodes(plan))
+                .of_variants(1, |_| variants::with_fewer_nodes(smallest))
                 .map(Candidate::controlled),
             Step::Safety => self
                 .of_variants(1, |_| variants::with_shorter_safety(smallest))

@@ -8,6 +8,7 @@ use std::time::Duration;
 use steadfast::runtime::NodeId;
 
 use super::smallest::{Attempts, smallest};
+use super::variants::with_fewer_nodes;
 use super::{ShrinkLimits, Shrunk, shrink};
 use crate::fault::{Episode, Fault, Target};
 use crate::isolation::relay;
@@ -140,6 +141,17 @@ fn what_a_failure_needs_is_left_and_made_simple() {
     };
     assert_eq!((write.at, write.node), (Duration::ZERO, NodeId(1)));
     assert!((3..20).contains(&write.value), "{write:?}");
+}
+
+#[test]
+fn a_stall_is_not_tried_with_fewer_nodes() {
+    let mut planned = failed(busy_plan());
+    assert!(!with_fewer_nodes(&planned).is_empty());
+    planned.run.report.outcome = Outcome::Stalled {
+        bound: "liveness".to_owned(),
+        live: Vec::new(),
+    };
+    assert_eq!(with_fewer_nodes(&planned), []);
 }
 
 #[test]

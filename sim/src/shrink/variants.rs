@@ -83,7 +83,12 @@ pub(super) fn with_usual_scheduler(plan: &Plan) -> Vec<Plan> {
 }
 
 /// On fewer nodes.
-pub(super) fn with_fewer_nodes(plan: &Plan) -> Vec<Plan> {
+pub(super) fn with_fewer_nodes(failed: &PlannedRun) -> Vec<Plan> {
+    let PlannedRun { plan, run } = failed;
+    // Without the nodes that it expects, a correct system stalls at the same bound.
+    if matches!(run.report.outcome, Outcome::Stalled { .. }) {
+        return Vec::new();
+    }
     let counts = fewer_nodes::counts(plan.topology.nodes).into_iter();
     counts
         .map(|count| fewer_nodes::with_nodes(plan, count))
