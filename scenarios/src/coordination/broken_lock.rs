@@ -94,14 +94,35 @@ impl BrokenLock {
         Operation::put_leased(self.key.as_str(), "here", self.session.id())
     }
 
+    fn announce(&self, event: LockEvent) {
+        self.runtime
+            .observe(&Event::Coordination(CoordinationEvent::Lock(event)));
+    }
+
     /// Asks for it, for `within` at most.
     pub(super) async fn acquire(self, within: Duration) -> Option<Place> {
         let began = self.runtime.now();
         let deadline = began + within;
+        let (lock, kind, session) = (Label::from(self.name), self.kind, self.session.id());
+        self.announce(LockEvent::Requested {
+            lock: lock.clone(),
+            kind,
+            session,
+        });
         let created = if self.bug.queues() {
-            self.stand_in_line(deadline).await?
+            self.stand_in_line(deadline).await
         } else {
-            self.take(deadline).await?
+            self.take(deadline).await
+        };
+        let Some(created) = created else {
+            let why = "it has given up".into();
+            self.announce(LockEvent::Refused {
+                lock,
+                kind,
+                session,
+                why,
+            });
+            return None;
         };
         let token = match self.bug {
             LockBug::CountsByClock => self.runtime.unix_time().as_micros() as u64,
@@ -182,6 +203,12 @@ impl BrokenLock {
             }
             let rest = deadline.since(self.runtime.now());
             if rest.is_zero() || !self.session.is_alive() {
+                self.announce(LockEvent::Withdrawn {
+                    lock: self.name.into(),
+                    kind: self.kind,
+                    session: self.session.id(),
+                    token: None,
+                });
                 if self.bug != LockBug::LeavesItsPlace {
                     self.leave(None).await;
                 }
@@ -203,6 +230,11 @@ impl BrokenLock {
         while let Err(TransactError::Unknown(_)) = self.store().transact(change.clone()).await {
             self.runtime.sleep(PACE * 10).await;
         }
+        self.announce(LockEvent::Removed {
+            lock: self.name.into(),
+            session: self.session.id(),
+            token: None,
+        });
     }
 }
 
@@ -227,13 +259,8 @@ impl Place {
         self.token.0.0
     }
 
-    fn announce(&self, event: LockEvent) {
-        let event = Event::Coordination(CoordinationEvent::Lock(event));
-        self.lock.runtime.observe(&event);
-    }
-
     fn announce_grant(&self, waited: Duration) {
-        self.announce(LockEvent::Granted {
+        self.lock.announce(LockEvent::Granted {
             lock: Label::from(self.lock.name),
             kind: self.lock.kind,
             session: self.lock.session.id(),
@@ -247,7 +274,7 @@ impl Place {
         if std::mem::replace(&mut self.released, true) {
             return;
         }
-        self.announce(LockEvent::Released {
+        self.lock.announce(LockEvent::Released {
             lock: Label::from(self.lock.name),
             kind: self.lock.kind,
             session: self.lock.session.id(),

@@ -18,6 +18,7 @@ fn with_plans() -> Steadfast {
     let plans = plans!(
         "early_acknowledgement" "lost_in_migration" "lost_restart" "panic_at_boot"
         "shared_intensity" "swallowed_send_error" "unsupervised_spawn" "wait_without_limit"
+        "retry_applied_twice"
     );
     for (name, plan) in plans {
         std::fs::write(steadfast.path().join(format!("{name}.json")), plan).unwrap();
@@ -65,6 +66,8 @@ fn reports_name_the_cause() {
             "panic_at_boot",
             "node crashed, incarnation 1, its disk wiped",
         ),
+        ("unsupervised_spawn", "the owner of n1.1/3"),
+        ("retry_applied_twice", "is told: not done, the answer to"),
         ("wait_without_limit", "the last message to that node"),
     ];
     for (specimen, line) in causes {

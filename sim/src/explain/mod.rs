@@ -8,6 +8,7 @@ mod curve;
 mod explanation;
 mod mentions;
 mod nearest;
+mod origins;
 mod parting;
 mod past;
 mod relevance;
@@ -74,6 +75,8 @@ pub fn explain(records: &[Record], outcome: &Outcome) -> Explanation {
         );
         ranked
     } else {
+        remarks.extend(origins::origins(records, end, &mentions));
+        let named = named.into_iter().chain(remarks.keys().copied());
         relevance::rank(records, end, &mentions, named)
     };
     if let Some(node) = records.get(end).and_then(|record| record.node) {
@@ -86,7 +89,9 @@ pub fn explain(records: &[Record], outcome: &Outcome) -> Explanation {
                 TraceEvent::Core(_) | TraceEvent::Run(_)
             );
             if told && records[fact.place].node.is_some_and(|on| !known(on)) {
-                remarks.insert(fact.place, format!("{node} had not heard of it"));
+                remarks
+                    .entry(fact.place)
+                    .or_insert_with(|| format!("{node} had not heard of it"));
             }
         }
     }

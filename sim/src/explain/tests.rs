@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use steadfast::coordination::{FencingToken, LockKind};
-use steadfast::event::{CoordinationEvent, Event, LockEvent};
+use steadfast::coordination::{FencingToken, LockKind, SessionEnd};
+use steadfast::event::{CoordinationEvent, Event, LockEvent, SessionEvent};
 use steadfast::runtime::{FileName, Incarnation, NodeId, Port};
 use steadfast::store::{LeaseId, Revision};
 
@@ -116,4 +116,36 @@ fn an_explanation_keeps_to_its_lines_and_takes_any_part_of_a_trace() {
     assert!(explain(&records[70_000..], &outcome).lines(9).len() > 3);
     assert!(explain(&[], &outcome).lines(9).is_empty());
     assert!(explain(&[], &Outcome::Passed).records().is_empty());
+}
+
+#[test]
+fn a_stall_names_the_places_that_living_sessions_have_left_behind() {
+    let withdrawn = |session| {
+        CoordinationEvent::Lock(LockEvent::Withdrawn {
+            lock: "left".into(),
+            kind: LockKind::Mutex,
+            session: LeaseId(session),
+            token: None,
+        })
+    };
+    let ended = CoordinationEvent::Session(SessionEvent::Ended {
+        session: LeaseId(1),
+        end: SessionEnd::Closed,
+    });
+    let events = [withdrawn(1), withdrawn(2), ended];
+    let records = trace(
+        events
+            .map(|it| (1, TraceEvent::Core(Event::Coordination(it))))
+            .into(),
+    );
+    let stalled = Outcome::Stalled {
+        bound: "liveness".to_owned(),
+        live: Vec::new(),
+    };
+    let mut lines = explain(&records, &stalled).lines(9);
+    lines.retain(|line| line.ends_with("never removed"));
+    assert!(
+        matches!(&lines[..], [line] if line.contains("session 2")),
+        "{lines:?}"
+    );
 }

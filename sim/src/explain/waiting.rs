@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use steadfast::event::{
-    BarrierEvent, ConsensusEvent, CoordinationEvent, ElectionEvent, Event, LockEvent,
+    BarrierEvent, ConsensusEvent, CoordinationEvent, ElectionEvent, Event, LockEvent, SessionEvent,
     SupervisionEvent,
 };
 use steadfast::process::ProcessId;
@@ -75,6 +75,12 @@ pub(super) fn waiting(records: &[Record]) -> BTreeMap<usize, &'static str> {
                     lost.remove(&node);
                 }
                 open.insert((node, Open::Down), place);
+            }
+            // Its places go with its lease.
+            TraceEvent::Core(Event::Coordination(CoordinationEvent::Session(
+                SessionEvent::Ended { session, .. },
+            ))) => {
+                open.retain(|(_, what), _| !matches!(what, Open::Place(_, of) if *of == session.0));
             }
             event @ (TraceEvent::Core(_)
             | TraceEvent::Run(_)

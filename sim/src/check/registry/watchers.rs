@@ -111,14 +111,16 @@ impl Watchers {
                 let known = self.watches.get_mut(&(node, watch));
                 let owed = known.and_then(|watch| watch.owed.pop_front());
                 if owed.as_ref() != Some(&change) {
-                    let detail = format!("watch {watch} was told {change:?}, not {owed:?}");
+                    let owed = owed.as_ref().map_or_else(|| "nothing".to_owned(), describe);
+                    let detail =
+                        format!("watch {watch} was told {}, not {owed}", describe(&change));
                     findings.violated("a_watcher_sees_every_change_once", detail);
                 }
             }
             Reading::Quiet { watch } => {
                 let known = self.watches.get(&(node, watch));
                 if let Some(owed) = known.and_then(|watch| watch.owed.front()) {
-                    let detail = format!("watch {watch} was not told {owed:?}");
+                    let detail = format!("watch {watch} was not told {}", describe(owed));
                     findings.violated("a_watcher_misses_nothing", detail);
                 }
             }
@@ -249,5 +251,25 @@ impl<'a> Fact<'a> {
                 metadata: metadata.clone(),
             }),
         }
+    }
+}
+
+fn describe(change: &Heard) -> String {
+    match change {
+        Heard::Registered(Row {
+            name,
+            process,
+            metadata,
+        }) => format!("that {process} holds \"{name}\" with {metadata}"),
+        Heard::Updated(Row {
+            name,
+            process,
+            metadata,
+        }) => format!("that {process} has changed \"{name}\" to {metadata}"),
+        Heard::Unregistered {
+            name,
+            process,
+            cause,
+        } => format!("that {process} has left \"{name}\" ({cause})"),
     }
 }

@@ -1,0 +1,76 @@
+//! Records that a failure does not name, but that are behind what it names.
+
+use super::mentions::Mentions;
+use super::subject::Subject;
+use crate::history::{Entry, Kind, Value, event_of_note, history_of};
+use crate::trace::{Record, RunEvent, TaskEvent, TraceEvent};
+
+/// The places of such records up to `end`, each with what to say of it.
+pub(super) fn origins(records: &[Record], end: usize, mentions: &Mentions) -> Vec<(usize, String)> {
+    let records = &records[..records.len().min(end + 1)];
+    let mut found = ends_of_owners(records, mentions);
+    if !mentions.records.is_empty() {
+        found.extend(write_of_answer(records).into_iter().flatten());
+    }
+    found
+}
+
+/// Where the owners of the tasks that the failure names have ended.
+fn ends_of_owners(records: &[Record], mentions: &Mentions) -> Vec<(usize, String)> {
+    let (mut owned, mut ends) = (Vec::new(), Vec::new());
+    for (place, record) in records.iter().enumerate() {
+        let TraceEvent::Task(event) = &record.event else {
+            continue;
+        };
+        match event {
+            TaskEvent::Spawned {
+                task,
+                owner: Some(owner),
+                ..
+            } if mentions.share(&Subject::Task(*task)) > 0 => owned.push((task, owner)),
+            TaskEvent::Ended { task, .. } => {
+                let owned = owned.iter().find(|(_, owner)| *owner == task);
+                ends.extend(owned.map(|(task, _)| (place, format!("the owner of {task}"))));
+            }
+            TaskEvent::Spawned { .. } | TaskEvent::Foreign { .. } => {}
+        }
+    }
+    ends
+}
+
+/// If the last record answers an operation with a value: the last operation on its key that has
+/// this value as its last argument, and how that one ended.
+fn write_of_answer(records: &[Record]) -> Option<Vec<(usize, String)>> {
+    let history = history_of(note(records.last()?)?)?;
+    let entry = |place: usize| Some((place, event_of_note(note(&records[place])?, history)?.ok()?));
+    let earlier = || (0..records.len()).rev().filter_map(entry);
+    let (_, answer) = earlier()
+        .next()
+        .filter(|(_, it)| it.kind == Kind::Ok && !it.value.is_null())?;
+    let invocations = || earlier().filter(|(_, it)| it.is_invocation());
+    let (asked, read) = invocations().find(|(_, it)| it.process == answer.process)?;
+    let writes_it = |it: &Entry| {
+        it.key == read.key
+            && (it.value == answer.value
+                || matches!(&it.value, Value::List(all) if all.last() == Some(&answer.value)))
+    };
+    let (invoked, write) = invocations().find(|(place, it)| *place != asked && writes_it(it))?;
+    let completed = (invoked + 1..records.len())
+        .filter_map(entry)
+        .find(|(_, it)| it.process == write.process);
+    let mut found = vec![(
+        invoked,
+        "the last call with the value of the wrong answer".to_owned(),
+    )];
+    found.extend(
+        completed.map(|(place, _)| (place, format!("the answer to {}", records[invoked].index))),
+    );
+    Some(found)
+}
+
+fn note(record: &Record) -> Option<&str> {
+    let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
+        return None;
+    };
+    Some(text)
+}
