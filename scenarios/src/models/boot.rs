@@ -30,6 +30,7 @@ const WORKLOAD: Workload = Workload {
     nodes: 1,
     operations: 3,
     actions: &[
+        "ignore",
         "restart",
         "crash",
         "fail_check",
@@ -193,6 +194,7 @@ async fn run(world: World, context: Context) -> Checked {
                 }
                 end(node, &boot, draw.chance(0.5)).await?;
             }
+            "ignore" => ignore(&world, node).await?,
             other => unknown(other)?,
         }
         expect_eq("processes after a boot", node.process_count(), 1)?;
@@ -334,4 +336,30 @@ async fn end(node: &Node, boot: &BootRef, is_killed: bool) -> Checked {
         restarted,
         Err(RestartServiceError::NotRunning),
     )
+}
+
+/// A service that declines to run after a restart is healthy again.
+async fn ignore(world: &World, node: &Node) -> Checked {
+    let starts = AtomicUsize::new(0);
+    let child = ChildSpec::worker("a", move |context: Context| {
+        let is_first = starts.fetch_add(1, Ordering::Relaxed) == 0;
+        async move {
+            if is_first {
+                context.ready();
+                std::future::pending::<()>().await;
+            }
+            context.ignore()
+        }
+    });
+    let spec = BootSpec::new(PHASES).service(ServiceSpec::new(PHASES[0], child.acknowledged(LONG)));
+    let boot = Boot::start(node, "boot", spec).await?;
+    boot.restart_service("a", LONG).await?;
+    expect_counts(world, "boot", &[("health_changed", 2)]);
+    let status = boot.service("a")?;
+    expect_eq(
+        "a service that declines",
+        (status.state, &*status.detail),
+        (ServiceState::Ignored, "does not want to run"),
+    )?;
+    Ok(boot.stop(LONG).await.map(drop)?)
 }

@@ -7,8 +7,8 @@ use steadfast::process::Context;
 use steadfast::runtime::{Port, SendError};
 use steadfast::store::etcd::{EtcdOptions, EtcdStore};
 use steadfast::store::{
-    KeyRange, LocalOptions, LocalStore, Operation, ReadError, Store, TransactError, Transaction,
-    Unavailable, Unknown, WatchError,
+    Compare, KeyRange, LocalOptions, LocalStore, Operation, Read, ReadError, Revision, Store,
+    TransactError, Transaction, Unavailable, Unknown, WatchError,
 };
 use steadfast_sim::etcd::{Member, MemberWire};
 use steadfast_sim::{Scenario, World};
@@ -29,7 +29,15 @@ const WATCH_PATIENCE: Duration = ms(2_000);
 const WORKLOAD: Workload = Workload {
     nodes: 3,
     operations: 1,
-    actions: &["fail_over", "unreachable", "watch", "limits", "leases"],
+    actions: &[
+        "disconnect",
+        "invalid",
+        "fail_over",
+        "unreachable",
+        "watch",
+        "limits",
+        "leases",
+    ],
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
@@ -105,6 +113,7 @@ impl Model<'_> {
             self.client.faults().cut.insert(NODES[1]);
         }
         self.client.faults().refusal = Some(SendError::Unreachable { peer: NODES[2] });
+        self.client.faults().sent.clear();
         let begun = self.world.time();
         let end = promptly(
             self.world,
@@ -119,10 +128,60 @@ impl Model<'_> {
             Err(WatchError::Unavailable(Unavailable::Unreachable { .. }))
         )?;
         expect_matches!(
+            "attempts",
+            NODES.map(|it| self.client.take_sent(it)),
+            [0, 5..15, 5..15]
+        )?;
+        expect_matches!(
             "ms of trying",
             (self.world.time() - begun).as_millis(),
             1_900..
         )
+    }
+
+    /// A write whose connection breaks is not repeated.
+    async fn disconnect(&self) -> Checked {
+        self.client.faults().cut.insert(NODES[1]);
+        let mut writing = Polled::start(self.store.put(KEY, ""));
+        self.client.faults().refusal = Some(SendError::Unreachable { peer: NODES[1] });
+        expect_matches!(
+            "a write",
+            writing.wait(self.world).await,
+            Err(TransactError::Unknown(Unknown::ConnectionLost { .. }))
+        )
+    }
+
+    /// Invalid requests are refused before they are sent.
+    async fn invalid(&self) -> Checked {
+        let (store, long) = (&self.store, "x".repeat(self.store.limits().key_len_max + 1));
+        for range in [
+            KeyRange::key(""),
+            KeyRange::key(&*long),
+            KeyRange::prefix(&*long),
+        ] {
+            let range = || range.clone();
+            let results = [
+                store.read(Read::new(range())).await.is_ok(),
+                store.watch(range()).await.is_ok(),
+                store.watch_from(range(), Revision::FIRST).await.is_ok(),
+                store.delete(range()).await.is_ok(),
+                store
+                    .transact(Transaction::when([Compare::empty(range())]))
+                    .await
+                    .is_ok(),
+                store
+                    .transact(Transaction::of([Operation::Read(Read::new(range()))]))
+                    .await
+                    .is_ok(),
+            ];
+            expect_eq(
+                "requests with an invalid range succeed",
+                results,
+                [false; 6],
+            )?;
+        }
+        expect_eq("messages", self.client.take_sent(NODES[1]), 0)?;
+        Ok(store.delete(KeyRange::prefix(&long[1..])).await.map(drop)?)
     }
 
     async fn limits(&self) -> Checked {
@@ -203,6 +262,8 @@ async fn run(world: World, context: Context) -> Checked {
         "watch" => model.watch().await,
         "limits" => model.limits().await,
         "leases" => model.leases(&mut draw).await,
+        "invalid" => model.invalid().await,
+        "disconnect" => model.disconnect().await,
         other => unknown(other),
     }
 }

@@ -1,9 +1,9 @@
 //! A store in memory that fails when it is told to.
 
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, Ordering};
+
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use steadfast::coordination::{Coordinator, CoordinatorOptions};
@@ -41,8 +41,10 @@ struct State {
     next: Option<(Fault, u64)>,
     /// The fault of every request.
     always: Option<Fault>,
-    /// Set when the watches that are open now break.
-    broken: Arc<AtomicBool>,
+    /// How often all open watches were broken.
+    breaks: u64,
+    /// Who has waited for a watch since then.
+    watchers: Vec<Waker>,
     down_until: Duration,
     refused: u32,
     late: Vec<Transaction>,
@@ -53,7 +55,7 @@ pub(super) struct FaultyStore {
     world: World,
     /// The store behind it, which never fails.
     pub(super) inner: Store,
-    state: Mutex<State>,
+    state: Arc<Mutex<State>>,
 }
 
 impl FaultyStore {
@@ -63,7 +65,7 @@ impl FaultyStore {
         Ok(Arc::new(Self {
             world: world.clone(),
             inner: LocalStore::start(node, "store", options)?,
-            state: Mutex::default(),
+            state: Arc::default(),
         }))
     }
 
@@ -98,9 +100,11 @@ impl FaultyStore {
         self.state().always = Some(fault);
     }
 
-    /// The open watches answer with an error when they are next read.
+    /// The open watches end with an error.
     pub(super) fn break_watches(&self) {
-        std::mem::take(&mut self.state().broken).store(true, Ordering::Relaxed);
+        let mut state = self.state();
+        state.breaks += 1;
+        state.watchers.drain(..).for_each(Waker::wake);
     }
 
     pub(super) fn heal(&self) -> Checked {
@@ -234,8 +238,12 @@ impl Engine for FaultyStore {
                 Some(revision) => self.inner.watch_from(from.range, revision).await?,
                 None => self.inner.watch(from.range).await?,
             };
-            let broken = self.state().broken.clone();
-            Ok(Watch::new(FaultyWatch { inner, broken }))
+            let (state, breaks) = (self.state.clone(), self.state().breaks);
+            Ok(Watch::new(FaultyWatch {
+                inner,
+                state,
+                breaks,
+            }))
         })
     }
 
@@ -246,14 +254,17 @@ impl Engine for FaultyStore {
 
 struct FaultyWatch {
     inner: Watch,
-    broken: Arc<AtomicBool>,
+    state: Arc<Mutex<State>>,
+    breaks: u64,
 }
 
 impl WatchSource for FaultyWatch {
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Changes, WatchError>> {
-        if self.broken.load(Ordering::Relaxed) {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        if state.breaks > self.breaks {
             return Poll::Ready(Err(Unavailable::NotRunning.into()));
         }
+        state.watchers.push(context.waker().clone());
         pin!(self.inner.next()).poll(context)
     }
 

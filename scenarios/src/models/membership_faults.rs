@@ -127,6 +127,12 @@ async fn partition(cluster: &mut Cluster<'_>) -> Checked {
     cluster.expect_members(2, ms(1_000)).await?;
     expect_counts(world, "member", &[("up", 4), ("suspected", 2), ("down", 2)]);
     expect_some(world, "membership.identity_renewed");
+    // A new driver goes on from the renewed identity, so nobody takes it for the dead one.
+    for member in [first, last] {
+        kill(&member.node, &member.top, DRIVER).await?;
+    }
+    cluster.expect_members(2, SETTLED).await?;
+    expect_announced(world, 2, "membership.identity_renewed");
     Ok(())
 }
 
@@ -283,6 +289,8 @@ async fn interrupt_leave(cluster: &mut Cluster<'_>, draw: &mut Draw) -> Checked 
     changes.next().await;
     let mut next = Polled::start(changes.next());
     last.faults().cut.insert(first.id);
+    // The later of the two counts.
+    last.handle.join(first.id)?;
     let mut leaving = Polled::start(last.handle.leave(LONG));
     cluster.world.sleep(ms(150)).await;
     if draw.chance(0.5) {
@@ -301,6 +309,10 @@ async fn interrupt_leave(cluster: &mut Cluster<'_>, draw: &mut Draw) -> Checked 
         cluster.world.sleep(SETTLED).await;
         expect_eq("a leave before a join", leaving.output(), Some(Ok(())))?;
         return cluster.expect_members(2, ms(1)).await;
+    }
+    if cluster.config.leaves_at_shutdown && draw.chance(0.5) {
+        last.top.terminate_child(DRIVER).await?;
+        return cluster.expect_members(1, ms(1)).await;
     }
     cluster.expect_members(1, ms(200)).await?;
     expect_eq("a repeated leave", leaving.output(), Some(Ok(())))?;

@@ -7,6 +7,7 @@
 mod adapter;
 mod barriers;
 mod boot;
+mod consistent_names;
 mod crdts;
 mod etcd;
 mod expected_events;
@@ -28,6 +29,7 @@ mod replication;
 mod requests;
 mod sessions;
 mod state_machine;
+mod status;
 mod store_restarts;
 mod subscriptions;
 mod supervision;
@@ -38,7 +40,7 @@ use std::sync::Arc;
 
 use steadfast_sim::Scenario;
 
-pub(crate) fn scenarios() -> [Arc<dyn Scenario>; 23] {
+pub(crate) fn scenarios() -> [Arc<dyn Scenario>; 25] {
     [
         adapter::scenario(),
         failures::scenario(),
@@ -59,9 +61,11 @@ pub(crate) fn scenarios() -> [Arc<dyn Scenario>; 23] {
         registry::scenario(),
         subscriptions::scenario(),
         replication::scenario(),
+        consistent_names::scenario(),
         sessions::scenario(),
         locks::scenario(),
         barriers::scenario(),
         crdts::scenario(),
+        status::scenario(),
     ]
 }

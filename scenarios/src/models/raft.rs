@@ -201,7 +201,13 @@ impl<'a> Model<'a> {
             Err(TransferError::NoVoter { node }),
         )?;
         for voters in [vec![], vec![node]] {
-            let changed = leader.handle.change_voters(voters, LIMIT).await;
+            let changed = promptly(
+                self.world,
+                "a refusal",
+                ms(1_000),
+                leader.handle.change_voters(voters, LIMIT),
+            )
+            .await?;
             expect_matches!(
                 "impossible voters",
                 changed,

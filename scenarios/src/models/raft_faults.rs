@@ -26,6 +26,7 @@ const WORKLOAD: Workload = Workload {
     nodes: 4,
     operations: 1,
     actions: &[
+        "batch",
         "cut_leader",
         "deaf_leader",
         "cut_follower",
@@ -76,6 +77,7 @@ async fn run(world: World) -> Checked {
         "learner" => learner(model, members).await?,
         "no_leader" => no_leader(&world, members).await?,
         "foreign" => foreign(&world, members).await?,
+        "batch" => batch(model, &members[0]).await?,
         other => unknown(other)?,
     }
     members.iter().for_each(|member| member.heal());
@@ -386,4 +388,25 @@ async fn foreign(world: &World, [leader, ..]: &[Member; 3]) -> Checked {
         Err(ChangeMembersError::Refused { .. })
     )?;
     Ok(leader.handle.remove_learner(FOURTH, LIMIT).await?)
+}
+
+/// Writes that come together share entries, as far as they fit. An abandoned one is left out.
+async fn batch(model: &mut Model<'_>, leader: &Member) -> Checked {
+    let (store, before) = (leader.handle.store(), leader.status()?.last_index);
+    drop(Polled::start(store.put(KEY, "abandoned")));
+    let mut writes = [(); 4].map(|()| Polled::start(store.put(KEY, vec![0; 50_000])));
+    model.world.sleep(SOON).await;
+    for write in &mut writes {
+        model.revision = model.revision.next();
+        expect_eq(
+            "a write among others",
+            write.output(),
+            Some(Ok(model.revision)),
+        )?;
+    }
+    expect_eq(
+        "the last entry",
+        leader.status()?.last_index,
+        before.map(|it| it + 2),
+    )
 }

@@ -9,8 +9,8 @@ use steadfast::registry::replicated::{
     ManualFeed, MemberNews, Replicated, ReplicatedConfig, ReplicationError,
 };
 use steadfast::registry::{
-    BackendConfig, Keys, Metadata, MonitorConfig, Registration, Registry, RegistryConfig, Removal,
-    SwitchError, SwitchOptions, Update,
+    BackendConfig, Keys, Metadata, MonitorConfig, Query, Registration, Registry, RegistryConfig,
+    RegistryError, Removal, SwitchError, SwitchOptions, Update,
 };
 use steadfast::runtime::SendError;
 use steadfast_sim::{Scenario, World};
@@ -34,7 +34,8 @@ const WORKLOAD: Workload = Workload {
     nodes: 3,
     operations: 1,
     actions: &[
-        "meta", "repair", "repair", "lag", "large", "refuse", "switch", "foreign",
+        "restart", "drain", "clash", "conflict", "meta", "repair", "repair", "lag", "large",
+        "refuse", "switch", "foreign",
     ],
 };
 
@@ -69,6 +70,12 @@ async fn start(host: Host, name: &str, feed: ManualFeed) -> Checked<Service<Regi
         HealthStatus::Unhealthy,
     )?;
     host.supervise(registry.child_spec(), registry).await
+}
+
+fn holder(host: &Host) -> Checked<ProcessId> {
+    Ok(host
+        .node
+        .start(ProcessSpec::new("holder"), |_| std::future::pending::<()>())?)
 }
 
 impl Model<'_> {
@@ -106,6 +113,12 @@ impl Model<'_> {
         for Service { handle, .. } in &self.replicas {
             expect_eq("names", &rows(&handle.list(NAMES)?), &expected)?;
             expect_eq("health", handle.health().status, HealthStatus::Healthy)?;
+            let counts = &handle.stats().partitions[0];
+            expect_eq(
+                "registered and not removed",
+                counts.registered - counts.removed,
+                handle.stats().entries() as u64,
+            )?;
             expect_eq("findings of an audit", handle.audit(), vec![])?;
         }
         Ok(())
@@ -263,6 +276,102 @@ impl Model<'_> {
         expect_eq("names that were given up", switched.given_up, 1)
     }
 
+    /// Of two claims that cross, the higher priority wins, and the other process is ended.
+    async fn conflict(&self, draw: &mut Draw) -> Checked {
+        let [first, _, last] = &self.replicas;
+        let (rival, priority) = (holder(last)?, draw.one_of(&[-1, 1]));
+        first
+            .handle
+            .register(Registration::new(NAMES, "a", self.holder))
+            .await?;
+        last.handle
+            .register(Registration::new(NAMES, "a", rival).priority(priority))
+            .await?;
+        self.expect_agreement(PUSHED).await?;
+        expect_announced(self.world, 1, "registry.conflict_lost");
+        expect_eq(
+            "who lives",
+            [first.node.is_alive(self.holder), last.node.is_alive(rival)],
+            [priority < 0, priority > 0],
+        )
+    }
+
+    /// A scope that is opened with both kinds of keys gets one of them everywhere.
+    async fn clash(&self) -> Checked {
+        let [first, second, last] = &self.replicas;
+        first.handle.open_scope("new", Keys::Unique).await?;
+        last.handle.open_scope("new", Keys::Duplicate).await?;
+        self.expect_agreement(PUSHED).await?;
+        expect_announced(self.world, 3, "reported scope \"new\" has");
+        for replica in [first, second, last] {
+            replica
+                .handle
+                .register(Registration::new(
+                    "new",
+                    replica.id.to_string(),
+                    holder(replica)?,
+                ))
+                .await?;
+        }
+        self.expect_agreement(PUSHED).await?;
+        self.replicas
+            .iter()
+            .try_for_each(|it| expect_eq("names in it", it.handle.list("new")?.len(), 3))
+    }
+
+    /// A drained replica gives up its names and refuses every change.
+    async fn drain(&self, draw: &mut Draw) -> Checked {
+        let registry = &self.replicas[0].handle;
+        self.change(1, draw).await?;
+        expect_eq("drained names", registry.drain().await?, 1)?;
+        for error in [
+            registry
+                .register(Registration::new(NAMES, "a", self.holder))
+                .await
+                .err(),
+            registry.unregister(Removal::new(NAMES, "a")).await.err(),
+            registry
+                .unregister_matching(NAMES, &Query::all(), self.holder)
+                .await
+                .err(),
+            registry
+                .update(Update::replace(NAMES, "a", Metadata::new()))
+                .await
+                .err(),
+            registry.open_scope("new", Keys::Unique).await.err(),
+            registry.clear_scope(NAMES, LONG).await.err(),
+            registry.put_meta("field", true).await.err(),
+            registry.drain().await.err(),
+        ] {
+            expect_matches!(
+                "a change after draining",
+                error,
+                Some(RegistryError::Unavailable { .. })
+            )?;
+        }
+        self.expect_agreement(PUSHED).await
+    }
+
+    /// A driver that starts again learns who has gone meanwhile.
+    async fn restart(&self, draw: &mut Draw) -> Checked {
+        let [first, _, last] = &self.replicas;
+        self.change(1, draw).await?;
+        last.top.terminate_child("registry").await?;
+        expect_eq(
+            "health without a driver",
+            last.handle.health().status,
+            HealthStatus::Unhealthy,
+        )?;
+        self.feeds[2].tell(MemberNews::Down(member(&first.node)));
+        last.top.restart_child("registry").await?;
+        self.world.sleep(PUSHED).await;
+        expect_eq(
+            "names of a node that has gone",
+            last.handle.names(NAMES)?,
+            vec![],
+        )
+    }
+
     /// Another registry on the same port is reported once by each replica.
     async fn foreign(&self) -> Checked {
         let peer = self.replicas[2].id;
@@ -289,9 +398,7 @@ async fn run(world: World) -> Checked {
         start(host, "registry", feeds[place].clone()).await
     };
     let replicas = [replica(0).await?, replica(1).await?, replica(2).await?];
-    let holder = replicas[0]
-        .node
-        .start(ProcessSpec::new("holder"), |_| std::future::pending::<()>())?;
+    let holder = holder(&replicas[0])?;
     let model = Model {
         world: &world,
         replicas,
@@ -313,6 +420,10 @@ async fn run(world: World) -> Checked {
         "refuse" => model.refuse().await,
         "switch" => model.switch(&mut draw).await,
         "foreign" => model.foreign().await,
+        "conflict" => model.conflict(&mut draw).await,
+        "clash" => model.clash().await,
+        "drain" => model.drain(&mut draw).await,
+        "restart" => model.restart(&mut draw).await,
         other => unknown(other),
     }
 }

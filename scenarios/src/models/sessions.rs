@@ -31,6 +31,7 @@ const WORKLOAD: Workload = Workload {
     nodes: 1,
     operations: 1,
     actions: &[
+        "close",
         "limits",
         "lapse",
         "revoke",
@@ -210,6 +211,16 @@ impl Model<'_> {
             Err(SessionError::NotRunning)
         )?;
         expect_eq("leases", self.store.inner.leases().await?.len(), left)
+    }
+
+    /// Closing waits out an outage, for as long as the lease lasts.
+    async fn close(&self) -> Checked {
+        self.store.fail_always(Fault::Outage);
+        let mut closing = Polled::start(self.own.close());
+        self.world.sleep(TTL / 2).await;
+        self.store.heal()?;
+        self.world.sleep(SETTLED).await;
+        expect_eq("closing", closing.output(), Some(Ok(())))
     }
 
     /// A full etcd refuses writes, also some that it has applied. Callers find out which.
@@ -433,6 +444,15 @@ impl Model<'_> {
     async fn proclaim(&self) -> Checked {
         let leadership = Election::new(&self.own, NAME).campaign("", LONG).await?;
         self.store.fail_always(Fault::Slow(Store::LIMIT * 2 / 5));
+        for value in ["first", "second"] {
+            promptly(
+                self.world,
+                "a call with one request",
+                Store::LIMIT / 2,
+                leadership.proclaim(value),
+            )
+            .await??;
+        }
         let mut calls = ["a", "b", "c"].map(|it| Polled::start(leadership.proclaim(it)));
         let mut ended = 0;
         self.world
@@ -481,6 +501,7 @@ async fn run(world: World, context: Context) -> Checked {
         "election_events" => model.election_events().await?,
         "abandon_resume" => model.abandon_resume(&mut draw).await?,
         "proclaim" => model.proclaim().await?,
+        "close" => model.close().await?,
         other => unknown(other)?,
     }
     model.store.heal()

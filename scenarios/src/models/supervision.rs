@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::future::pending;
 use std::sync::Arc;
 
-use steadfast::process::{Context, ExitReason, FullPolicy, Signal};
+use steadfast::process::{Context, ExitReason, FullPolicy, ProcessSpec, Signal};
 use steadfast::supervision::tasks::{
     StartTaskError, TaskError, TaskSupervisor, TaskSupervisorOptions,
 };
@@ -26,6 +26,7 @@ const WORKLOAD: Workload = Workload {
     nodes: 1,
     operations: 6,
     actions: &[
+        "signals",
         "back_off",
         "fail_start",
         "kind",
@@ -60,6 +61,7 @@ async fn run(world: World, context: Context) -> Checked {
             "task_limit" => task_limit(&context, draw).await?,
             "task_link" => task_link(&context, draw).await?,
             "task_shutdown" => task_shutdown(&world, &context, draw).await?,
+            "signals" => signals(&context).await?,
             other => unknown(other)?,
         }
         expect_eq("processes that are left", context.node().process_count(), 1)?;
@@ -375,4 +377,46 @@ async fn task_shutdown(world: &World, context: &Context, draw: &mut Draw) -> Che
     )?;
     tasks.stop().await;
     Ok(())
+}
+
+/// Links and monitors answer at once for a process that is gone. Waiting for a task takes no
+/// other signal away, and a repeated request to end is one signal.
+async fn signals(context: &Context) -> Checked {
+    let process = context
+        .node()
+        .start(ProcessSpec::new("short"), |_| async {})?;
+    context.link(process);
+    context.sleep(ms(5)).await;
+    let tasks = TaskSupervisor::start(context.node(), "tasks", TaskSupervisorOptions::default())?;
+    tasks
+        .spawn_async(context, "task", |_| async {})?
+        .wait(LONG)
+        .await?;
+    tasks.stop().await;
+    context.link(process);
+    context.demonitor(context.monitor(process));
+    let monitor = context.monitor(process);
+    for _ in 0..2 {
+        context.node().exit(context.id(), &ExitReason::SHUTDOWN);
+    }
+    let exit = |from: Option<_>, reason| Signal::Exit {
+        from,
+        reason,
+        linked: from.is_some(),
+    };
+    let expected = vec![
+        exit(Some(process), ExitReason::Normal),
+        exit(Some(process), ExitReason::NoProcess),
+        Signal::Down {
+            monitor,
+            process,
+            reason: ExitReason::NoProcess,
+        },
+        exit(None, ExitReason::SHUTDOWN),
+    ];
+    expect_eq(
+        "signals",
+        std::iter::from_fn(|| context.try_signal()).collect(),
+        expected,
+    )
 }

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use steadfast::process::{Context, ExitReason, FullPolicy};
 use steadfast::supervision::tasks::{TaskSupervisor, TaskSupervisorOptions};
 use steadfast::supervision::{
-    Backoff, ChildKind, ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisor,
-    DynamicSupervisorSpec, ReconfigureError, RestartChildError, ShutdownPolicy, StartChildError,
-    StopError, Strategy, Supervisor, SupervisorCallError as CallError, SupervisorSpec,
+    AutoShutdown, Backoff, ChildKind, ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisor,
+    DynamicSupervisorSpec, ReconfigureError, Restart, RestartChildError, RestartLimit,
+    ShutdownPolicy, StartChildError, StopError, Strategy, Supervisor,
+    SupervisorCallError as CallError, SupervisorSpec, TerminateChildError,
 };
 use steadfast_sim::{Scenario, World};
 
@@ -32,6 +33,9 @@ const WORKLOAD: Workload = Workload {
     nodes: 1,
     operations: 4,
     actions: &[
+        "cancel",
+        "flood",
+        "give_up",
         "upgrade",
         "upgrade_waiting",
         "tree",
@@ -63,6 +67,9 @@ async fn run(world: World, context: Context) -> Checked {
             "restarting" => restarting(&context).await?,
             "pool" => pool(&world, &context).await?,
             "stop_self" => stop_self(&world, &context, &mut draw).await?,
+            "give_up" => give_up(&context, &mut draw).await?,
+            "flood" => flood(&context).await?,
+            "cancel" => cancel(&context).await?,
             other => unknown(other)?,
         }
         expect_eq("processes that are left", context.node().process_count(), 1)?;
@@ -385,4 +392,66 @@ async fn stop_self(world: &World, context: &Context, draw: &mut Draw) -> Checked
         top.stop(LONG).await,
         Ok(_) | Err(StopError::Gone)
     )
+}
+
+/// A child that exceeds its own limit has ended for good, which may end its supervisor.
+async fn give_up(context: &Context, draw: &mut Draw) -> Checked {
+    let child = idle("a").restart(Restart::Transient).limit(RestartLimit {
+        intensity: 1,
+        period: LONG,
+    });
+    let spec = match draw.chance(0.5) {
+        true => spec(Strategy::OneForOne, [child]).stop_when_all_ended(),
+        false => spec(Strategy::OneForOne, [child.significant(true), idle("b")])
+            .auto_shutdown(AutoShutdown::AnySignificant),
+    };
+    let top = Supervisor::start(context.node(), "top", spec).await?;
+    for is_alive in [true, false] {
+        kill(context.node(), &top, "a").await?;
+        context.sleep(ms(5)).await;
+        expect_eq(
+            "the supervisor lives",
+            context.node().is_alive(top.id()),
+            is_alive,
+        )?;
+    }
+    Ok(())
+}
+
+/// Calls that the supervisor has not read yet have a limit. A replaced process is no child.
+async fn flood(context: &Context) -> Checked {
+    let pool =
+        DynamicSupervisor::start(context.node(), "pool", DynamicSupervisorSpec::new()).await?;
+    let process = pool.start_child(idle("a")).await?.process;
+    context.node().kill(process);
+    let refused = (0..100_000)
+        .find_map(|count| Some((count, Polled::start(pool.count_children()).output()?)));
+    expect_matches!("calls before, result", refused, Some((count, Err(CallError::Overloaded { limit }))) if count == limit)?;
+    context.sleep(ms(5)).await;
+    expect_eq(
+        "an earlier process",
+        pool.terminate_child(process).await,
+        Err(TerminateChildError::NotFound),
+    )?;
+    Ok(pool.stop(LONG).await.map(drop)?)
+}
+
+/// A child is terminated while it waits for its restart; its siblings go on without it.
+async fn cancel(context: &Context) -> Checked {
+    let both = spec(Strategy::OneForAll, [idle("a"), idle("b")]).backoff(BACKOFF);
+    let top = Supervisor::start(context.node(), "top", both).await?;
+    kill(context.node(), &top, "a").await?;
+    context.sleep(ms(5)).await;
+    top.terminate_child("a").await?;
+    context.sleep(BACKOFF.cap).await;
+    let found = [
+        top.which_child("a").await?.status,
+        top.which_child("b").await?.status,
+    ];
+    expect_eq(
+        "children",
+        found,
+        [ChildStatus::Stopped, ChildStatus::Running],
+    )?;
+    Ok(top.stop(LONG).await.map(drop)?)
 }

@@ -33,8 +33,8 @@ const LIMIT: Duration = Duration::from_secs(1);
 struct Group {
     /// How many operations all clients begin in a simulated second; half of them write.
     operations: u32,
-/// Whether the history ends with a read of a value that nobody wrote.
-is_violated: bool,
+    /// Whether the history ends with a read of a value that nobody wrote.
+    is_violated: bool,
 }
 
 /// Asks one thing after the other, so often in a second, and records it.
@@ -114,9 +114,16 @@ impl Scenario for Group {
     }
 
     fn settle(&self, world: World) -> BoxFuture<'static, Result<(), String>> {
-        let is_violated = self.is_violated; Box::pin(async move { world.sleep(Duration::from_millis(1)).await;
-if is_violated { let mut nodes = (1..=NODES).filter_map(|id| world.node(NodeId(id))); let node = nodes.next().ok_or("all nodes are down")?;
-HistoryRecorder::of_node(node.runtime(), HISTORY).invoke("last", "read", Some(KEY), Value::Null).ok(1_u64); }
+        let is_violated = self.is_violated;
+        Box::pin(async move {
+            world.sleep(Duration::from_millis(1)).await;
+            if is_violated {
+                let mut nodes = (1..=NODES).filter_map(|id| world.node(NodeId(id)));
+                let node = nodes.next().ok_or("all nodes are down")?;
+                HistoryRecorder::of_node(node.runtime(), HISTORY)
+                    .invoke("last", "read", Some(KEY), Value::Null)
+                    .ok(1_u64);
+            }
             Ok(())
         })
     }
@@ -141,7 +148,10 @@ pub(crate) fn measure(rounds: u64, seeds: u64) {
         "", "messages", "min", "median", "max"
     );
     for operations in [5, 20, 50, 100] {
-        let group = Group { operations, is_violated: false };
+        let group = Group {
+            operations,
+            is_violated: false,
+        };
         let mut messages = 0.0;
         let rounds = (0..rounds).map(|round| {
             let (mut simulated, mut sent) = (0.0, 0);
@@ -168,12 +178,32 @@ pub(crate) fn measure(rounds: u64, seeds: u64) {
 /// Prints what a run costs that finds a violation, keeps its trace and explains it.
 #[expect(clippy::print_stdout, reason = "the figures are the product")]
 pub(crate) fn measure_explanation(seeds: u64) {
-let time = |seed, is_violated| { let group = Group { operations: 100, is_violated };
-let run = move || { let capture = if is_violated { Capture::All } else { Capture::Nothing };
-let run = run_plan(&group, &group.plan(seed), capture);
-assert_eq!(run.report.outcome != Outcome::Passed, is_violated);
-assert_eq!(explain(&run.trace, &run.report.outcome).lines(20).is_empty(), !is_violated); };
-processor_time(|| assert!(matches!(on_fresh_thread(run), Ok(Ending::Returned(()))))) };
-let ratios = (0..seeds).map(|seed| time(seed, true).div_duration_f64(time(seed, false)));
-let Spread { min, median, max } = Spread::of(ratios.collect());
-println!("{:<44} {min:>6.1} {median:>6.1} {max:>6.1}", "a violation explained, in passing runs"); }
+    let time = |seed, is_violated| {
+        let group = Group {
+            operations: 100,
+            is_violated,
+        };
+        let run = move || {
+            let capture = if is_violated {
+                Capture::All
+            } else {
+                Capture::Nothing
+            };
+            let run = run_plan(&group, &group.plan(seed), capture);
+            assert_eq!(run.report.outcome != Outcome::Passed, is_violated);
+            assert_eq!(
+                explain(&run.trace, &run.report.outcome)
+                    .lines(20)
+                    .is_empty(),
+                !is_violated
+            );
+        };
+        processor_time(|| assert!(matches!(on_fresh_thread(run), Ok(Ending::Returned(())))))
+    };
+    let ratios = (0..seeds).map(|seed| time(seed, true).div_duration_f64(time(seed, false)));
+    let Spread { min, median, max } = Spread::of(ratios.collect());
+    println!(
+        "{:<44} {min:>6.1} {median:>6.1} {max:>6.1}",
+        "a violation explained, in passing runs"
+    );
+}

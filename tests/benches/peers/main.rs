@@ -33,7 +33,8 @@ fn main() {
         memory::watch(if thorough { 10_000 } else { 10 });
     }
     if picked("group") {
-        group::measure(if thorough { 7 } else { 1 }, if thorough { 20 } else { 1 });group::measure_explanation(if thorough { 41 } else { 1 });
+        group::measure(if thorough { 7 } else { 1 }, if thorough { 20 } else { 1 });
+        group::measure_explanation(if thorough { 41 } else { 1 });
     }
     if picked("streams") {
         streams::compare(if thorough { 9 } else { 1 });

@@ -26,10 +26,16 @@ pub(crate) struct Run<'a> {
 }
 
 impl Run<'_> {
-/// After how much real time it counts as hanging. Groups often hang, and get little time:
-/// if one was only slow, its members pass alone.
-pub(crate) fn limit_ms(&self) -> u64 { let of_group = 500 + self.cost / 10; if self.mutants.len() > 1 { of_group } else { 5 * of_group } }
-
+    /// After how much real time it counts as hanging. Groups often hang, and get little time:
+    /// if one was only slow, its members pass alone.
+    pub(crate) fn limit_ms(&self) -> u64 {
+        let of_group = 500 + self.cost / 10;
+        if self.mutants.len() > 1 {
+            of_group
+        } else {
+            5 * of_group
+        }
+    }
 
     fn next(&self) -> Self {
         Self {

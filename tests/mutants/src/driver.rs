@@ -24,7 +24,8 @@ impl Driver {
     pub(crate) fn run(&self, run: &Run<'_>) -> Result<RunResult, Trouble> {
         let mutants: Vec<String> = run.mutants.iter().map(u32::to_string).collect();
         let mut command = Command::new(&self.0);
-        command.arg(run.scenario).arg(run.seed.to_string());command.arg(run.limit_ms().to_string());
+        command.arg(run.scenario).arg(run.seed.to_string());
+        command.arg(run.limit_ms().to_string());
         command.env("STEADFAST_MUTANT", mutants.join(","));
         command.env("STEADFAST_MUTANTS_REACHED", "1");
         // Many mutants panic, and a backtrace takes longer than a run.
