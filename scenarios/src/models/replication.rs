@@ -94,7 +94,7 @@ impl Model<'_> {
                         .await?,
                 ),
                 Some(_) if draw.chance(0.5) => {
-                    drop(registry.unregister(Removal::new(NAMES, name)).await?)
+                    drop(registry.unregister(Removal::new(NAMES, name)).await?);
                 }
                 Some(_) => drop(
                     registry
