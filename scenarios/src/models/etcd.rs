@@ -7,8 +7,8 @@ use steadfast::process::Context;
 use steadfast::runtime::{Port, SendError};
 use steadfast::store::etcd::{EtcdOptions, EtcdStore};
 use steadfast::store::{
-    Compare, KeyRange, LocalOptions, LocalStore, Operation, Read, ReadError, Revision, Store,
-    TransactError, Transaction, Unavailable, Unknown, WatchError,
+    Compare, KeyRange, Limits, LocalOptions, LocalStore, Operation, Read, ReadError, Revision,
+    Store, TransactError, Transaction, Unavailable, Unknown, WatchError,
 };
 use steadfast_sim::etcd::{Member, MemberWire};
 use steadfast_sim::{Scenario, World};
@@ -30,6 +30,7 @@ const WORKLOAD: Workload = Workload {
     nodes: 3,
     operations: 1,
     actions: &[
+        "options",
         "disconnect",
         "invalid",
         "fail_over",
@@ -184,6 +185,27 @@ impl Model<'_> {
         Ok(store.delete(KeyRange::prefix(&long[1..])).await.map(drop)?)
     }
 
+    /// Requests are checked against the given limits, and repeated with a pause even if none is set.
+    async fn options(&self) -> Checked {
+        let runtime = self.client.node.runtime();
+        let wire = MemberWire::open(runtime, [NODES[1]], MEMBER, Port(2))?;
+        let mut limits = Limits::default();
+        limits.value_len_max = 1;
+        let store = EtcdStore::over(
+            runtime.clone(),
+            Arc::new(wire),
+            EtcdOptions::default().limits(limits).pause(ms(0)),
+        );
+        expect_matches!(
+            "a long value",
+            store.put(KEY, "ab").await,
+            Err(TransactError::Invalid(_))
+        )?;
+        self.client.faults().refusal = Some(SendError::Unreachable { peer: NODES[1] });
+        expect_matches!("a read", store.within(ms(20)).get(KEY).await, Err(_))?;
+        expect_eq("attempts in 20 ms", self.client.take_sent(NODES[1]), 20)
+    }
+
     async fn limits(&self) -> Checked {
         for _ in 0..2 {
             let watch = || self.store.watch(KeyRange::all());
@@ -264,6 +286,7 @@ async fn run(world: World, context: Context) -> Checked {
         "leases" => model.leases(&mut draw).await,
         "invalid" => model.invalid().await,
         "disconnect" => model.disconnect().await,
+        "options" => model.options().await,
         other => unknown(other),
     }
 }

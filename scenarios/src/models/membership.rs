@@ -27,6 +27,7 @@ const WORKLOAD: Workload = Workload {
     nodes: 3,
     operations: 3,
     actions: &[
+        "full_by_gossip",
         "leave",
         "stop",
         "kill",
@@ -281,6 +282,28 @@ impl<'a> Cluster<'a> {
         )
     }
 
+    /// A node that is known only from others is refused too.
+    async fn full_by_gossip(&mut self) -> Checked {
+        let first = self
+            .start(NODES[0], self.config.clone().members_max(1))
+            .await?;
+        self.start(NODES[1], self.config.clone()).await?;
+        self.expect_members(2, ms(50)).await?;
+        let last = self
+            .start(NODES[2], self.config.clone().seeds([NODES[1]]))
+            .await?;
+        last.cut(&first);
+        self.world.sleep(ms(500)).await;
+        self.expect_reported(
+            1,
+            &MembershipError::TooManyMembers {
+                peer: last.id,
+                members_max: 1,
+            },
+        );
+        expect_eq("peers", first.handle.peers().len(), 1)
+    }
+
     /// A node whose seed never answers says so, once.
     async fn alone(&mut self) -> Checked {
         let config = self.config.clone().seeds([NODES[1]]);
@@ -365,6 +388,7 @@ async fn run(world: World) -> Checked {
             "alone" => cluster.alone().await?,
             "rate" => cluster.rate().await?,
             "config" => cluster.config()?,
+            "full_by_gossip" => cluster.full_by_gossip().await?,
             other => unknown(other)?,
         }
         cluster.stop().await?;

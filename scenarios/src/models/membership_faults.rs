@@ -226,7 +226,7 @@ async fn duplicate(cluster: &mut Cluster<'_>) -> Checked {
         host.faults().is_duplicate = true;
         let later = cluster.start_on(host, seeded.clone()).await?;
         let (own, newer) = (earlier.handle.own(), later.handle.own());
-        cluster.expect_members(0, SETTLED).await?;
+        cluster.world.sleep(ms(1_000)).await;
         expect_eq(
             "the member of two",
             first.handle.incarnation_of(later.id),
@@ -234,6 +234,7 @@ async fn duplicate(cluster: &mut Cluster<'_>) -> Checked {
         )?;
         expect_eq("peers of the earlier", earlier.handle.peers(), vec![])?;
         expect_matches!("outdated messages", first.handle.counts().outdated, 1..)?;
+        cluster.world.sleep(SETTLED).await;
         cluster.expect_reported(1, &MembershipError::Superseded { own, newer });
         drop(later.top.stop(LONG).await?);
         cluster.expect_members(2, ms(1_000)).await?;

@@ -9,7 +9,7 @@ use steadfast::coordination::{
     ReleaseError, Semaphore, Session, SessionEnd, SessionError, SessionOptions,
 };
 use steadfast::process::Context;
-use steadfast::store::{KeyRange, Store};
+use steadfast::store::{KeyRange, Read, Store};
 use steadfast::supervision::SupervisorRef;
 use steadfast_sim::{Scenario, World};
 
@@ -31,6 +31,7 @@ const WORKLOAD: Workload = Workload {
     nodes: 1,
     operations: 1,
     actions: &[
+        "corrupt",
         "close",
         "limits",
         "lapse",
@@ -221,6 +222,40 @@ impl Model<'_> {
         self.store.heal()?;
         self.world.sleep(SETTLED).await;
         expect_eq("closing", closing.output(), Some(Ok(())))
+    }
+
+    /// Records of an unknown version are refused until they are replaced.
+    async fn corrupt(&self) -> Checked {
+        let (counter, barrier) = (
+            Counter::new(&self.coordinator, NAME),
+            DoubleBarrier::new(&self.own, NAME, 2),
+        );
+        counter.add(1, SETTLED).await?;
+        let _waiting = Polled::start(barrier.enter(LONG));
+        let all = self
+            .store
+            .inner
+            .read(Read::new(KeyRange::all()))
+            .await?
+            .entries;
+        for entry in all.into_iter().filter(|it| it.lease.is_none()) {
+            self.store
+                .inner
+                .put(entry.key, [&[99], &entry.value[1..]].concat())
+                .await?;
+        }
+        expect_matches!(
+            "a barrier",
+            barrier.enter(SETTLED).await,
+            Err(BarrierError::Corrupt { .. })
+        )?;
+        expect_matches!(
+            "a sum",
+            counter.add(1, SETTLED).await,
+            Err(CounterError::Corrupt { .. })
+        )?;
+        counter.store(5, SETTLED).await?;
+        expect_eq("a repaired counter", counter.load(SETTLED).await?, 5)
     }
 
     /// A full etcd refuses writes, also some that it has applied. Callers find out which.
@@ -502,6 +537,7 @@ async fn run(world: World, context: Context) -> Checked {
         "abandon_resume" => model.abandon_resume(&mut draw).await?,
         "proclaim" => model.proclaim().await?,
         "close" => model.close().await?,
+        "corrupt" => model.corrupt().await?,
         other => unknown(other)?,
     }
     model.store.heal()

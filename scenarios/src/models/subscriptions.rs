@@ -27,7 +27,7 @@ const WORKLOAD: Workload = Workload {
     nodes: 1,
     operations: 5,
     actions: &[
-        "filters", "overflow", "tie", "wait", "limit", "owner", "clear", "meta",
+        "close", "filters", "overflow", "tie", "wait", "limit", "owner", "clear", "meta",
     ],
 };
 
@@ -266,6 +266,16 @@ impl Model<'_> {
         Ok(self.registry.open_scope(NAMES, Keys::Unique).await?)
     }
 
+    /// Names that go with their scope count as removed.
+    async fn close(&self) -> Checked {
+        self.register("ab").await?;
+        self.registry.close_scope(NAMES).await?;
+        for counts in self.registry.stats().partitions {
+            expect_eq("removed names", counts.removed, counts.registered)?;
+        }
+        Ok(self.registry.open_scope(NAMES, Keys::Unique).await?)
+    }
+
     async fn meta(&self) -> Checked {
         let registry = self.registry;
         expect_matches!(
@@ -333,6 +343,7 @@ async fn run(world: World, context: Context) -> Checked {
             "owner" => model.owner().await?,
             "clear" => model.clear().await?,
             "meta" => model.meta().await?,
+            "close" => model.close().await?,
             other => unknown(other)?,
         }
         context.node().kill(holder);

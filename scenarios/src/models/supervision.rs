@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::future::pending;
 use std::sync::Arc;
 
-use steadfast::process::{Context, ExitReason, FullPolicy, ProcessSpec, Signal};
+use steadfast::process::{
+    Address, Context, ExitReason, FullPolicy, ProcessSpec, Signal, SpawnError,
+};
 use steadfast::supervision::tasks::{
     StartTaskError, TaskError, TaskSupervisor, TaskSupervisorOptions,
 };
@@ -26,6 +28,9 @@ const WORKLOAD: Workload = Workload {
     nodes: 1,
     operations: 6,
     actions: &[
+        "task_kill",
+        "busy_mailbox",
+        "ended_parent",
         "signals",
         "back_off",
         "fail_start",
@@ -62,6 +67,9 @@ async fn run(world: World, context: Context) -> Checked {
             "task_link" => task_link(&context, draw).await?,
             "task_shutdown" => task_shutdown(&world, &context, draw).await?,
             "signals" => signals(&context).await?,
+            "ended_parent" => ended_parent(&context).await?,
+            "busy_mailbox" => busy_mailbox(&context).await?,
+            "task_kill" => task_kill(&world, &context).await?,
             other => unknown(other)?,
         }
         expect_eq("processes that are left", context.node().process_count(), 1)?;
@@ -358,10 +366,7 @@ async fn task_shutdown(world: &World, context: &Context, draw: &mut Draw) -> Che
     let policy = ShutdownPolicy::Timeout(ms(50));
     let options = TaskSupervisorOptions::default().shutdown(policy);
     let tasks = TaskSupervisor::start(context.node(), "tasks", options)?;
-    let task = tasks.spawn_async_nolink(context, "deaf", |context| async move {
-        context.trap_exit(true);
-        pending::<()>().await;
-    })?;
+    let task = tasks.spawn_async_nolink(context, "deaf", deaf)?;
     context.sleep(ms(5)).await;
     let (process, begun) = (task.id(), world.time());
     match draw.between(0, 2) {
@@ -419,4 +424,75 @@ async fn signals(context: &Context) -> Checked {
         std::iter::from_fn(|| context.try_signal()).collect(),
         expected,
     )
+}
+
+/// A process whose body is over gets no more children, also while its last ones are ending.
+async fn ended_parent(context: &Context) -> Checked {
+    /// Tries to start a child of this process when it is dropped.
+    struct Late(Arc<Context>, Address<Option<SpawnError>>);
+
+    impl Drop for Late {
+        fn drop(&mut self) {
+            let started = self.0.spawn_child(ProcessSpec::new("late"), |_| async {});
+            drop(self.1.try_send(started.err()));
+        }
+    }
+
+    let (address, mut results) = context.mailbox(1, FullPolicy::Reject);
+    context
+        .node()
+        .start(ProcessSpec::new("parent"), |parent| async move {
+            let parent = Arc::new(parent);
+            let late = Late(parent.clone(), address);
+            parent
+                .spawn_child(ProcessSpec::new("child"), |_| async move {
+                    let _late = late;
+                    pending::<()>().await;
+                })
+                .map(drop)
+                .map_err(|error| ExitReason::error(&error))
+        })?;
+    context.sleep(ms(5)).await;
+    expect_eq(
+        "a late child",
+        results.receive().await,
+        Some(Some(SpawnError::ParentEnding)),
+    )
+}
+
+/// A process whose mailbox is never empty can still be killed.
+async fn busy_mailbox(context: &Context) -> Checked {
+    let process = context
+        .node()
+        .start(ProcessSpec::new("busy"), |context| async move {
+            let (address, mut mailbox) = context.mailbox(1, FullPolicy::Reject);
+            context.node().kill(context.id());
+            for _ in 0..10_000 {
+                address.try_send(())?;
+                mailbox.receive().await;
+            }
+            Ok::<(), ExitReason>(())
+        })?;
+    expect_eq(
+        "its end",
+        context.node().exited(process).await,
+        ExitReason::Killed,
+    )
+}
+
+/// A task that was given time to end can be killed before that is up.
+async fn task_kill(world: &World, context: &Context) -> Checked {
+    let tasks = TaskSupervisor::start(context.node(), "tasks", TaskSupervisorOptions::default())?;
+    let task = tasks.spawn_async_nolink(context, "deaf", deaf)?;
+    context.sleep(ms(5)).await;
+    let mut stopping = Polled::start(tasks.stop());
+    context.sleep(ms(5)).await;
+    drop(promptly(world, "a kill", ms(5), task.kill()).await?);
+    promptly(world, "the stop", ms(5), stopping.wait(world)).await
+}
+
+/// A task that ignores requests to end.
+async fn deaf(context: Context) {
+    context.trap_exit(true);
+    pending::<()>().await;
 }

@@ -2,6 +2,7 @@
 
 use std::future::pending;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use steadfast::process::{Context, ExitReason, FullPolicy};
 use steadfast::supervision::tasks::{TaskSupervisor, TaskSupervisorOptions};
@@ -33,6 +34,8 @@ const WORKLOAD: Workload = Workload {
     nodes: 1,
     operations: 4,
     actions: &[
+        "cancel_self",
+        "abandon_start",
         "cancel",
         "flood",
         "give_up",
@@ -70,6 +73,8 @@ async fn run(world: World, context: Context) -> Checked {
             "give_up" => give_up(&context, &mut draw).await?,
             "flood" => flood(&context).await?,
             "cancel" => cancel(&context).await?,
+            "abandon_start" => abandon_start(&context).await,
+            "cancel_self" => cancel_self(&world, &context).await?,
             other => unknown(other)?,
         }
         expect_eq("processes that are left", context.node().process_count(), 1)?;
@@ -452,6 +457,58 @@ async fn cancel(context: &Context) -> Checked {
         "children",
         found,
         [ChildStatus::Stopped, ChildStatus::Running],
+    )?;
+    Ok(top.stop(LONG).await.map(drop)?)
+}
+
+/// A supervisor whose start nobody waits for any more leaves no process behind.
+async fn abandon_start(context: &Context) {
+    let spec = spec(
+        Strategy::OneForOne,
+        [idle("a"), idle("b").acknowledged(LONG)],
+    );
+    let starting = Polled::start(Supervisor::start(context.node(), "top", spec));
+    context.sleep(ms(5)).await;
+    drop(starting);
+    context.sleep(ms(5)).await;
+}
+
+/// A child that acknowledges only its first start, and does `instead` at later ones.
+fn starts_once<F: Future<Output = ()> + Send + 'static>(
+    instead: impl Fn() -> F + Send + Sync + 'static,
+) -> ChildSpec {
+    let has_started = AtomicBool::new(false);
+    let body = move |context: Context| {
+        let instead = has_started.swap(true, Ordering::Relaxed).then(&instead);
+        async move {
+            match instead {
+                Some(instead) => instead.await,
+                None => context.ready(),
+            }
+            pending::<()>().await;
+        }
+    };
+    ChildSpec::worker("a", body)
+        .acknowledged(ms(20))
+        .trap_exit(true)
+        .shutdown(ShutdownPolicy::Timeout(ms(50)))
+}
+
+/// A child that terminates itself during its restart is not left waiting.
+async fn cancel_self(world: &World, context: &Context) -> Checked {
+    let top = supervise(context.node(), idle("first")).await?;
+    let (address, mut results) = context.mailbox(1, FullPolicy::DropNewest);
+    let handles = (top.clone(), address);
+    top.start_child(starts_once(move || {
+        let (top, address) = handles.clone();
+        async move { drop(address.try_send(top.terminate_child("a").await)) }
+    }))
+    .await?;
+    kill(context.node(), &top, "a").await?;
+    expect_eq(
+        "its call",
+        promptly(world, "its call", ms(5), results.receive()).await?,
+        Some(Err(CallError::WouldDeadlock.into())),
     )?;
     Ok(top.stop(LONG).await.map(drop)?)
 }
