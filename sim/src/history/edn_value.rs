@@ -217,6 +217,9 @@ impl<'a> Scanner<'a> {
                         chars.nth(3);
                     }
                     Some((_, escaped @ ('"' | '\\'))) => text.push(escaped),
+                    Some((_, other)) if other.is_control() => {
+                        return Err(format!("\\ before {other:?} in a text is not known"));
+                    }
                     Some((_, other)) => return Err(format!("\\{other} in a text is not known")),
                     None => break,
                 },

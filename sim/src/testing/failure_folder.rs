@@ -163,10 +163,12 @@ impl Write for Limited {
     }
 }
 
-/// The target directory that an executable lies in: cargo marks it.
-fn target_directory(executable: &Path) -> Option<PathBuf> {
+/// The target directory that an executable lies in: cargo marks it. One that cargo has not made
+/// itself, such as a mounted volume, has only the second mark.
+pub(super) fn target_directory(executable: &Path) -> Option<PathBuf> {
     let mut folders = executable.ancestors().skip(1);
-    let marked = folders.find(|folder| folder.join("CACHEDIR.TAG").is_file());
+    let marks = ["CACHEDIR.TAG", ".rustc_info.json"];
+    let marked = folders.find(|folder| marks.iter().any(|mark| folder.join(mark).is_file()));
     marked.map(Path::to_owned)
 }
 

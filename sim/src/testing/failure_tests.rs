@@ -9,7 +9,7 @@ use std::time::Duration;
 use steadfast::runtime::NodeId;
 
 use super::clients::Answered;
-use super::failure_folder::FailureFolder;
+use super::failure_folder::{FailureFolder, target_directory};
 use super::stored_plan;
 use super::summary::Summary;
 use super::{Test, test};
@@ -110,6 +110,14 @@ fn the_number_of_jobs_changes_nothing() {
     let alone = told(1);
     assert_eq!(alone, told(3));
     assert!(alone.starts_with("fragile seed 4: violated"), "{alone}");
+}
+
+#[test]
+fn a_target_directory_is_found_that_cargo_has_not_made() {
+    let target = tempfile::tempdir().unwrap();
+    fs::write(target.path().join(".rustc_info.json"), "{}").unwrap();
+    let found = target_directory(&target.path().join("debug/deps/suite"));
+    assert_eq!(found.as_deref(), Some(target.path()));
 }
 
 #[test]

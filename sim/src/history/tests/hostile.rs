@@ -75,6 +75,14 @@ proptest! {
 }
 
 #[test]
+fn a_backslash_at_the_end_of_a_line_is_refused_in_one_line() {
+    readable(
+        &Register,
+        b"{:process 0, :type :invoke, :f :write, :value \"x\\\n y\"}\n",
+    );
+}
+
+#[test]
 fn deep_nesting_is_refused() {
     for opening in ["[", "(", "#{", "{:a ", "#t ", "[{:a "] {
         for format in Format::ALL {
