@@ -1,4 +1,4 @@
-//! `axum::serve` takes a simulated listener as it takes one of tokio.
+//! Lets `axum::serve` accept a simulated listener in place of tokio's.
 
 use std::io;
 use std::net::SocketAddr;
@@ -8,8 +8,7 @@ use axum::serve::Listener;
 
 use crate::net::{TcpListener, TcpStream};
 
-/// How long to wait when no connection can be accepted, such as with too many open files; axum
-/// waits as long.
+/// Backoff after an accept error, such as too many open files. Same value as in axum.
 const PAUSE: Duration = Duration::from_secs(1);
 
 impl Listener for TcpListener {
@@ -31,7 +30,7 @@ impl Listener for TcpListener {
     }
 }
 
-/// Whether the other side has already gone, which says nothing about the next connection.
+/// Returns `true` if the error affects only one connection, so the next accept may succeed.
 fn is_of_the_connection(error: &io::Error) -> bool {
     [
         io::ErrorKind::ConnectionAborted,

@@ -1,14 +1,15 @@
-//! tokio, for programs that are also run in the Steadfast simulator.
+//! A replacement for tokio for programs that also run in the Steadfast simulator.
 //!
 //! ```toml
 //! tokio = { package = "steadfast-tokio", version = "0.1", features = ["full"] }
 //! ```
 //!
-//! Without `--cfg madsim` this is tokio and nothing else. With it, each call looks where it
-//! runs: on a node of a simulation it works on the simulated world, elsewhere on tokio. One
-//! test binary holds both.
+//! Without `--cfg madsim`, this crate re-exports tokio. With it, each call is dispatched at
+//! run time: to the simulator on a simulated node, and to tokio elsewhere. One test binary
+//! can use both.
 //!
-//! `tokio::process` is not there: a simulated node cannot run programs of the operating system.
+//! `tokio::process` is not provided, because a simulated node cannot run operating system
+//! processes.
 
 #[cfg(not(madsim))]
 pub use tokio::*;

@@ -1,18 +1,19 @@
-//! Libraries that start tasks and timers by tokio itself find a runtime on simulated nodes.
+//! A tokio runtime on simulated nodes, for libraries that use tokio's tasks and timers
+//! directly.
 
 use std::future::poll_fn;
 use std::task::Poll;
 
 use steadfast_sim::SimRuntime;
 
-/// To be awaited before anything that a library is given: the node gets a runtime of tokio.
-/// Answers whether this is a simulated node.
+/// Starts a tokio runtime on the current node. Await this before creating anything that may
+/// be passed to a library. Returns `true` on a simulated node.
 pub(crate) async fn prepare() -> bool {
     let Some(runtime) = SimRuntime::current() else {
         return false;
     };
     let mut waits = runtime.start_tokio();
-    // Libraries find the runtime from the next poll on.
+    // The runtime is visible to libraries only from the next poll, so yield once.
     poll_fn(|context| {
         if !std::mem::take(&mut waits) {
             return Poll::Ready(());

@@ -1,22 +1,23 @@
-//! Signals: of the simulated service manager, or of the operating system.
+//! Signals from the simulated service manager or from the operating system.
 //!
-//! A simulated program is asked to end once, when the run is over: `ctrl_c`, `SIGTERM`,
-//! `SIGINT`, `SIGQUIT` and `SIGHUP` tell it, and no other signal ever comes.
+//! A simulated program receives one shutdown request, at the end of the run. It is
+//! delivered to `ctrl_c` and as `SIGTERM`, `SIGINT`, `SIGQUIT` and `SIGHUP`. No other
+//! signal is ever delivered.
 
 use std::io;
 
 use steadfast_sim::__tokio::asked_to_end;
 use steadfast_sim::SimRuntime;
 
-/// Waits until the program is asked to end from its terminal.
+/// Waits for a Ctrl-C notification.
 ///
 /// # Errors
 ///
-/// If the operating system has no signals.
+/// Returns an error if the signal handler cannot be registered.
 ///
 /// # Cancel safety
 ///
-/// A signal that comes after the future was dropped is lost.
+/// A signal that arrives after the future is dropped is lost.
 pub async fn ctrl_c() -> io::Result<()> {
     match SimRuntime::current() {
         Some(node) => {
@@ -27,7 +28,7 @@ pub async fn ctrl_c() -> io::Result<()> {
     }
 }
 
-/// Signals that have a number.
+/// Unix signals.
 #[cfg(unix)]
 pub mod unix {
     use std::future::{Future, poll_fn};
@@ -39,11 +40,11 @@ pub mod unix {
     use steadfast_sim::SimRuntime;
     pub use tokio::signal::unix::SignalKind;
 
-    /// Listens for a kind of signal from now on.
+    /// Creates a listener for signals of the given kind.
     ///
     /// # Errors
     ///
-    /// If a program cannot listen for this kind.
+    /// Returns an error if a handler cannot be registered for this kind.
     pub fn signal(kind: SignalKind) -> io::Result<Signal> {
         let Some(node) = SimRuntime::current() else {
             return tokio::signal::unix::signal(kind).map(|signal| Signal(Source::System(signal)));
@@ -60,12 +61,12 @@ pub mod unix {
         Ok(Signal(Source::Simulated(to_come)))
     }
 
-    /// Listens for a kind of signal. Made by [`signal`].
+    /// A listener for one kind of signal, created by [`signal`].
     #[derive(Debug)]
     pub struct Signal(Source);
 
     enum Source {
-        /// `None` once it has come, and for signals that never come.
+        /// `None` after delivery, and for signals that are never delivered.
         Simulated(Option<Pin<Box<dyn Future<Output = ()> + Send + Sync>>>),
         System(tokio::signal::unix::Signal),
     }
@@ -75,12 +76,12 @@ pub mod unix {
         ///
         /// # Cancel safety
         ///
-        /// Dropping the future loses no signal.
+        /// This method is cancel safe: dropping the future loses no signal.
         pub async fn recv(&mut self) -> Option<()> {
             poll_fn(|context| self.poll_recv(context)).await
         }
 
-        /// As [`recv`](Self::recv), for code that polls.
+        /// Polling version of [`recv`](Self::recv).
         pub fn poll_recv(&mut self, context: &mut Context<'_>) -> Poll<Option<()>> {
             match &mut self.0 {
                 Source::Simulated(None) => Poll::Pending,

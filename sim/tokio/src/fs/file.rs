@@ -24,38 +24,38 @@ enum Inner {
 }
 
 impl File {
-    /// Opens a file to read it.
+    /// Opens a file in read-only mode.
     ///
     /// # Errors
     ///
-    /// As [`tokio::fs::File::open`].
+    /// See [`tokio::fs::File::open`].
     pub async fn open(path: impl AsRef<Path>) -> io::Result<Self> {
         Self::options().read(true).open(path).await
     }
 
-    /// Opens a file to write it, with nothing in it.
+    /// Opens a file in write-only mode, creating or truncating it.
     ///
     /// # Errors
     ///
-    /// As [`tokio::fs::File::create`].
+    /// See [`tokio::fs::File::create`].
     pub async fn create(path: impl AsRef<Path>) -> io::Result<Self> {
         let mut options = Self::options();
         options.write(true).create(true).truncate(true);
         options.open(path).await
     }
 
-    /// Creates a file to read and write it. Fails if it is there.
+    /// Creates a file in read-write mode. Fails if it already exists.
     ///
     /// # Errors
     ///
-    /// As [`tokio::fs::File::create_new`].
+    /// See [`tokio::fs::File::create_new`].
     pub async fn create_new(path: impl AsRef<Path>) -> io::Result<Self> {
         let mut options = Self::options();
         options.read(true).write(true).create_new(true);
         options.open(path).await
     }
 
-    /// Other ways to open a file.
+    /// Returns a new [`OpenOptions`].
     #[must_use]
     pub fn options() -> OpenOptions {
         OpenOptions::new()
@@ -73,11 +73,12 @@ impl File {
         }))
     }
 
-    /// Makes all that was written durable, and the name of the file.
+    /// Makes all written data and the file's directory entry durable.
     ///
     /// # Errors
     ///
-    /// As [`tokio::fs::File::sync_all`]. What was written before it must be written again.
+    /// See [`tokio::fs::File::sync_all`]. After a failed sync, the unsynced data must be
+    /// written again.
     pub async fn sync_all(&self) -> io::Result<()> {
         match &self.0 {
             Inner::Real(file) => file.sync_all().await,
@@ -85,11 +86,11 @@ impl File {
         }
     }
 
-    /// As [`sync_all`](Self::sync_all).
+    /// Equivalent to [`sync_all`](Self::sync_all) on a simulated node.
     ///
     /// # Errors
     ///
-    /// As [`sync_all`](Self::sync_all).
+    /// See [`sync_all`](Self::sync_all).
     pub async fn sync_data(&self) -> io::Result<()> {
         match &self.0 {
             Inner::Real(file) => file.sync_data().await,
@@ -97,11 +98,11 @@ impl File {
         }
     }
 
-    /// Cuts the file, or fills it up with zeros.
+    /// Truncates the file, or extends it with zeros.
     ///
     /// # Errors
     ///
-    /// As [`tokio::fs::File::set_len`].
+    /// See [`tokio::fs::File::set_len`].
     pub async fn set_len(&self, size: u64) -> io::Result<()> {
         match &self.0 {
             Inner::Real(file) => file.set_len(size).await,
@@ -109,11 +110,11 @@ impl File {
         }
     }
 
-    /// What is known of it.
+    /// Returns the file's metadata.
     ///
     /// # Errors
     ///
-    /// As [`tokio::fs::File::metadata`].
+    /// See [`tokio::fs::File::metadata`].
     pub async fn metadata(&self) -> io::Result<Metadata> {
         match &self.0 {
             Inner::Real(file) => file.metadata().await.map(Metadata::real),
@@ -124,21 +125,21 @@ impl File {
 
 type Work<T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send>>;
 
-/// What a file is doing.
+/// The operation in progress on a file.
 enum Busy {
     Reading(Work<Vec<u8>>),
-    /// Answers where the next write goes on.
+    /// Resolves to the offset of the next write.
     Writing(Work<u64>),
 }
 
-/// A file of a simulated node with the place at which the next operation begins.
+/// A file on a simulated node and its cursor position.
 ///
-/// As with tokio, a write has been taken when it answers, and `flush` waits for its end: an
-/// error may be told by the next operation.
+/// As in tokio, a write returns once it is accepted, and `flush` waits for it to complete.
+/// A write error may therefore be returned by the next operation.
 struct Simulated {
     file: SimFile,
     place: u64,
-    /// Behind a lock only so that a file may be shared.
+    /// The mutex only serves to make the file `Sync`.
     work: Mutex<Option<Busy>>,
 }
 
@@ -147,7 +148,7 @@ impl Simulated {
         self.work.get_mut().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits for the end of a write, and gives up a read that nobody waits for.
+    /// Waits for a pending write to complete and cancels an abandoned read.
     fn poll_idle(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         if let Some(Busy::Writing(write)) = self.work() {
             let written = ready!(write.as_mut().poll(context));
@@ -179,7 +180,7 @@ impl Simulated {
         let bytes = ready!(read.as_mut().poll(context));
         *self.work() = None;
         let bytes = bytes?;
-        // The buffer may be a smaller one than that which the read began with.
+        // The buffer may be smaller than the one that the read started with.
         let len = bytes.len().min(buffer.remaining());
         buffer.put_slice(&bytes[..len]);
         self.place += len as u64;
@@ -191,7 +192,7 @@ impl Simulated {
         let data = data[..data.len().min(CHUNK)].to_vec();
         let (file, place, len) = (self.file.clone(), self.place, data.len());
         let mut write: Work<u64> = Box::pin(async move { file.write_at(place, &data).await });
-        // The first poll writes; the rest is the time that it takes.
+        // The first poll performs the write; later polls only simulate its latency.
         match write.as_mut().poll(context) {
             Poll::Ready(written) => self.place = written?,
             Poll::Pending => *self.work() = Some(Busy::Writing(write)),

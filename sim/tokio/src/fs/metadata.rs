@@ -1,4 +1,4 @@
-//! What is known of a file.
+//! File metadata.
 
 #![expect(
     clippy::disallowed_types,
@@ -10,7 +10,7 @@ use std::time::SystemTime;
 
 use steadfast_sim::files::FileStatus;
 
-/// What is known of a file; see [`std::fs::Metadata`].
+/// Metadata of a file; see [`std::fs::Metadata`].
 #[derive(Debug, Clone)]
 pub struct Metadata(Known);
 
@@ -29,7 +29,7 @@ impl Metadata {
         Self(Known::Simulated(status))
     }
 
-    /// How many bytes it has.
+    /// Returns the size of the file in bytes.
     #[must_use]
     #[expect(clippy::len_without_is_empty, reason = "as in the standard library")]
     pub fn len(&self) -> u64 {
@@ -39,7 +39,7 @@ impl Metadata {
         }
     }
 
-    /// Whether it is a file or a folder.
+    /// Returns the file type.
     #[must_use]
     pub fn file_type(&self) -> FileType {
         FileType {
@@ -48,7 +48,7 @@ impl Metadata {
         }
     }
 
-    /// Whether it is a folder.
+    /// Returns `true` for a directory.
     #[must_use]
     pub fn is_dir(&self) -> bool {
         match &self.0 {
@@ -57,7 +57,7 @@ impl Metadata {
         }
     }
 
-    /// Whether it is a file.
+    /// Returns `true` for a regular file.
     #[must_use]
     pub fn is_file(&self) -> bool {
         match &self.0 {
@@ -66,11 +66,11 @@ impl Metadata {
         }
     }
 
-    /// When it was last changed.
+    /// Returns the last modification time.
     ///
     /// # Errors
     ///
-    /// On a simulated node always: its disk keeps no times.
+    /// Always fails on a simulated node, whose disk stores no timestamps.
     pub fn modified(&self) -> io::Result<SystemTime> {
         match &self.0 {
             Known::Real(metadata) => metadata.modified(),
@@ -82,7 +82,7 @@ impl Metadata {
     }
 }
 
-/// Whether it is a file or a folder; see [`std::fs::FileType`].
+/// The type of a file; see [`std::fs::FileType`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct FileType {
     is_dir: bool,
@@ -90,13 +90,13 @@ pub struct FileType {
 }
 
 impl FileType {
-    /// Whether it is a folder.
+    /// Returns `true` for a directory.
     #[must_use]
     pub const fn is_dir(&self) -> bool {
         self.is_dir
     }
 
-    /// Whether it is a file.
+    /// Returns `true` for a regular file.
     #[must_use]
     pub const fn is_file(&self) -> bool {
         self.is_file

@@ -1,8 +1,9 @@
-//! Files on the disk of a simulated node, or of the operating system.
+//! File system operations, on a simulated node's disk or on the real file system.
 //!
-//! The disk of a simulated node begins empty, and relative paths begin at `/`. A crash takes
-//! what was not synced by [`File::sync_all`] or [`File::sync_data`]: bytes, and also new names,
-//! renames and removals. To make a rename durable, sync the file or its folder.
+//! A simulated disk is initially empty, and relative paths are resolved against `/`. A
+//! crash loses changes that were not synced with [`File::sync_all`] or [`File::sync_data`]:
+//! data, and also new directory entries, renames and removals. To make a rename durable,
+//! sync the file or its directory.
 
 mod file;
 mod metadata;
@@ -20,14 +21,14 @@ pub use metadata::{FileType, Metadata};
 pub use open_options::OpenOptions;
 pub use read_dir::{DirEntry, ReadDir};
 
-/// How much is read at once.
+/// Maximum size of a single read or write, in bytes.
 const CHUNK: usize = 1 << 16;
 
 /// Reads a whole file.
 ///
 /// # Errors
 ///
-/// As [`tokio::fs::read`].
+/// See [`tokio::fs::read`].
 pub async fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
     let Some(runtime) = SimRuntime::current() else {
         return tokio::fs::read(path).await;
@@ -45,11 +46,11 @@ pub async fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
     }
 }
 
-/// Reads a whole file as text.
+/// Reads a whole file into a string.
 ///
 /// # Errors
 ///
-/// As [`tokio::fs::read_to_string`].
+/// See [`tokio::fs::read_to_string`].
 pub async fn read_to_string(path: impl AsRef<Path>) -> io::Result<String> {
     if SimRuntime::current().is_none() {
         return tokio::fs::read_to_string(path).await;
@@ -64,11 +65,12 @@ pub async fn read_to_string(path: impl AsRef<Path>) -> io::Result<String> {
     })
 }
 
-/// Makes `contents` the whole file. A crash in the middle may leave a part, or nothing.
+/// Replaces the contents of a file with `contents`. A crash during the write may leave the
+/// file partially written or empty.
 ///
 /// # Errors
 ///
-/// As [`tokio::fs::write`].
+/// See [`tokio::fs::write`].
 pub async fn write(path: impl AsRef<Path>, contents: impl AsRef<[u8]>) -> io::Result<()> {
     let Some(runtime) = SimRuntime::current() else {
         return tokio::fs::write(path, contents).await;
@@ -79,11 +81,11 @@ pub async fn write(path: impl AsRef<Path>, contents: impl AsRef<[u8]>) -> io::Re
     file.write_at(0, contents.as_ref()).await.map(drop)
 }
 
-/// Copies the content of a file; answers how many bytes it has.
+/// Copies the contents of a file and returns the number of bytes copied.
 ///
 /// # Errors
 ///
-/// As [`tokio::fs::copy`].
+/// See [`tokio::fs::copy`].
 pub async fn copy(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<u64> {
     if SimRuntime::current().is_none() {
         return tokio::fs::copy(from, to).await;
@@ -93,11 +95,11 @@ pub async fn copy(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<u6
     Ok(bytes.len() as u64)
 }
 
-/// Gives a file or folder another path, at which it replaces a file.
+/// Renames a file or directory, replacing an existing file at `to`.
 ///
 /// # Errors
 ///
-/// As [`tokio::fs::rename`].
+/// See [`tokio::fs::rename`].
 pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     match SimRuntime::current() {
         Some(runtime) => runtime.files().rename(from.as_ref(), to.as_ref()).await,
@@ -109,7 +111,7 @@ pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<
 ///
 /// # Errors
 ///
-/// As [`tokio::fs::remove_file`].
+/// See [`tokio::fs::remove_file`].
 pub async fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
     match SimRuntime::current() {
         Some(runtime) => runtime.files().remove_file(path.as_ref()).await,
@@ -117,11 +119,11 @@ pub async fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
     }
 }
 
-/// Removes an empty folder.
+/// Removes an empty directory.
 ///
 /// # Errors
 ///
-/// As [`tokio::fs::remove_dir`].
+/// See [`tokio::fs::remove_dir`].
 pub async fn remove_dir(path: impl AsRef<Path>) -> io::Result<()> {
     match SimRuntime::current() {
         Some(runtime) => runtime.files().remove_folder(path.as_ref(), false).await,
@@ -129,11 +131,11 @@ pub async fn remove_dir(path: impl AsRef<Path>) -> io::Result<()> {
     }
 }
 
-/// Removes a folder with all that is in it.
+/// Removes a directory and all of its contents.
 ///
 /// # Errors
 ///
-/// As [`tokio::fs::remove_dir_all`].
+/// See [`tokio::fs::remove_dir_all`].
 pub async fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     match SimRuntime::current() {
         Some(runtime) => runtime.files().remove_folder(path.as_ref(), true).await,
@@ -141,11 +143,11 @@ pub async fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     }
 }
 
-/// Creates a folder.
+/// Creates a directory.
 ///
 /// # Errors
 ///
-/// As [`tokio::fs::create_dir`].
+/// See [`tokio::fs::create_dir`].
 pub async fn create_dir(path: impl AsRef<Path>) -> io::Result<()> {
     match SimRuntime::current() {
         Some(runtime) => runtime.files().create_folder(path.as_ref(), false).await,
@@ -153,11 +155,11 @@ pub async fn create_dir(path: impl AsRef<Path>) -> io::Result<()> {
     }
 }
 
-/// Creates a folder and those above it.
+/// Creates a directory and any missing parents.
 ///
 /// # Errors
 ///
-/// As [`tokio::fs::create_dir_all`].
+/// See [`tokio::fs::create_dir_all`].
 pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     match SimRuntime::current() {
         Some(runtime) => runtime.files().create_folder(path.as_ref(), true).await,
@@ -165,11 +167,12 @@ pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     }
 }
 
-/// The names in a folder, one after the other. On a simulated node they are sorted.
+/// Returns a stream of the entries in a directory. On a simulated node, they are sorted by
+/// name.
 ///
 /// # Errors
 ///
-/// As [`tokio::fs::read_dir`].
+/// See [`tokio::fs::read_dir`].
 pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<ReadDir> {
     let path = path.as_ref();
     match SimRuntime::current() {
@@ -181,11 +184,11 @@ pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<ReadDir> {
     }
 }
 
-/// What is known of a file without opening it.
+/// Returns the metadata of a file without opening it.
 ///
 /// # Errors
 ///
-/// As [`tokio::fs::metadata`].
+/// See [`tokio::fs::metadata`].
 pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
     match SimRuntime::current() {
         Some(runtime) => {
@@ -196,11 +199,11 @@ pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
     }
 }
 
-/// Whether a file or folder is there.
+/// Returns `true` if the file or directory exists.
 ///
 /// # Errors
 ///
-/// As [`tokio::fs::try_exists`].
+/// See [`tokio::fs::try_exists`].
 pub async fn try_exists(path: impl AsRef<Path>) -> io::Result<bool> {
     match metadata(path).await {
         Ok(_) => Ok(true),

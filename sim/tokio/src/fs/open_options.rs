@@ -1,4 +1,4 @@
-//! How a file is opened.
+//! Options for opening files.
 
 use std::io;
 use std::path::Path;
@@ -8,58 +8,58 @@ use steadfast_sim::files::OpenFlags;
 
 use super::File;
 
-/// How a file is opened; see [`tokio::fs::OpenOptions`].
+/// Options for opening a file; see [`tokio::fs::OpenOptions`].
 #[derive(Debug, Clone, Default)]
 pub struct OpenOptions(OpenFlags);
 
 impl OpenOptions {
-    /// Nothing is set.
+    /// Creates options with all flags unset.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// To read it.
+    /// Sets the option for read access.
     pub const fn read(&mut self, read: bool) -> &mut Self {
         self.0.read = read;
         self
     }
 
-    /// To write it.
+    /// Sets the option for write access.
     pub const fn write(&mut self, write: bool) -> &mut Self {
         self.0.write = write;
         self
     }
 
-    /// To write at its end.
+    /// Sets the option for append mode.
     pub const fn append(&mut self, append: bool) -> &mut Self {
         self.0.append = append;
         self
     }
 
-    /// To begin with nothing in it.
+    /// Sets the option to truncate an existing file.
     pub const fn truncate(&mut self, truncate: bool) -> &mut Self {
         self.0.truncate = truncate;
         self
     }
 
-    /// To create it if it is missing.
+    /// Sets the option to create the file if it does not exist.
     pub const fn create(&mut self, create: bool) -> &mut Self {
         self.0.create = create;
         self
     }
 
-    /// To create it, and fail if it is there.
+    /// Sets the option to create the file and fail if it already exists.
     pub const fn create_new(&mut self, create_new: bool) -> &mut Self {
         self.0.create_new = create_new;
         self
     }
 
-    /// Opens a file.
+    /// Opens the file at `path` with these options.
     ///
     /// # Errors
     ///
-    /// As [`tokio::fs::OpenOptions::open`].
+    /// See [`tokio::fs::OpenOptions::open`].
     pub async fn open(&self, path: impl AsRef<Path>) -> io::Result<File> {
         let flags = self.0;
         if let Some(runtime) = SimRuntime::current() {

@@ -1,4 +1,4 @@
-//! The names in a folder.
+//! Directory listings.
 
 use std::collections::VecDeque;
 use std::ffi::OsString;
@@ -9,7 +9,7 @@ use steadfast_sim::files::FileStatus;
 
 use super::{FileType, Metadata};
 
-/// The names in a folder; see [`tokio::fs::ReadDir`].
+/// A stream of the entries in a directory; see [`tokio::fs::ReadDir`].
 #[derive(Debug)]
 pub struct ReadDir(Names);
 
@@ -34,11 +34,11 @@ impl ReadDir {
         })
     }
 
-    /// The next one, `None` after the last.
+    /// Returns the next entry, or `None` after the last one.
     ///
     /// # Errors
     ///
-    /// As [`tokio::fs::ReadDir::next_entry`].
+    /// See [`tokio::fs::ReadDir::next_entry`].
     pub async fn next_entry(&mut self) -> io::Result<Option<DirEntry>> {
         match &mut self.0 {
             Names::Real(names) => {
@@ -53,7 +53,7 @@ impl ReadDir {
     }
 }
 
-/// One name in a folder; see [`tokio::fs::DirEntry`].
+/// A directory entry; see [`tokio::fs::DirEntry`].
 #[derive(Debug)]
 pub struct DirEntry(Entry);
 
@@ -64,7 +64,7 @@ enum Entry {
 }
 
 impl DirEntry {
-    /// The path of the folder with the name.
+    /// Returns the directory's path joined with the entry's file name.
     #[must_use]
     pub fn path(&self) -> PathBuf {
         match &self.0 {
@@ -73,7 +73,7 @@ impl DirEntry {
         }
     }
 
-    /// The name without the folder.
+    /// Returns the file name without the directory.
     #[must_use]
     pub fn file_name(&self) -> OsString {
         match &self.0 {
@@ -82,11 +82,11 @@ impl DirEntry {
         }
     }
 
-    /// What is known of it.
+    /// Returns the entry's metadata.
     ///
     /// # Errors
     ///
-    /// As [`tokio::fs::DirEntry::metadata`].
+    /// See [`tokio::fs::DirEntry::metadata`].
     pub async fn metadata(&self) -> io::Result<Metadata> {
         match &self.0 {
             Entry::Real(entry) => entry.metadata().await.map(Metadata::real),
@@ -94,11 +94,11 @@ impl DirEntry {
         }
     }
 
-    /// Whether it is a file or a folder.
+    /// Returns the entry's file type.
     ///
     /// # Errors
     ///
-    /// As [`tokio::fs::DirEntry::file_type`].
+    /// See [`tokio::fs::DirEntry::file_type`].
     pub async fn file_type(&self) -> io::Result<FileType> {
         self.metadata().await.map(|metadata| metadata.file_type())
     }

@@ -1,4 +1,4 @@
-//! Traits and utilities for streams of bytes.
+//! Traits and utilities for asynchronous I/O.
 
 #[cfg(feature = "io-std")]
 mod standard;

@@ -1,6 +1,7 @@
-//! The standard streams of a program.
+//! Standard input, output and error.
 //!
-//! What simulated programs write goes where `println!` writes, at once; what they read is empty.
+//! On a simulated node, output is written synchronously to the real stream, and standard
+//! input is empty.
 
 use std::io::{self, Write};
 use std::pin::Pin;
@@ -9,37 +10,37 @@ use std::task::{Context, Poll};
 use steadfast_sim::SimRuntime;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Where the program writes its results.
+/// A handle to standard output.
 #[derive(Debug)]
 pub struct Stdout(tokio::io::Stdout);
 
-/// Where the program writes what went wrong.
+/// A handle to standard error.
 #[derive(Debug)]
 pub struct Stderr(tokio::io::Stderr);
 
-/// What the program is given to read.
+/// A handle to standard input.
 #[derive(Debug)]
 pub struct Stdin(tokio::io::Stdin);
 
-/// Where the program writes its results.
+/// Returns a handle to standard output.
 #[must_use]
 pub fn stdout() -> Stdout {
     Stdout(tokio::io::stdout())
 }
 
-/// Where the program writes what went wrong.
+/// Returns a handle to standard error.
 #[must_use]
 pub fn stderr() -> Stderr {
     Stderr(tokio::io::stderr())
 }
 
-/// What the program is given to read.
+/// Returns a handle to standard input.
 #[must_use]
 pub fn stdin() -> Stdin {
     Stdin(tokio::io::stdin())
 }
 
-/// Writes to one of them in the two worlds.
+/// Implements `AsyncWrite` for an output stream, both in simulation and on tokio.
 macro_rules! writes {
     ($stream:ident, $blocking:path) => {
         impl AsyncWrite for $stream {

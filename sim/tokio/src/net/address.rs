@@ -1,4 +1,4 @@
-//! Names and addresses, of simulated hosts and of others.
+//! Name resolution for simulated and real hosts.
 
 use std::future::Future;
 use std::io;
@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV
 
 use steadfast_sim::{SimRuntime, sockets};
 
-/// What can be turned into addresses, as for tokio's trait of this name.
+/// A value that can be resolved to socket addresses, like tokio's trait of the same name.
 pub trait ToSocketAddrs: ToTarget {}
 
 impl<T: ToTarget + ?Sized> ToSocketAddrs for T {}
@@ -15,12 +15,12 @@ pub(super) mod sealed {
     use std::io;
     use std::net::SocketAddr;
 
-    /// Where to.
+    /// The input of name resolution.
     #[derive(Debug)]
     pub enum Target {
-        /// These addresses.
+        /// Addresses that need no resolution.
         Addresses(Vec<SocketAddr>),
-        /// A host with this name, and a port.
+        /// A host name and a port.
         Name(String, u16),
     }
 
@@ -37,7 +37,7 @@ impl<T: ToTarget + ?Sized> ToTarget for &T {
     }
 }
 
-/// Types that are one address.
+/// Implements `ToTarget` for types that convert to a single address.
 macro_rules! one_address {
     ($($type:ty),+) => {$(
         impl ToTarget for $type {
@@ -99,11 +99,12 @@ impl ToTarget for String {
     }
 }
 
-/// The addresses of a host: on a simulated node those of simulated hosts.
+/// Resolves a host to its addresses. On a simulated node, only simulated hosts are
+/// resolved.
 ///
 /// # Errors
 ///
-/// Nobody knows the name, or it is none.
+/// Returns an error if the name is unknown or malformed.
 pub async fn lookup_host<T: ToSocketAddrs>(
     host: T,
 ) -> io::Result<impl Iterator<Item = SocketAddr>> {
@@ -116,7 +117,7 @@ pub(super) fn resolve<T: ToSocketAddrs>(
     let target = host.to_target();
     drop(host);
     async move {
-        // Whatever is given this socket may be a library.
+        // The socket may be passed to a library that needs a tokio runtime.
         #[cfg(feature = "libraries")]
         crate::libraries::prepare().await;
         let (name, port) = match target? {

@@ -1,4 +1,4 @@
-//! Listeners.
+//! TCP listeners.
 
 use std::future::poll_fn;
 use std::io;
@@ -11,7 +11,7 @@ use super::address::{ToSocketAddrs, resolve};
 use super::first_of;
 use super::stream::TcpStream;
 
-/// Waits for connections; see [`tokio::net::TcpListener`].
+/// A TCP socket that listens for connections; see [`tokio::net::TcpListener`].
 #[derive(Debug)]
 pub struct TcpListener(pub(super) Listener);
 
@@ -22,14 +22,14 @@ pub(super) enum Listener {
 }
 
 impl TcpListener {
-    /// How many connections wait to be accepted, as with tokio.
+    /// Maximum number of pending connections. Same value as in tokio.
     const BACKLOG: u32 = 1024;
 
-    /// Listens on the first of the addresses that can be used.
+    /// Creates a listener on the first address that can be bound.
     ///
     /// # Errors
     ///
-    /// None can be used.
+    /// Returns an error if none of the addresses can be bound.
     pub async fn bind<A: ToSocketAddrs>(addr: A) -> io::Result<Self> {
         let addresses = resolve(addr).await?;
         let Some(runtime) = SimRuntime::current() else {
@@ -41,15 +41,15 @@ impl TcpListener {
         Ok(Self(Listener::Simulated(listener)))
     }
 
-    /// The next connection, and the address of its other end.
+    /// Accepts the next connection and returns it with the peer's address.
     ///
     /// # Errors
     ///
-    /// The operating system refuses.
+    /// Returns an error if the system call fails.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future accepts nothing.
+    /// This method is cancel safe: dropping the future accepts no connection.
     pub async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
         match &self.0 {
             Listener::System(listener) => {
@@ -60,11 +60,11 @@ impl TcpListener {
         }
     }
 
-    /// As [`accept`](Self::accept).
+    /// Polling version of [`accept`](Self::accept).
     ///
     /// # Errors
     ///
-    /// The operating system refuses.
+    /// Returns an error if the system call fails.
     pub fn poll_accept(&self, cx: &mut Context<'_>) -> Poll<io::Result<(TcpStream, SocketAddr)>> {
         Poll::Ready(match &self.0 {
             Listener::System(listener) => {
@@ -78,21 +78,21 @@ impl TcpListener {
         })
     }
 
-    /// Takes over a listener of the operating system, which must not block.
+    /// Wraps a standard listener, which must be in non-blocking mode.
     ///
     /// # Errors
     ///
-    /// There is no runtime of tokio here.
+    /// Returns an error if the socket cannot be registered with the current tokio runtime.
     pub fn from_std(listener: std::net::TcpListener) -> io::Result<Self> {
         let listener = tokio::net::TcpListener::from_std(listener)?;
         Ok(Self(Listener::System(listener)))
     }
 
-    /// Where it listens.
+    /// Returns the local address of the listener.
     ///
     /// # Errors
     ///
-    /// The operating system refuses.
+    /// Returns an error if the system call fails.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match &self.0 {
             Listener::System(listener) => listener.local_addr(),

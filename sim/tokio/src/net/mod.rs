@@ -1,10 +1,10 @@
-//! TCP and UDP between simulated nodes, or of the operating system.
+//! TCP and UDP sockets, simulated or real.
 //!
-//! A socket belongs to the world in which it was made. In the simulated one node `n1` has the
-//! address `10.0.0.1` and the name `n1`; see `steadfast_sim::sockets` for what goes wrong
-//! there. What needs the number of an open file, such as `try_io`, is left out. Unix sockets
-//! are those of the operating system only: on a simulated node they panic, because no
-//! runtime with such sockets runs there.
+//! A socket is simulated if it was created on a simulated node. Node `n1` has the address
+//! `10.0.0.1` and the host name `n1`; see `steadfast_sim::sockets` for the fault model.
+//! Methods that need a file descriptor, such as `try_io`, are not provided. Unix sockets
+//! are not simulated: they panic on a simulated node, which has no runtime with an I/O
+//! driver.
 
 mod address;
 mod listener;
@@ -21,7 +21,7 @@ pub use stream::TcpStream;
 pub use tokio::net::{UnixDatagram, UnixListener, UnixSocket, UnixStream, unix};
 pub use udp::UdpSocket;
 
-/// The halves of a stream.
+/// The read and write halves of a TCP stream.
 pub mod tcp {
     pub use super::split::{OwnedReadHalf, OwnedWriteHalf, ReadHalf, ReuniteError, WriteHalf};
 }
@@ -31,7 +31,7 @@ use std::task::{Context, Poll, Waker};
 
 use tokio::io::Ready;
 
-/// What a poll answers at once; if it would wait, the error that says so.
+/// Polls once and returns the result, or `WouldBlock` if it is pending.
 fn at_once<T>(poll: impl FnOnce(&mut Context<'_>) -> Poll<io::Result<T>>) -> io::Result<T> {
     match poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(answer) => answer,
@@ -39,7 +39,7 @@ fn at_once<T>(poll: impl FnOnce(&mut Context<'_>) -> Poll<io::Result<T>>) -> io:
     }
 }
 
-/// What is ready of what was asked for, once anything is.
+/// Returns the readiness set, or `Pending` if it is empty.
 fn any_ready(readable: bool, writable: bool) -> Poll<io::Result<Ready>> {
     let mut ready = Ready::EMPTY;
     if readable {
@@ -55,13 +55,14 @@ fn any_ready(readable: bool, writable: bool) -> Poll<io::Result<Ready>> {
     }
 }
 
-/// A name has led to no address.
+/// Returns the error for a name that resolved to no addresses.
 fn no_address() -> io::Error {
     let text = "could not resolve to any address";
     io::Error::new(io::ErrorKind::InvalidInput, text)
 }
 
-/// Refuses what has no address; otherwise tries one after the other.
+/// Tries each address in order and returns the first success or the last error. Fails if
+/// there are no addresses.
 fn first_of<T>(
     addresses: &[std::net::SocketAddr],
     mut attempt: impl FnMut(std::net::SocketAddr) -> io::Result<T>,

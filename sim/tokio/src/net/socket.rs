@@ -1,4 +1,4 @@
-//! Sockets that are set up before they listen or connect.
+//! TCP sockets that are configured before they listen or connect.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -10,7 +10,7 @@ use steadfast_sim::{SimRuntime, sockets};
 use super::listener::{Listener, TcpListener};
 use super::stream::TcpStream;
 
-/// A socket that neither listens nor is connected yet; see [`tokio::net::TcpSocket`].
+/// A TCP socket that is not yet listening or connected; see [`tokio::net::TcpSocket`].
 #[derive(Debug)]
 pub struct TcpSocket(Socket);
 
@@ -23,7 +23,7 @@ enum Socket {
     },
 }
 
-/// What a simulated socket was told.
+/// The options of a simulated socket.
 #[derive(Debug, Clone, Copy)]
 struct Settings {
     any: SocketAddr,
@@ -37,21 +37,21 @@ struct Settings {
 }
 
 impl TcpSocket {
-    /// A socket for IPv4.
+    /// Creates an IPv4 socket.
     ///
     /// # Errors
     ///
-    /// The operating system refuses.
+    /// Returns an error if the system call fails.
     pub fn new_v4() -> io::Result<Self> {
         let any = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0);
         Self::new(any, tokio::net::TcpSocket::new_v4)
     }
 
-    /// A socket for IPv6.
+    /// Creates an IPv6 socket.
     ///
     /// # Errors
     ///
-    /// The operating system refuses.
+    /// Returns an error if the system call fails.
     pub fn new_v6() -> io::Result<Self> {
         let any = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), 0);
         Self::new(any, tokio::net::TcpSocket::new_v6)
@@ -80,16 +80,16 @@ impl TcpSocket {
         }))
     }
 
-    /// Binds the socket; port 0 is one that is free.
+    /// Binds the socket to `addr`. Port 0 selects a free port.
     ///
     /// # Errors
     ///
-    /// The address is not of this host, or in use.
+    /// Returns an error if the address is not local or is in use.
     pub fn bind(&self, addr: SocketAddr) -> io::Result<()> {
         match &self.0 {
             Socket::System(socket) => socket.bind(addr),
             Socket::Simulated { runtime, settings } => {
-                // Whether it can be used is known once somebody listens there.
+                // Bind a temporary listener to check that the address is available.
                 let probe = sockets::TcpListener::bind(runtime, addr, 1)?;
                 let mut settings = settings.lock().unwrap_or_else(PoisonError::into_inner);
                 settings.bound = Some(probe.local_addr());
@@ -98,11 +98,11 @@ impl TcpSocket {
         }
     }
 
-    /// Where it is bound to.
+    /// Returns the local address of the socket.
     ///
     /// # Errors
     ///
-    /// The operating system refuses.
+    /// Returns an error if the system call fails.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match &self.0 {
             Socket::System(socket) => socket.local_addr(),
@@ -113,11 +113,11 @@ impl TcpSocket {
         }
     }
 
-    /// Connects.
+    /// Connects to `addr`.
     ///
     /// # Errors
     ///
-    /// Nobody accepts.
+    /// Returns an error if the connection cannot be established.
     pub async fn connect(self, addr: SocketAddr) -> io::Result<TcpStream> {
         let (runtime, settings) = match self.0 {
             Socket::System(socket) => return socket.connect(addr).await.map(TcpStream::system),
@@ -132,11 +132,11 @@ impl TcpSocket {
         Ok(stream)
     }
 
-    /// Listens; at most `backlog` connections wait to be accepted.
+    /// Starts listening, with at most `backlog` pending connections.
     ///
     /// # Errors
     ///
-    /// The address is in use by now.
+    /// Returns an error if the address is already in use.
     pub fn listen(self, backlog: u32) -> io::Result<TcpListener> {
         let listener = match self.0 {
             Socket::System(socket) => {
@@ -155,7 +155,8 @@ impl TcpSocket {
     }
 }
 
-/// Settings that the operating system heeds, and the simulator only remembers.
+/// Defines accessors for options that apply to real sockets and that the simulator only
+/// stores.
 macro_rules! settings {
     ($($name:ident, $set:ident: $type:ty, $what:literal;)+) => {
         impl TcpSocket {$(
@@ -163,7 +164,7 @@ macro_rules! settings {
             ///
             /// # Errors
             ///
-            /// The operating system refuses.
+            /// Returns an error if the system call fails.
             pub fn $set(&self, $name: $type) -> io::Result<()> {
                 match &self.0 {
                     Socket::System(socket) => socket.$set($name),
@@ -180,7 +181,7 @@ macro_rules! settings {
             ///
             /// # Errors
             ///
-            /// The operating system refuses.
+            /// Returns an error if the system call fails.
             pub fn $name(&self) -> io::Result<$type> {
                 match &self.0 {
                     Socket::System(socket) => socket.$name(),
@@ -202,12 +203,12 @@ settings! {
 }
 
 impl TcpSocket {
-    /// Says how long dropping the stream waits until everything is sent. With no time at all
-    /// the connection is reset.
+    /// Sets how long dropping the stream waits for unsent data (`SO_LINGER`). With a zero
+    /// duration, dropping resets the connection.
     ///
     /// # Errors
     ///
-    /// The operating system refuses.
+    /// Returns an error if the system call fails.
     pub fn set_linger(&self, dur: Option<Duration>) -> io::Result<()> {
         match &self.0 {
             Socket::System(socket) => socket2::SockRef::from(socket).set_linger(dur),
@@ -219,11 +220,11 @@ impl TcpSocket {
         }
     }
 
-    /// How long dropping the stream waits until everything is sent.
+    /// Returns how long dropping the stream waits for unsent data (`SO_LINGER`).
     ///
     /// # Errors
     ///
-    /// The operating system refuses.
+    /// Returns an error if the system call fails.
     pub fn linger(&self) -> io::Result<Option<Duration>> {
         match &self.0 {
             Socket::System(socket) => socket.linger(),

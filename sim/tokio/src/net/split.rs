@@ -1,4 +1,4 @@
-//! The halves of a stream, borrowed and owned.
+//! Borrowed and owned halves of a TCP stream.
 
 use std::fmt;
 use std::io::{self, IoSlice, IoSliceMut};
@@ -12,27 +12,27 @@ use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf, Ready};
 
 use super::stream::TcpStream;
 
-/// The half of a borrowed stream that reads; see [`TcpStream::split`].
+/// The borrowed read half of a stream; see [`TcpStream::split`].
 #[derive(Debug)]
 pub struct ReadHalf<'a>(pub(super) &'a TcpStream);
 
-/// The half of a borrowed stream that writes; see [`TcpStream::split`].
+/// The borrowed write half of a stream; see [`TcpStream::split`].
 #[derive(Debug)]
 pub struct WriteHalf<'a>(pub(super) &'a TcpStream);
 
-/// The half of a stream that reads; see [`TcpStream::into_split`].
+/// The owned read half of a stream; see [`TcpStream::into_split`].
 #[derive(Debug)]
 pub struct OwnedReadHalf(Arc<TcpStream>);
 
-/// The half of a stream that writes; see [`TcpStream::into_split`]. Dropping it ends the
-/// stream that the other end reads.
+/// The owned write half of a stream; see [`TcpStream::into_split`]. Dropping it shuts down
+/// the write direction, so the peer reads EOF.
 #[derive(Debug)]
 pub struct OwnedWriteHalf {
     stream: Arc<TcpStream>,
     ends_on_drop: bool,
 }
 
-/// Two halves that are not of one stream.
+/// Error returned when reuniting halves of different streams.
 #[derive(Debug)]
 pub struct ReuniteError(pub OwnedReadHalf, pub OwnedWriteHalf);
 
@@ -59,7 +59,7 @@ fn reunite(read: OwnedReadHalf, write: OwnedWriteHalf) -> Result<TcpStream, Reun
         return Err(ReuniteError(read, write));
     }
     write.forget();
-    // Nobody else can have it: each half is one of two.
+    // Only the two halves hold references, and the write half was just dropped.
     Ok(Arc::into_inner(read.0).expect("the halves were the last two that had the stream"))
 }
 
@@ -68,11 +68,11 @@ impl OwnedReadHalf {
         &self.0
     }
 
-    /// Makes the stream whole again.
+    /// Reunites the two halves into the original stream.
     ///
     /// # Errors
     ///
-    /// The halves are of two streams; they are given back.
+    /// Returns both halves in the error if they belong to different streams.
     pub fn reunite(self, other: OwnedWriteHalf) -> Result<TcpStream, ReuniteError> {
         reunite(self, other)
     }
@@ -83,16 +83,16 @@ impl OwnedWriteHalf {
         &self.stream
     }
 
-    /// Makes the stream whole again.
+    /// Reunites the two halves into the original stream.
     ///
     /// # Errors
     ///
-    /// The halves are of two streams; they are given back.
+    /// Returns both halves in the error if they belong to different streams.
     pub fn reunite(self, other: OwnedReadHalf) -> Result<TcpStream, ReuniteError> {
         reunite(other, self)
     }
 
-    /// Drops the half without ending the stream.
+    /// Drops the half without shutting down the write direction.
     pub fn forget(mut self) {
         self.ends_on_drop = false;
     }
@@ -101,7 +101,7 @@ impl OwnedWriteHalf {
 impl Drop for OwnedWriteHalf {
     fn drop(&mut self) {
         if self.ends_on_drop {
-            // It fails only if there is no connection any more, and then it has ended.
+            // Fails only if the connection is already closed.
             self.stream.shut_down_writing().unwrap_or_default();
         }
     }
@@ -119,7 +119,7 @@ impl WriteHalf<'_> {
     }
 }
 
-/// What both kinds of halves have that read.
+/// Implements the methods common to both read halves.
 macro_rules! read_half {
     ($half:ty) => {
         impl $half {
@@ -127,7 +127,7 @@ macro_rules! read_half {
             ///
             /// # Errors
             ///
-            /// The connection has broken off.
+            /// Returns an error if the connection is broken.
             pub async fn peek(&mut self, buf: &mut [u8]) -> io::Result<usize> {
                 self.stream().peek(buf).await
             }
@@ -136,7 +136,7 @@ macro_rules! read_half {
             ///
             /// # Errors
             ///
-            /// The connection has broken off.
+            /// Returns an error if the connection is broken.
             pub fn poll_peek(
                 &mut self,
                 cx: &mut Context<'_>,
@@ -149,7 +149,7 @@ macro_rules! read_half {
             ///
             /// # Errors
             ///
-            /// The runtime ends.
+            /// Returns an error if the runtime is shutting down.
             pub async fn readable(&self) -> io::Result<()> {
                 self.stream().readable().await
             }
@@ -158,7 +158,8 @@ macro_rules! read_half {
             ///
             /// # Errors
             ///
-            /// `WouldBlock` if nothing is there; or the connection has broken off.
+            /// Returns `WouldBlock` if no data is available, or another error if the
+            /// connection is broken.
             pub fn try_read(&self, buf: &mut [u8]) -> io::Result<usize> {
                 self.stream().try_read(buf)
             }
@@ -167,7 +168,8 @@ macro_rules! read_half {
             ///
             /// # Errors
             ///
-            /// `WouldBlock` if nothing is there; or the connection has broken off.
+            /// Returns `WouldBlock` if no data is available, or another error if the
+            /// connection is broken.
             pub fn try_read_vectored(&self, bufs: &mut [IoSliceMut<'_>]) -> io::Result<usize> {
                 self.stream().try_read_vectored(bufs)
             }
@@ -176,7 +178,8 @@ macro_rules! read_half {
             ///
             /// # Errors
             ///
-            /// `WouldBlock` if nothing is there; or the connection has broken off.
+            /// Returns `WouldBlock` if no data is available, or another error if the
+            /// connection is broken.
             pub fn try_read_buf<B: BufMut>(&self, buf: &mut B) -> io::Result<usize> {
                 self.stream().try_read_buf(buf)
             }
@@ -194,7 +197,7 @@ macro_rules! read_half {
     };
 }
 
-/// What both kinds of halves have that write.
+/// Implements the methods common to both write halves.
 macro_rules! write_half {
     ($half:ty) => {
         impl $half {
@@ -202,7 +205,7 @@ macro_rules! write_half {
             ///
             /// # Errors
             ///
-            /// The runtime ends.
+            /// Returns an error if the runtime is shutting down.
             pub async fn writable(&self) -> io::Result<()> {
                 self.stream().writable().await
             }
@@ -211,7 +214,8 @@ macro_rules! write_half {
             ///
             /// # Errors
             ///
-            /// `WouldBlock` if there is no room; or the connection has broken off.
+            /// Returns `WouldBlock` if the send buffer is full, or another error if the
+            /// connection is broken.
             pub fn try_write(&self, buf: &[u8]) -> io::Result<usize> {
                 self.stream().try_write(buf)
             }
@@ -220,7 +224,8 @@ macro_rules! write_half {
             ///
             /// # Errors
             ///
-            /// `WouldBlock` if there is no room; or the connection has broken off.
+            /// Returns `WouldBlock` if the send buffer is full, or another error if the
+            /// connection is broken.
             pub fn try_write_vectored(&self, bufs: &[IoSlice<'_>]) -> io::Result<usize> {
                 self.stream().try_write_vectored(bufs)
             }
@@ -258,7 +263,7 @@ macro_rules! write_half {
     };
 }
 
-/// What all halves have.
+/// Implements the methods common to all halves.
 macro_rules! half {
     ($($half:ty),+) => {$(
         impl $half {
@@ -266,25 +271,25 @@ macro_rules! half {
             ///
             /// # Errors
             ///
-            /// The runtime ends.
+            /// Returns an error if the runtime is shutting down.
             pub async fn ready(&self, interest: Interest) -> io::Result<Ready> {
                 self.stream().ready(interest).await
             }
 
-            /// The address of the other end.
+            /// Returns the address of the peer.
             ///
             /// # Errors
             ///
-            /// There is no connection any more.
+            /// Returns an error if the socket is not connected.
             pub fn peer_addr(&self) -> io::Result<SocketAddr> {
                 self.stream().peer_addr()
             }
 
-            /// The address of this end.
+            /// Returns the local address.
             ///
             /// # Errors
             ///
-            /// The socket is gone.
+            /// Returns an error if the socket is closed.
             pub fn local_addr(&self) -> io::Result<SocketAddr> {
                 self.stream().local_addr()
             }

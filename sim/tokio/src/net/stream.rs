@@ -1,4 +1,4 @@
-//! Streams.
+//! TCP streams.
 
 use std::future::poll_fn;
 use std::io::{self, IoSlice, IoSliceMut};
@@ -16,7 +16,7 @@ use super::address::{ToSocketAddrs, resolve};
 use super::split::{OwnedReadHalf, OwnedWriteHalf, ReadHalf, WriteHalf};
 use super::{any_ready, at_once, no_address};
 
-/// A connection; see [`tokio::net::TcpStream`].
+/// A TCP connection; see [`tokio::net::TcpStream`].
 #[derive(Debug)]
 pub struct TcpStream(Stream);
 
@@ -26,7 +26,7 @@ enum Stream {
     Simulated(sockets::TcpStream, Mutex<Options>),
 }
 
-/// What a simulated socket was told, to be asked for again.
+/// The options of a simulated socket, stored for the getters.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Options {
     pub(super) nodelay: bool,
@@ -53,15 +53,15 @@ impl TcpStream {
         Self(Stream::Simulated(stream, Mutex::default()))
     }
 
-    /// Connects to the first of the addresses that accepts.
+    /// Connects to the first address that accepts the connection.
     ///
     /// # Errors
     ///
-    /// None accepts.
+    /// Returns an error if no address accepts the connection.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future connects to nobody.
+    /// Dropping the future aborts the connection attempt.
     pub async fn connect<A: ToSocketAddrs>(addr: A) -> io::Result<Self> {
         let addresses = resolve(addr).await?;
         let Some(runtime) = SimRuntime::current() else {
@@ -88,20 +88,20 @@ impl TcpStream {
         Ok(Self::simulated(stream))
     }
 
-    /// Takes over a stream of the operating system, which must not block.
+    /// Wraps a standard stream, which must be in non-blocking mode.
     ///
     /// # Errors
     ///
-    /// There is no runtime of tokio here.
+    /// Returns an error if the socket cannot be registered with the current tokio runtime.
     pub fn from_std(stream: std::net::TcpStream) -> io::Result<Self> {
         tokio::net::TcpStream::from_std(stream).map(Self::system)
     }
 
-    /// The address of this end.
+    /// Returns the local address.
     ///
     /// # Errors
     ///
-    /// The socket is gone.
+    /// Returns an error if the socket is closed.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match &self.0 {
             Stream::System(stream) => stream.local_addr(),
@@ -109,11 +109,11 @@ impl TcpStream {
         }
     }
 
-    /// The address of the other end.
+    /// Returns the address of the peer.
     ///
     /// # Errors
     ///
-    /// There is no connection any more.
+    /// Returns an error if the socket is not connected.
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
         match &self.0 {
             Stream::System(stream) => stream.peer_addr(),
@@ -121,11 +121,11 @@ impl TcpStream {
         }
     }
 
-    /// What has broken the connection off, if nobody was told yet.
+    /// Returns and clears the pending socket error, if any.
     ///
     /// # Errors
     ///
-    /// The socket is gone.
+    /// Returns an error if the socket is closed.
     pub fn take_error(&self) -> io::Result<Option<io::Error>> {
         match &self.0 {
             Stream::System(stream) => stream.take_error(),
@@ -133,11 +133,11 @@ impl TcpStream {
         }
     }
 
-    /// Waits until something of `interest` would not wait.
+    /// Waits for any of the requested ready states.
     ///
     /// # Errors
     ///
-    /// The runtime ends.
+    /// Returns an error if the runtime is shutting down.
     pub async fn ready(&self, interest: Interest) -> io::Result<Ready> {
         if let Stream::System(stream) = &self.0 {
             return stream.ready(interest).await;
@@ -150,29 +150,29 @@ impl TcpStream {
         .await
     }
 
-    /// Waits until reading would not wait.
+    /// Waits for the socket to become readable.
     ///
     /// # Errors
     ///
-    /// The runtime ends.
+    /// Returns an error if the runtime is shutting down.
     pub async fn readable(&self) -> io::Result<()> {
         self.ready(Interest::READABLE).await.map(drop)
     }
 
-    /// Waits until writing would not wait.
+    /// Waits for the socket to become writable.
     ///
     /// # Errors
     ///
-    /// The runtime ends.
+    /// Returns an error if the runtime is shutting down.
     pub async fn writable(&self) -> io::Result<()> {
         self.ready(Interest::WRITABLE).await.map(drop)
     }
 
-    /// As [`readable`](Self::readable).
+    /// Polling version of [`readable`](Self::readable).
     ///
     /// # Errors
     ///
-    /// The runtime ends.
+    /// Returns an error if the runtime is shutting down.
     pub fn poll_read_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &self.0 {
             Stream::System(stream) => stream.poll_read_ready(cx),
@@ -180,11 +180,11 @@ impl TcpStream {
         }
     }
 
-    /// As [`writable`](Self::writable).
+    /// Polling version of [`writable`](Self::writable).
     ///
     /// # Errors
     ///
-    /// The runtime ends.
+    /// Returns an error if the runtime is shutting down.
     pub fn poll_write_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &self.0 {
             Stream::System(stream) => stream.poll_write_ready(cx),
@@ -192,21 +192,23 @@ impl TcpStream {
         }
     }
 
-    /// Reads what is there.
+    /// Reads available data without waiting.
     ///
     /// # Errors
     ///
-    /// `WouldBlock` if nothing is; or the connection has broken off.
+    /// Returns `WouldBlock` if no data is available, or another error if the connection is
+    /// broken.
     pub fn try_read(&self, buf: &mut [u8]) -> io::Result<usize> {
         let mut buf = buf;
         self.try_read_buf(&mut buf)
     }
 
-    /// As [`try_read`](Self::try_read), into several buffers.
+    /// Like [`try_read`](Self::try_read), but reads into multiple buffers.
     ///
     /// # Errors
     ///
-    /// `WouldBlock` if nothing is there; or the connection has broken off.
+    /// Returns `WouldBlock` if no data is available, or another error if the connection is
+    /// broken.
     pub fn try_read_vectored(&self, bufs: &mut [IoSliceMut<'_>]) -> io::Result<usize> {
         match &self.0 {
             Stream::System(stream) => stream.try_read_vectored(bufs),
@@ -233,36 +235,39 @@ impl TcpStream {
         }
     }
 
-    /// As [`try_read`](Self::try_read), behind what the buffer holds.
+    /// Like [`try_read`](Self::try_read), but appends to the buffer.
     ///
     /// # Errors
     ///
-    /// `WouldBlock` if nothing is there; or the connection has broken off.
+    /// Returns `WouldBlock` if no data is available, or another error if the connection is
+    /// broken.
     pub fn try_read_buf<B: BufMut>(&self, buf: &mut B) -> io::Result<usize> {
         match &self.0 {
             Stream::System(stream) => stream.try_read_buf(buf),
             Stream::Simulated(stream, _) => {
-                // What a buffer that grows takes at once, as with tokio.
+                // As in tokio, read at most one chunk into a growable buffer.
                 let max = buf.chunk_mut().len();
                 at_once(|context| stream.poll_read(context, max, |part| buf.put_slice(part)))
             }
         }
     }
 
-    /// Writes what there is room for.
+    /// Writes as much as fits in the send buffer, without waiting.
     ///
     /// # Errors
     ///
-    /// `WouldBlock` if there is none; or the connection has broken off.
+    /// Returns `WouldBlock` if the send buffer is full, or another error if the connection
+    /// is broken.
     pub fn try_write(&self, buf: &[u8]) -> io::Result<usize> {
         self.try_write_vectored(&[IoSlice::new(buf)])
     }
 
-    /// As [`try_write`](Self::try_write), from several buffers.
+    /// Like [`try_write`](Self::try_write), but writes from multiple buffers.
     ///
     /// # Errors
     ///
-    /// `WouldBlock` if there is no room; or the connection has broken off.
+    /// Returns `WouldBlock` if the send buffer is full, or another error if the connection
+    /// is broken.
     pub fn try_write_vectored(&self, bufs: &[IoSlice<'_>]) -> io::Result<usize> {
         match &self.0 {
             Stream::System(stream) => stream.try_write_vectored(bufs),
@@ -270,11 +275,11 @@ impl TcpStream {
         }
     }
 
-    /// Reads and leaves what was read to be read again.
+    /// Reads data without removing it from the receive buffer.
     ///
     /// # Errors
     ///
-    /// The connection has broken off.
+    /// Returns an error if the connection is broken.
     pub async fn peek(&self, buf: &mut [u8]) -> io::Result<usize> {
         if let Stream::System(stream) = &self.0 {
             return stream.peek(buf).await;
@@ -283,11 +288,11 @@ impl TcpStream {
         poll_fn(|context| self.poll_peek(context, &mut buf)).await
     }
 
-    /// As [`peek`](Self::peek).
+    /// Polling version of [`peek`](Self::peek).
     ///
     /// # Errors
     ///
-    /// The connection has broken off.
+    /// Returns an error if the connection is broken.
     pub fn poll_peek(
         &self,
         cx: &mut Context<'_>,
@@ -301,11 +306,12 @@ impl TcpStream {
         }
     }
 
-    /// Whether small writes are sent at once. In the simulator they always are.
+    /// Returns the `TCP_NODELAY` option. The simulator always sends small writes
+    /// immediately.
     ///
     /// # Errors
     ///
-    /// The operating system refuses.
+    /// Returns an error if the system call fails.
     pub fn nodelay(&self) -> io::Result<bool> {
         match &self.0 {
             Stream::System(stream) => stream.nodelay(),
@@ -313,11 +319,11 @@ impl TcpStream {
         }
     }
 
-    /// Says whether small writes are sent at once.
+    /// Sets the `TCP_NODELAY` option.
     ///
     /// # Errors
     ///
-    /// The operating system refuses.
+    /// Returns an error if the system call fails.
     pub fn set_nodelay(&self, nodelay: bool) -> io::Result<()> {
         match &self.0 {
             Stream::System(stream) => stream.set_nodelay(nodelay),
@@ -328,11 +334,11 @@ impl TcpStream {
         }
     }
 
-    /// For how long dropping the stream waits until everything is sent.
+    /// Returns how long dropping the stream waits for unsent data (`SO_LINGER`).
     ///
     /// # Errors
     ///
-    /// The operating system refuses.
+    /// Returns an error if the system call fails.
     pub fn linger(&self) -> io::Result<Option<Duration>> {
         match &self.0 {
             Stream::System(stream) => stream.linger(),
@@ -340,13 +346,13 @@ impl TcpStream {
         }
     }
 
-    /// Says how long dropping the stream waits until everything is sent. With no time at all
-    /// the connection is reset. Any other time is as none in the simulator, where nothing
-    /// can block.
+    /// Sets how long dropping the stream waits for unsent data (`SO_LINGER`). With a zero
+    /// duration, dropping resets the connection. The simulator cannot block, so it treats
+    /// any other duration as `None`.
     ///
     /// # Errors
     ///
-    /// The operating system refuses.
+    /// Returns an error if the system call fails.
     pub fn set_linger(&self, dur: Option<Duration>) -> io::Result<()> {
         match &self.0 {
             Stream::System(stream) => socket2::SockRef::from(stream).set_linger(dur),
@@ -358,20 +364,20 @@ impl TcpStream {
         }
     }
 
-    /// Has dropping the stream reset the connection.
+    /// Sets a zero linger duration, so that dropping the stream resets the connection.
     ///
     /// # Errors
     ///
-    /// The operating system refuses.
+    /// Returns an error if the system call fails.
     pub fn set_zero_linger(&self) -> io::Result<()> {
         self.set_linger(Some(Duration::ZERO))
     }
 
-    /// Over how many hops packets go.
+    /// Returns the time-to-live of outgoing packets (`IP_TTL`).
     ///
     /// # Errors
     ///
-    /// The operating system refuses.
+    /// Returns an error if the system call fails.
     pub fn ttl(&self) -> io::Result<u32> {
         match &self.0 {
             Stream::System(stream) => stream.ttl(),
@@ -379,11 +385,12 @@ impl TcpStream {
         }
     }
 
-    /// Says over how many hops packets go. In the simulator there is always one.
+    /// Sets the time-to-live of outgoing packets (`IP_TTL`). Simulated routes always have
+    /// one hop.
     ///
     /// # Errors
     ///
-    /// The operating system refuses.
+    /// Returns an error if the system call fails.
     pub fn set_ttl(&self, ttl: u32) -> io::Result<()> {
         match &self.0 {
             Stream::System(stream) => stream.set_ttl(ttl),
@@ -394,13 +401,14 @@ impl TcpStream {
         }
     }
 
-    /// The stream as a half to read and a half to write.
+    /// Splits the stream into a borrowed read half and write half.
     pub const fn split(&mut self) -> (ReadHalf<'_>, WriteHalf<'_>) {
         let stream = &*self;
         (ReadHalf(stream), WriteHalf(stream))
     }
 
-    /// As [`split`](Self::split), for halves that go separate ways.
+    /// Like [`split`](Self::split), but returns owned halves that can be moved to separate
+    /// tasks.
     #[must_use]
     pub fn into_split(self) -> (OwnedReadHalf, OwnedWriteHalf) {
         super::split::into_split(self)

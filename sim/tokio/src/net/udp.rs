@@ -1,4 +1,4 @@
-//! Datagrams.
+//! UDP sockets.
 
 use std::future::poll_fn;
 use std::io;
@@ -12,7 +12,7 @@ use tokio::io::{Interest, ReadBuf, Ready};
 use super::address::{ToSocketAddrs, resolve};
 use super::{any_ready, at_once, first_of};
 
-/// A socket for datagrams; see [`tokio::net::UdpSocket`].
+/// A UDP socket; see [`tokio::net::UdpSocket`].
 #[derive(Debug)]
 pub struct UdpSocket(Socket);
 
@@ -23,11 +23,11 @@ enum Socket {
 }
 
 impl UdpSocket {
-    /// Binds the first of the addresses that can be used.
+    /// Creates a socket on the first address that can be bound.
     ///
     /// # Errors
     ///
-    /// None can be used.
+    /// Returns an error if none of the addresses can be bound.
     pub async fn bind<A: ToSocketAddrs>(addr: A) -> io::Result<Self> {
         let addresses = resolve(addr).await?;
         let Some(runtime) = SimRuntime::current() else {
@@ -38,21 +38,21 @@ impl UdpSocket {
         first_of(&addresses, bind).map(Socket::Simulated).map(Self)
     }
 
-    /// Takes over a socket of the operating system, which must not block.
+    /// Wraps a standard socket, which must be in non-blocking mode.
     ///
     /// # Errors
     ///
-    /// There is no runtime of tokio here.
+    /// Returns an error if the socket cannot be registered with the current tokio runtime.
     pub fn from_std(socket: std::net::UdpSocket) -> io::Result<Self> {
         let socket = tokio::net::UdpSocket::from_std(socket)?;
         Ok(Self(Socket::System(socket)))
     }
 
-    /// Talks to this address only from here on.
+    /// Connects the socket, so that it only sends to and receives from `addr`.
     ///
     /// # Errors
     ///
-    /// No host has the address.
+    /// Returns an error if no host has the address.
     pub async fn connect<A: ToSocketAddrs>(&self, addr: A) -> io::Result<()> {
         let addresses = resolve(addr).await?;
         match &self.0 {
@@ -61,11 +61,11 @@ impl UdpSocket {
         }
     }
 
-    /// Where it is bound to.
+    /// Returns the local address of the socket.
     ///
     /// # Errors
     ///
-    /// The socket is gone.
+    /// Returns an error if the socket is closed.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match &self.0 {
             Socket::System(socket) => socket.local_addr(),
@@ -73,11 +73,11 @@ impl UdpSocket {
         }
     }
 
-    /// Where it is connected to.
+    /// Returns the address that the socket is connected to.
     ///
     /// # Errors
     ///
-    /// It is not connected.
+    /// Returns an error if the socket is not connected.
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
         match &self.0 {
             Socket::System(socket) => socket.peer_addr(),
@@ -85,11 +85,11 @@ impl UdpSocket {
         }
     }
 
-    /// Waits until something of `interest` would not wait.
+    /// Waits for any of the requested ready states.
     ///
     /// # Errors
     ///
-    /// The runtime ends.
+    /// Returns an error if the runtime is shutting down.
     pub async fn ready(&self, interest: Interest) -> io::Result<Ready> {
         let socket = match &self.0 {
             Socket::System(socket) => return socket.ready(interest).await,
@@ -97,35 +97,35 @@ impl UdpSocket {
         };
         poll_fn(|context| {
             let readable = interest.is_readable() && socket.poll_readable(context).is_ready();
-            // There is always room to send.
+            // A simulated socket is always writable.
             any_ready(readable, interest.is_writable())
         })
         .await
     }
 
-    /// Waits until receiving would not wait.
+    /// Waits for the socket to become readable.
     ///
     /// # Errors
     ///
-    /// The runtime ends.
+    /// Returns an error if the runtime is shutting down.
     pub async fn readable(&self) -> io::Result<()> {
         self.ready(Interest::READABLE).await.map(drop)
     }
 
-    /// Waits until sending would not wait.
+    /// Waits for the socket to become writable.
     ///
     /// # Errors
     ///
-    /// The runtime ends.
+    /// Returns an error if the runtime is shutting down.
     pub async fn writable(&self) -> io::Result<()> {
         self.ready(Interest::WRITABLE).await.map(drop)
     }
 
-    /// Sends a datagram to where the socket is connected to.
+    /// Sends a datagram to the connected peer.
     ///
     /// # Errors
     ///
-    /// The datagram is too long, or the socket is not connected.
+    /// Returns an error if the datagram is too long or the socket is not connected.
     pub async fn send(&self, buf: &[u8]) -> io::Result<usize> {
         match &self.0 {
             Socket::System(socket) => socket.send(buf).await,
@@ -133,11 +133,11 @@ impl UdpSocket {
         }
     }
 
-    /// As [`send`](Self::send).
+    /// Polling version of [`send`](Self::send).
     ///
     /// # Errors
     ///
-    /// The datagram is too long, or the socket is not connected.
+    /// Returns an error if the datagram is too long or the socket is not connected.
     pub fn poll_send(&self, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         match &self.0 {
             Socket::System(socket) => socket.poll_send(cx, buf),
@@ -145,12 +145,12 @@ impl UdpSocket {
         }
     }
 
-    /// As [`send`](Self::send), if that would not wait.
+    /// Non-blocking version of [`send`](Self::send).
     ///
     /// # Errors
     ///
-    /// `WouldBlock` if it would wait; the datagram is too long, or the socket is not
-    /// connected.
+    /// Returns `WouldBlock` if the socket is not writable, or another error if the datagram
+    /// is too long or the socket is not connected.
     pub fn try_send(&self, buf: &[u8]) -> io::Result<usize> {
         match &self.0 {
             Socket::System(socket) => socket.try_send(buf),
@@ -158,11 +158,11 @@ impl UdpSocket {
         }
     }
 
-    /// Sends a datagram to the first of the addresses.
+    /// Sends a datagram to the first address that `addr` resolves to.
     ///
     /// # Errors
     ///
-    /// The datagram is too long, or there is no such address.
+    /// Returns an error if the datagram is too long or the address does not exist.
     pub async fn send_to<A: ToSocketAddrs>(&self, buf: &[u8], addr: A) -> io::Result<usize> {
         let addresses = resolve(addr).await?;
         let Some(address) = addresses.first() else {
@@ -175,11 +175,11 @@ impl UdpSocket {
         }
     }
 
-    /// As [`send_to`](Self::send_to).
+    /// Polling version of [`send_to`](Self::send_to).
     ///
     /// # Errors
     ///
-    /// The datagram is too long, or there is no such address.
+    /// Returns an error if the datagram is too long or the address does not exist.
     pub fn poll_send_to(
         &self,
         cx: &mut Context<'_>,
@@ -192,11 +192,12 @@ impl UdpSocket {
         }
     }
 
-    /// As [`send_to`](Self::send_to), if that would not wait.
+    /// Non-blocking version of [`send_to`](Self::send_to).
     ///
     /// # Errors
     ///
-    /// `WouldBlock` if it would wait; the datagram is too long, or there is no such address.
+    /// Returns `WouldBlock` if the socket is not writable, or another error if the datagram
+    /// is too long or the address does not exist.
     pub fn try_send_to(&self, buf: &[u8], target: SocketAddr) -> io::Result<usize> {
         match &self.0 {
             Socket::System(socket) => socket.try_send_to(buf, target),
@@ -204,28 +205,28 @@ impl UdpSocket {
         }
     }
 
-    /// Receives a datagram. What does not fit into the buffer is lost.
+    /// Receives a datagram. Bytes that do not fit in the buffer are discarded.
     ///
     /// # Errors
     ///
-    /// A datagram of a connected socket has found nobody.
+    /// Returns an error if the socket is connected and an earlier datagram was refused.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future receives nothing.
+    /// This method is cancel safe: dropping the future consumes no datagram.
     pub async fn recv(&self, buf: &mut [u8]) -> io::Result<usize> {
         self.recv_from(buf).await.map(|(len, _)| len)
     }
 
-    /// As [`recv`](Self::recv), with the address of who sent it.
+    /// Like [`recv`](Self::recv), but also returns the sender's address.
     ///
     /// # Errors
     ///
-    /// A datagram of a connected socket has found nobody.
+    /// Returns an error if the socket is connected and an earlier datagram was refused.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future receives nothing.
+    /// This method is cancel safe: dropping the future consumes no datagram.
     pub async fn recv_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         match &self.0 {
             Socket::System(socket) => socket.recv_from(buf).await,
@@ -235,20 +236,20 @@ impl UdpSocket {
         }
     }
 
-    /// As [`recv`](Self::recv).
+    /// Polling version of [`recv`](Self::recv).
     ///
     /// # Errors
     ///
-    /// A datagram of a connected socket has found nobody.
+    /// Returns an error if the socket is connected and an earlier datagram was refused.
     pub fn poll_recv(&self, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         self.poll_recv_from(cx, buf).map_ok(drop)
     }
 
-    /// As [`recv_from`](Self::recv_from).
+    /// Polling version of [`recv_from`](Self::recv_from).
     ///
     /// # Errors
     ///
-    /// A datagram of a connected socket has found nobody.
+    /// Returns an error if the socket is connected and an earlier datagram was refused.
     pub fn poll_recv_from(
         &self,
         cx: &mut Context<'_>,
@@ -264,20 +265,22 @@ impl UdpSocket {
         }
     }
 
-    /// As [`recv`](Self::recv), if that would not wait.
+    /// Non-blocking version of [`recv`](Self::recv).
     ///
     /// # Errors
     ///
-    /// `WouldBlock` if nothing is there; or a datagram has found nobody.
+    /// Returns `WouldBlock` if no datagram is available, or another error if an earlier
+    /// datagram was refused.
     pub fn try_recv(&self, buf: &mut [u8]) -> io::Result<usize> {
         self.try_recv_from(buf).map(|(len, _)| len)
     }
 
-    /// As [`recv_from`](Self::recv_from), if that would not wait.
+    /// Non-blocking version of [`recv_from`](Self::recv_from).
     ///
     /// # Errors
     ///
-    /// `WouldBlock` if nothing is there; or a datagram has found nobody.
+    /// Returns `WouldBlock` if no datagram is available, or another error if an earlier
+    /// datagram was refused.
     pub fn try_recv_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         match &self.0 {
             Socket::System(socket) => socket.try_recv_from(buf),
@@ -285,11 +288,11 @@ impl UdpSocket {
         }
     }
 
-    /// As [`recv_from`](Self::recv_from), behind what the buffer holds.
+    /// Like [`recv_from`](Self::recv_from), but appends to the buffer.
     ///
     /// # Errors
     ///
-    /// A datagram of a connected socket has found nobody.
+    /// Returns an error if the socket is connected and an earlier datagram was refused.
     pub async fn recv_buf_from<B: BufMut>(&self, buf: &mut B) -> io::Result<(usize, SocketAddr)> {
         match &self.0 {
             Socket::System(socket) => socket.recv_buf_from(buf).await,
@@ -303,20 +306,20 @@ impl UdpSocket {
         }
     }
 
-    /// As [`recv`](Self::recv), behind what the buffer holds.
+    /// Like [`recv`](Self::recv), but appends to the buffer.
     ///
     /// # Errors
     ///
-    /// A datagram of a connected socket has found nobody.
+    /// Returns an error if the socket is connected and an earlier datagram was refused.
     pub async fn recv_buf<B: BufMut>(&self, buf: &mut B) -> io::Result<usize> {
         self.recv_buf_from(buf).await.map(|(len, _)| len)
     }
 
-    /// As [`recv_from`](Self::recv_from), and leaves the datagram to be received again.
+    /// Like [`recv_from`](Self::recv_from), but leaves the datagram in the queue.
     ///
     /// # Errors
     ///
-    /// A datagram of a connected socket has found nobody.
+    /// Returns an error if the socket is connected and an earlier datagram was refused.
     pub async fn peek_from(&self, buf: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         match &self.0 {
             Socket::System(socket) => socket.peek_from(buf).await,
@@ -326,21 +329,21 @@ impl UdpSocket {
         }
     }
 
-    /// As [`recv`](Self::recv), and leaves the datagram to be received again.
+    /// Like [`recv`](Self::recv), but leaves the datagram in the queue.
     ///
     /// # Errors
     ///
-    /// A datagram of a connected socket has found nobody.
+    /// Returns an error if the socket is connected and an earlier datagram was refused.
     pub async fn peek(&self, buf: &mut [u8]) -> io::Result<usize> {
         self.peek_from(buf).await.map(|(len, _)| len)
     }
 
-    /// Whether datagrams may be sent to all hosts. In the simulator no address is that of
-    /// all.
+    /// Sets the `SO_BROADCAST` option. Has no effect in the simulator, which has no
+    /// broadcast address.
     ///
     /// # Errors
     ///
-    /// The operating system refuses.
+    /// Returns an error if the system call fails.
     pub fn set_broadcast(&self, on: bool) -> io::Result<()> {
         match &self.0 {
             Socket::System(socket) => socket.set_broadcast(on),

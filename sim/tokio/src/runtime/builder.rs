@@ -1,4 +1,4 @@
-//! How a runtime is to be.
+//! Runtime configuration.
 
 use std::io;
 use std::time::Duration;
@@ -7,11 +7,11 @@ use steadfast_sim::SimRuntime;
 
 use super::Runtime;
 
-/// Builds a runtime of tokio.
+/// Builds a tokio runtime.
 #[derive(Debug)]
 pub struct Builder(tokio::runtime::Builder);
 
-/// The settings of tokio's builder, each with its argument.
+/// Defines methods that forward to tokio's builder.
 macro_rules! settings {
     ($($(#[$attribute:meta])* $name:ident ( $($argument:ident : $type:ty)? );)*) => {
         impl Builder {
@@ -27,50 +27,50 @@ macro_rules! settings {
 }
 
 settings! {
-    /// With timers, and with sockets if they are compiled in.
+    /// Enables the time driver, and the I/O driver if it is compiled in.
     enable_all();
-    /// With timers.
+    /// Enables the time driver.
     enable_time();
-    /// With sockets.
+    /// Enables the I/O driver.
     #[cfg(feature = "net")]
     enable_io();
-    /// How many threads run tasks.
+    /// Sets the number of worker threads.
     worker_threads(threads: usize);
-    /// How many threads run functions that block.
+    /// Sets the maximum number of blocking threads.
     max_blocking_threads(threads: usize);
-    /// How long such a thread waits for its next function.
+    /// Sets how long an idle blocking thread is kept alive.
     thread_keep_alive(duration: Duration);
-    /// What the threads are called.
+    /// Sets the name of the runtime's threads.
     thread_name(name: impl Into<String>);
-    /// What each thread is called.
+    /// Sets a function that generates thread names.
     thread_name_fn(name: impl Fn() -> String + Send + Sync + 'static);
-    /// How much stack the threads have.
+    /// Sets the stack size of the threads, in bytes.
     thread_stack_size(bytes: usize);
-    /// What each thread does first.
+    /// Sets a callback that runs after each thread starts.
     on_thread_start(work: impl Fn() + Send + Sync + 'static);
-    /// What each thread does last.
+    /// Sets a callback that runs before each thread stops.
     on_thread_stop(work: impl Fn() + Send + Sync + 'static);
-    /// What a thread does before it waits.
+    /// Sets a callback that runs before a thread parks.
     on_thread_park(work: impl Fn() + Send + Sync + 'static);
-    /// What a thread does after it has waited.
+    /// Sets a callback that runs after a thread unparks.
     on_thread_unpark(work: impl Fn() + Send + Sync + 'static);
-    /// After how many tasks the queue that all threads share is looked at.
+    /// Sets the number of scheduler ticks between polls of the global task queue.
     global_queue_interval(tasks: u32);
-    /// After how many tasks timers and sockets are looked at.
+    /// Sets the number of scheduler ticks between polls for timer and I/O events.
     event_interval(tasks: u32);
-    /// Whether time stands still at first.
+    /// Sets whether the clock starts paused.
     #[cfg(feature = "test-util")]
     start_paused(paused: bool);
 }
 
 impl Builder {
-    /// One that runs its tasks on the thread that blocks on it.
+    /// Returns a builder for a current-thread runtime.
     #[must_use]
     pub fn new_current_thread() -> Self {
         Self(tokio::runtime::Builder::new_current_thread())
     }
 
-    /// One that runs its tasks on threads of its own.
+    /// Returns a builder for a multi-thread runtime.
     #[cfg(feature = "rt-multi-thread")]
     #[must_use]
     pub fn new_multi_thread() -> Self {
@@ -81,8 +81,9 @@ impl Builder {
     ///
     /// # Errors
     ///
-    /// If the operating system refuses; and on a simulated node, which has a runtime already:
-    /// give the test the async function that this one was to run.
+    /// Returns an error if a system call fails. Always fails on a simulated node, which
+    /// already has a runtime: pass the test the async function that the new runtime would
+    /// have run.
     pub fn build(&mut self) -> io::Result<Runtime> {
         if SimRuntime::current().is_some() {
             return Err(io::Error::new(

@@ -1,4 +1,4 @@
-//! The runtime that runs the caller.
+//! Handles to a runtime.
 
 use std::future::Future;
 use std::pin::pin;
@@ -11,7 +11,7 @@ use tokio::runtime::{RuntimeFlavor, TryCurrentError};
 
 use crate::task::{JoinHandle, spawn_blocking_on, spawn_on};
 
-/// A simulated node, or a runtime of tokio.
+/// A handle to a simulated node or a tokio runtime.
 #[derive(Debug, Clone)]
 pub struct Handle(pub(crate) Kind);
 
@@ -21,8 +21,8 @@ pub(crate) enum Kind {
     Tokio(tokio::runtime::Handle),
 }
 
-/// While it lives, the caller's thread uses the runtime that was entered. On a simulated node
-/// that is always the node.
+/// A guard that keeps the current thread in a runtime's context until it is dropped. On a
+/// simulated node, the context is always the node.
 #[derive(Debug)]
 #[must_use = "dropping the guard leaves the runtime"]
 pub struct EnterGuard<'a> {
@@ -30,11 +30,11 @@ pub struct EnterGuard<'a> {
 }
 
 impl Handle {
-    /// The runtime that runs the caller.
+    /// Returns a handle to the current runtime.
     ///
     /// # Panics
     ///
-    /// Outside of a simulated node and of tokio's runtime.
+    /// Panics if called outside a simulated node or a tokio runtime.
     #[must_use]
     #[track_caller]
     pub fn current() -> Self {
@@ -44,11 +44,11 @@ impl Handle {
         })
     }
 
-    /// The runtime that runs the caller, if there is one.
+    /// Returns a handle to the current runtime, if there is one.
     ///
     /// # Errors
     ///
-    /// Outside of a simulated node and of tokio's runtime.
+    /// Returns an error if called outside a simulated node or a tokio runtime.
     pub fn try_current() -> Result<Self, TryCurrentError> {
         Ok(Self(match SimRuntime::current() {
             Some(node) => Kind::Simulated(node),
@@ -56,7 +56,7 @@ impl Handle {
         }))
     }
 
-    /// Uses the runtime on the caller's thread.
+    /// Enters the runtime context on the current thread.
     pub fn enter(&self) -> EnterGuard<'_> {
         let _guard = match &self.0 {
             Kind::Simulated(_) => None,
@@ -65,7 +65,7 @@ impl Handle {
         EnterGuard { _guard }
     }
 
-    /// Starts a task.
+    /// Spawns a task.
     #[track_caller]
     pub fn spawn<F>(&self, future: F) -> JoinHandle<F::Output>
     where
@@ -77,7 +77,7 @@ impl Handle {
         }
     }
 
-    /// Runs a function as [`spawn_blocking`](crate::task::spawn_blocking) does.
+    /// Runs a blocking function; see [`spawn_blocking`](crate::task::spawn_blocking).
     #[track_caller]
     pub fn spawn_blocking<F, T>(&self, work: F) -> JoinHandle<T>
     where
@@ -90,12 +90,12 @@ impl Handle {
         }
     }
 
-    /// Runs a future on the caller's thread and blocks it until then.
+    /// Runs a future to completion, blocking the current thread.
     ///
     /// # Panics
     ///
-    /// On a thread of tokio that must not be blocked; and on a simulated node, if the future
-    /// waits for anything: a node has one thread, which would have to do what it waits for.
+    /// Panics on a tokio thread that must not block. On a simulated node, panics if the
+    /// future has to wait: the node has a single thread, so blocking it would deadlock.
     #[track_caller]
     pub fn block_on<F: Future>(&self, future: F) -> F::Output {
         match &self.0 {
@@ -104,8 +104,9 @@ impl Handle {
         }
     }
 
-    /// Whether there are several threads. Programs ask before they use
-    /// [`block_in_place`](tokio::task::block_in_place), which works on a simulated node.
+    /// Returns the runtime flavor. A simulated node reports `MultiThread`, because programs
+    /// check the flavor before calling [`block_in_place`](tokio::task::block_in_place),
+    /// which works there.
     #[must_use]
     pub fn runtime_flavor(&self) -> RuntimeFlavor {
         match &self.0 {
@@ -115,7 +116,7 @@ impl Handle {
     }
 }
 
-/// Polls a future as long as it goes on by itself.
+/// Polls a future for as long as it wakes itself, and panics if it has to wait.
 #[track_caller]
 fn block_on_node<F: Future>(future: F) -> F::Output {
     struct Woken(AtomicBool);

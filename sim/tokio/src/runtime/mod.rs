@@ -1,5 +1,5 @@
-//! Runtimes that a program builds, and the one that runs it. A simulated node has one, which
-//! is never built.
+//! Building and accessing runtimes. A simulated node has a built-in runtime and cannot
+//! build another.
 
 mod builder;
 mod handle;
@@ -14,7 +14,7 @@ pub use tokio::runtime::{RuntimeFlavor, TryCurrentError};
 
 use crate::task::JoinHandle;
 
-/// A runtime of tokio. On a simulated node there is none to build; see [`Builder::build`].
+/// A tokio runtime. It cannot be built on a simulated node; see [`Builder::build`].
 #[derive(Debug)]
 pub struct Runtime {
     runtime: tokio::runtime::Runtime,
@@ -22,11 +22,11 @@ pub struct Runtime {
 }
 
 impl Runtime {
-    /// One with several threads and all drivers.
+    /// Creates a multi-thread runtime with all drivers enabled.
     ///
     /// # Errors
     ///
-    /// As [`Builder::build`].
+    /// See [`Builder::build`].
     #[cfg(feature = "rt-multi-thread")]
     pub fn new() -> std::io::Result<Self> {
         Builder::new_multi_thread().enable_all().build()
@@ -37,13 +37,13 @@ impl Runtime {
         Self { runtime, handle }
     }
 
-    /// What can be handed to others.
+    /// Returns a handle to the runtime.
     #[must_use]
     pub const fn handle(&self) -> &Handle {
         &self.handle
     }
 
-    /// Starts a task.
+    /// Spawns a task.
     #[track_caller]
     pub fn spawn<F>(&self, future: F) -> JoinHandle<F::Output>
     where
@@ -52,7 +52,7 @@ impl Runtime {
         self.handle.spawn(future)
     }
 
-    /// Runs a function on a thread that may be blocked.
+    /// Runs a function on the blocking thread pool.
     #[track_caller]
     pub fn spawn_blocking<F, T>(&self, work: F) -> JoinHandle<T>
     where
@@ -62,27 +62,27 @@ impl Runtime {
         self.handle.spawn_blocking(work)
     }
 
-    /// Runs a future on the caller's thread and blocks it until then.
+    /// Runs a future to completion, blocking the current thread.
     ///
     /// # Panics
     ///
-    /// On a thread that must not be blocked.
+    /// Panics if called on a thread that must not block.
     #[track_caller]
     pub fn block_on<F: Future>(&self, future: F) -> F::Output {
         self.runtime.block_on(future)
     }
 
-    /// Uses the runtime on the caller's thread.
+    /// Enters the runtime context on the current thread.
     pub fn enter(&self) -> EnterGuard<'_> {
         self.handle.enter()
     }
 
-    /// Ends the runtime, and waits at most so long for functions that block.
+    /// Shuts down the runtime, waiting at most `duration` for blocking tasks.
     pub fn shutdown_timeout(self, duration: Duration) {
         self.runtime.shutdown_timeout(duration);
     }
 
-    /// Ends the runtime without waiting for functions that block.
+    /// Shuts down the runtime without waiting for blocking tasks.
     pub fn shutdown_background(self) {
         self.runtime.shutdown_background();
     }

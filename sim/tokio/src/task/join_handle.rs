@@ -1,4 +1,4 @@
-//! Who waits for a task.
+//! Handles for joining tasks.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -7,11 +7,11 @@ use std::task::{Context, Poll};
 use steadfast_sim::__tokio::{Interest, panic_is_seen};
 use tokio::task::{AbortHandle, Id, JoinError};
 
-/// Waits for the end of a task. Dropping it detaches the task.
+/// A handle for awaiting a task's result. Dropping it detaches the task.
 #[derive(Debug)]
 pub struct JoinHandle<T> {
     task: tokio::task::JoinHandle<T>,
-    /// Held as long as somebody may learn that the task panicked.
+    /// Held while a panic of the task can still be observed through this handle.
     _interest: Option<Interest>,
 }
 
@@ -23,24 +23,24 @@ impl<T> JoinHandle<T> {
         }
     }
 
-    /// Asks the task to end at its next suspension point.
+    /// Aborts the task at its next suspension point.
     pub fn abort(&self) {
         self.task.abort();
     }
 
-    /// Whether the task has ended.
+    /// Returns `true` if the task has finished.
     #[must_use]
     pub fn is_finished(&self) -> bool {
         self.task.is_finished()
     }
 
-    /// What can abort the task without waiting for it.
+    /// Returns a handle that can abort the task but not await it.
     #[must_use]
     pub fn abort_handle(&self) -> AbortHandle {
         self.task.abort_handle()
     }
 
-    /// The identity of the task.
+    /// Returns the task's ID.
     #[must_use]
     pub fn id(&self) -> Id {
         self.task.id()
@@ -55,7 +55,7 @@ impl<T> Future for JoinHandle<T> {
     }
 }
 
-/// The end of a task, which somebody now knows.
+/// Marks the task's panic, if any, as observed, and returns the result unchanged.
 pub(super) fn told<T>(end: Result<T, JoinError>) -> Result<T, JoinError> {
     end.inspect_err(|error| {
         if error.is_panic() {

@@ -1,4 +1,4 @@
-//! Tasks that are waited for together.
+//! Collections of tasks that are joined together.
 
 use std::fmt;
 use std::future::{Future, poll_fn};
@@ -13,15 +13,15 @@ use super::LocalSet;
 use super::join_handle::told;
 use crate::runtime::{Handle, Kind};
 
-/// Tasks that are waited for together, in the order in which they end. Dropping it aborts them.
+/// A collection of tasks that are joined in completion order. Dropping it aborts them.
 pub struct JoinSet<T> {
     tasks: tokio::task::JoinSet<T>,
-    /// Held as long as somebody may learn that a task panicked.
+    /// Held while a panic of a task can still be observed through this set.
     interest: Interest,
 }
 
 impl<T> JoinSet<T> {
-    /// Without tasks.
+    /// Creates an empty set.
     #[must_use]
     pub fn new() -> Self {
         Self {
@@ -30,13 +30,13 @@ impl<T> JoinSet<T> {
         }
     }
 
-    /// How many tasks there are whose end nobody was told.
+    /// Returns the number of tasks that have not been joined.
     #[must_use]
     pub fn len(&self) -> usize {
         self.tasks.len()
     }
 
-    /// Whether there are none.
+    /// Returns `true` if the set is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.tasks.is_empty()
@@ -44,11 +44,11 @@ impl<T> JoinSet<T> {
 }
 
 impl<T: 'static> JoinSet<T> {
-    /// Starts a task.
+    /// Spawns a task.
     ///
     /// # Panics
     ///
-    /// Outside of a simulated node and of tokio's runtime.
+    /// Panics if called outside a simulated node or a tokio runtime.
     #[track_caller]
     pub fn spawn<F>(&mut self, task: F) -> AbortHandle
     where
@@ -61,7 +61,7 @@ impl<T: 'static> JoinSet<T> {
         }
     }
 
-    /// Starts a task on a runtime.
+    /// Spawns a task on the given runtime.
     #[track_caller]
     pub fn spawn_on<F>(&mut self, task: F, handle: &Handle) -> AbortHandle
     where
@@ -74,11 +74,11 @@ impl<T: 'static> JoinSet<T> {
         }
     }
 
-    /// Starts a task on the local set that runs the caller.
+    /// Spawns a task on the current local set.
     ///
     /// # Panics
     ///
-    /// Outside of a local set.
+    /// Panics if called outside a local set.
     #[track_caller]
     pub fn spawn_local<F>(&mut self, task: F) -> AbortHandle
     where
@@ -87,7 +87,7 @@ impl<T: 'static> JoinSet<T> {
         self.tasks.spawn_local(task)
     }
 
-    /// Starts a task on a local set.
+    /// Spawns a task on the given local set.
     #[track_caller]
     pub fn spawn_local_on<F>(&mut self, task: F, local_set: &LocalSet) -> AbortHandle
     where
@@ -96,11 +96,11 @@ impl<T: 'static> JoinSet<T> {
         self.tasks.spawn_local_on(task, local_set.inner())
     }
 
-    /// Runs a function as [`spawn_blocking`](super::spawn_blocking) does.
+    /// Runs a blocking function; see [`spawn_blocking`](super::spawn_blocking).
     ///
     /// # Panics
     ///
-    /// Outside of a simulated node and of tokio's runtime.
+    /// Panics if called outside a simulated node or a tokio runtime.
     #[track_caller]
     pub fn spawn_blocking<F>(&mut self, work: F) -> AbortHandle
     where
@@ -128,35 +128,35 @@ impl<T: 'static> JoinSet<T> {
         )
     }
 
-    /// Waits for the next end of a task; `None` if there are none.
+    /// Waits for a task to complete and returns its result, or `None` if the set is empty.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses no end.
+    /// This method is cancel safe: dropping the future loses no result.
     pub async fn join_next(&mut self) -> Option<Result<T, JoinError>> {
         poll_fn(|context| self.poll_join_next(context)).await
     }
 
-    /// As [`join_next`](Self::join_next), with the identity of the task.
+    /// Like [`join_next`](Self::join_next), but also returns the task's ID.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses no end.
+    /// This method is cancel safe: dropping the future loses no result.
     pub async fn join_next_with_id(&mut self) -> Option<Result<(Id, T), JoinError>> {
         poll_fn(|context| self.poll_join_next_with_id(context)).await
     }
 
-    /// The end of a task, if there is one that nobody was told.
+    /// Returns the result of a completed task, if there is one, without waiting.
     pub fn try_join_next(&mut self) -> Option<Result<T, JoinError>> {
         self.tasks.try_join_next().map(told)
     }
 
-    /// As [`try_join_next`](Self::try_join_next), with the identity of the task.
+    /// Like [`try_join_next`](Self::try_join_next), but also returns the task's ID.
     pub fn try_join_next_with_id(&mut self) -> Option<Result<(Id, T), JoinError>> {
         self.tasks.try_join_next_with_id().map(told)
     }
 
-    /// As [`join_next`](Self::join_next), for code that polls.
+    /// Polling version of [`join_next`](Self::join_next).
     pub fn poll_join_next(
         &mut self,
         context: &mut Context<'_>,
@@ -164,7 +164,7 @@ impl<T: 'static> JoinSet<T> {
         self.tasks.poll_join_next(context).map(|end| end.map(told))
     }
 
-    /// As [`join_next_with_id`](Self::join_next_with_id), for code that polls.
+    /// Polling version of [`join_next_with_id`](Self::join_next_with_id).
     pub fn poll_join_next_with_id(
         &mut self,
         context: &mut Context<'_>,
@@ -173,17 +173,17 @@ impl<T: 'static> JoinSet<T> {
         polled.map(|end| end.map(told))
     }
 
-    /// Aborts all tasks and waits for their ends.
+    /// Aborts all tasks and waits for them to finish.
     pub async fn shutdown(&mut self) {
         self.abort_all();
         while self.join_next().await.is_some() {}
     }
 
-    /// What all tasks answer, in the order in which they end.
+    /// Waits for all tasks and returns their outputs in completion order.
     ///
     /// # Panics
     ///
-    /// If a task panicked or was aborted.
+    /// Panics if a task panicked or was aborted.
     pub async fn join_all(mut self) -> Vec<T> {
         let mut answers = Vec::with_capacity(self.len());
         while let Some(end) = self.join_next().await {
@@ -196,12 +196,12 @@ impl<T: 'static> JoinSet<T> {
         answers
     }
 
-    /// Aborts all tasks. Their ends are still told.
+    /// Aborts all tasks. They remain in the set and can still be joined.
     pub fn abort_all(&mut self) {
         self.tasks.abort_all();
     }
 
-    /// Lets all tasks run on, without telling their ends.
+    /// Removes all tasks from the set without aborting them.
     pub fn detach_all(&mut self) {
         self.tasks.detach_all();
         self.interest = Interest::default();

@@ -1,5 +1,6 @@
-//! Tasks that stay on one thread. They run inside the task that polls their set, in both
-//! worlds, so this is tokio's own set with our handles.
+//! Tasks that stay on one thread. They run inside the task that polls their set, both in
+//! simulation and on tokio, so this module wraps tokio's set and only replaces the join
+//! handles.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -10,39 +11,40 @@ use tokio::task::LocalEnterGuard;
 use super::JoinHandle;
 use crate::runtime::Runtime;
 
-/// Tasks that stay on the thread that polls the set.
+/// A set of tasks that run on the thread that polls the set.
 #[derive(Debug, Default)]
 pub struct LocalSet(tokio::task::LocalSet);
 
 impl LocalSet {
-    /// Without tasks.
+    /// Creates an empty set.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// While the answer lives, [`spawn_local`] starts tasks on this set.
+    /// Enters the set's context: [`spawn_local`] spawns on this set until the guard is
+    /// dropped.
     pub fn enter(&self) -> LocalEnterGuard {
         self.0.enter()
     }
 
-    /// Starts a task on the set.
+    /// Spawns a task on the set.
     #[track_caller]
     pub fn spawn_local<F: Future + 'static>(&self, future: F) -> JoinHandle<F::Output> {
         JoinHandle::new(self.0.spawn_local(future), None)
     }
 
-    /// Runs a future on a runtime, with the tasks of the set.
+    /// Runs a future to completion on `runtime`, along with the tasks of the set.
     ///
     /// # Panics
     ///
-    /// As [`Runtime::block_on`].
+    /// See [`Runtime::block_on`].
     #[track_caller]
     pub fn block_on<F: Future>(&self, runtime: &Runtime, future: F) -> F::Output {
         runtime.block_on(self.run_until(future))
     }
 
-    /// Runs the tasks of the set until the future has ended.
+    /// Runs the tasks of the set until the future completes.
     pub async fn run_until<F: Future>(&self, future: F) -> F::Output {
         self.0.run_until(future).await
     }
@@ -60,12 +62,12 @@ impl Future for LocalSet {
     }
 }
 
-/// Starts a task on the [`LocalSet`] that runs the caller.
+/// Spawns a task on the current [`LocalSet`].
 ///
 /// # Panics
 ///
-/// Outside of a set. On a simulated node every task has one; what is started on that ends with
-/// its task.
+/// Panics if called outside a local set. On a simulated node, every task has an implicit
+/// set, whose tasks are dropped when that task exits.
 #[track_caller]
 #[expect(
     clippy::disallowed_methods,

@@ -1,7 +1,7 @@
-//! Tasks: of the simulated node, or of tokio.
+//! Tasks on a simulated node or on tokio.
 //!
-//! On a node every task is a task of tokio as well, so what a running task asks for itself
-//! (its identity, its budget, its local values) is tokio's own.
+//! Every task on a simulated node is also a tokio task, so task IDs, the cooperative budget
+//! and task-local values are tokio's own.
 
 mod join_handle;
 mod join_set;

@@ -1,4 +1,4 @@
-//! Starting tasks.
+//! Spawning tasks.
 
 #![expect(
     clippy::disallowed_methods,
@@ -12,11 +12,11 @@ use steadfast_sim::SimRuntime;
 
 use super::JoinHandle;
 
-/// Starts a task.
+/// Spawns a task.
 ///
 /// # Panics
 ///
-/// Outside of a simulated node and of tokio's runtime.
+/// Panics if called outside a simulated node or a tokio runtime.
 #[track_caller]
 pub fn spawn<F>(future: F) -> JoinHandle<F::Output>
 where
@@ -28,12 +28,12 @@ where
     }
 }
 
-/// Runs a function that may block its thread. A simulated node has one thread: there the
-/// function runs in place, as one step of a task, and must not wait for other tasks.
+/// Runs a blocking function. A simulated node has a single thread, so the function runs
+/// there inline, in one poll of a task, and must not wait for other tasks.
 ///
 /// # Panics
 ///
-/// Outside of a simulated node and of tokio's runtime.
+/// Panics if called outside a simulated node or a tokio runtime.
 #[track_caller]
 pub fn spawn_blocking<F, T>(work: F) -> JoinHandle<T>
 where
@@ -46,11 +46,11 @@ where
     }
 }
 
-/// Runs a function that may block its thread, on this thread.
+/// Runs a blocking function on the current thread.
 ///
 /// # Panics
 ///
-/// On a thread of tokio that must not be blocked.
+/// Panics if called on a tokio thread that must not block.
 #[cfg(feature = "rt-multi-thread")]
 #[track_caller]
 pub fn block_in_place<T>(work: impl FnOnce() -> T) -> T {

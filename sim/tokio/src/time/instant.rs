@@ -1,15 +1,15 @@
-//! Readings of the monotonic clock.
+//! Measurements of the monotonic clock.
 
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::time::Duration;
 
 use steadfast_sim::SimRuntime;
 
-/// A reading of the monotonic clock: of the simulated node, whose clock may drift, or of tokio.
+/// A measurement of the monotonic clock: the simulated node's, which may drift, or tokio's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Instant(tokio::time::Instant);
 
-/// So far away that no program sees it, and yet within the range of every clock.
+/// An offset that no program reaches, but that every clock can represent.
 const FAR: Duration = Duration::from_secs(86_400 * 365 * 30);
 
 #[expect(
@@ -17,7 +17,7 @@ const FAR: Duration = Duration::from_secs(86_400 * 365 * 30);
     reason = "programs convert to and from the standard type"
 )]
 impl Instant {
-    /// What the clock reads now.
+    /// Returns the current instant.
     #[must_use]
     pub fn now() -> Self {
         Self(match SimRuntime::current() {
@@ -26,55 +26,55 @@ impl Instant {
         })
     }
 
-    /// The same reading in the type of tokio.
+    /// Converts from a standard `Instant`.
     #[must_use]
     pub fn from_std(std: std::time::Instant) -> Self {
         Self(tokio::time::Instant::from_std(std))
     }
 
-    /// The same reading in the standard type.
+    /// Converts to a standard `Instant`.
     #[must_use]
     pub fn into_std(self) -> std::time::Instant {
         self.0.into_std()
     }
 
-    /// How much later this is than another reading; zero if it is not.
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is later.
     #[must_use]
     pub fn duration_since(&self, earlier: Self) -> Duration {
         self.0.duration_since(earlier.0)
     }
 
-    /// How much later this is than another reading, if it is.
+    /// Returns the time elapsed since `earlier`, or `None` if `earlier` is later.
     #[must_use]
     pub fn checked_duration_since(&self, earlier: Self) -> Option<Duration> {
         self.0.checked_duration_since(earlier.0)
     }
 
-    /// How much later this is than another reading; zero if it is not.
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is later.
     #[must_use]
     pub fn saturating_duration_since(&self, earlier: Self) -> Duration {
         self.0.saturating_duration_since(earlier.0)
     }
 
-    /// How long ago this was read.
+    /// Returns the time elapsed since this instant.
     #[must_use]
     pub fn elapsed(&self) -> Duration {
         Self::now().duration_since(*self)
     }
 
-    /// A later reading, if clocks reach it.
+    /// Returns `self + duration`, or `None` on overflow.
     #[must_use]
     pub fn checked_add(&self, duration: Duration) -> Option<Self> {
         self.0.checked_add(duration).map(Self)
     }
 
-    /// An earlier reading, if there was one.
+    /// Returns `self - duration`, or `None` on underflow.
     #[must_use]
     pub fn checked_sub(&self, duration: Duration) -> Option<Self> {
         self.0.checked_sub(duration).map(Self)
     }
 
-    /// What the clock will read after a time that may be longer than it can count.
+    /// Returns the instant `duration` from now, or one in the far future on overflow.
     pub(super) fn after(duration: Duration) -> Self {
         let now = Self::now();
         now.checked_add(duration).unwrap_or_else(|| now + FAR)

@@ -1,4 +1,4 @@
-//! Something to do again and again.
+//! Periodic timers.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -9,24 +9,24 @@ pub use tokio::time::MissedTickBehavior;
 
 use super::{Instant, Sleep, sleep_until};
 
-/// How late a tick may be without being missed.
+/// Maximum delay before a tick counts as missed.
 const LATE_MAX: Duration = Duration::from_millis(5);
 
-/// Ticks at once, and then once a period.
+/// Creates an interval that ticks immediately and then every `period`.
 ///
 /// # Panics
 ///
-/// If the period is zero.
+/// Panics if `period` is zero.
 #[track_caller]
 pub fn interval(period: Duration) -> Interval {
     interval_at(Instant::now(), period)
 }
 
-/// Ticks at `start`, and then once a period.
+/// Creates an interval that ticks at `start` and then every `period`.
 ///
 /// # Panics
 ///
-/// If the period is zero.
+/// Panics if `period` is zero.
 #[track_caller]
 pub fn interval_at(start: Instant, period: Duration) -> Interval {
     assert!(!period.is_zero(), "`period` must be non-zero.");
@@ -37,7 +37,7 @@ pub fn interval_at(start: Instant, period: Duration) -> Interval {
     }
 }
 
-/// Made by [`interval`] and [`interval_at`].
+/// A periodic timer, created by [`interval`] or [`interval_at`].
 #[derive(Debug)]
 pub struct Interval {
     next: Pin<Box<Sleep>>,
@@ -46,21 +46,21 @@ pub struct Interval {
 }
 
 impl Interval {
-    /// Waits for the next tick, and answers when it was due.
+    /// Waits for the next tick and returns the instant at which it was scheduled.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses no tick.
+    /// This method is cancel safe: dropping the future loses no tick.
     pub async fn tick(&mut self) -> Instant {
         poll_fn(|context| self.poll_tick(context)).await
     }
 
-    /// As [`tick`](Self::tick), for code that polls.
+    /// Polling version of [`tick`](Self::tick).
     pub fn poll_tick(&mut self, context: &mut Context<'_>) -> Poll<Instant> {
         ready!(self.next.as_mut().poll(context));
         let due = self.next.deadline();
         let next = self.after(due, Instant::now());
-        // A new timer runs only from its first poll on.
+        // A new timer is not armed until it is first polled.
         self.next.set(sleep_until(next));
         Poll::Ready(due)
     }
@@ -80,38 +80,38 @@ impl Interval {
         }
     }
 
-    /// The next tick comes a period from now.
+    /// Schedules the next tick one period from now.
     pub fn reset(&mut self) {
         self.reset_after(self.period);
     }
 
-    /// The next tick comes at once.
+    /// Schedules the next tick immediately.
     pub fn reset_immediately(&mut self) {
         self.reset_at(Instant::now());
     }
 
-    /// The next tick comes after a time.
+    /// Schedules the next tick after the given duration.
     pub fn reset_after(&mut self, after: Duration) {
         self.reset_at(Instant::after(after));
     }
 
-    /// The next tick comes when the clock reads `deadline`.
+    /// Schedules the next tick at `deadline`.
     pub fn reset_at(&mut self, deadline: Instant) {
         self.next.as_mut().reset(deadline);
     }
 
-    /// What happens to ticks that nobody waited for in time.
+    /// Returns the behavior for missed ticks.
     #[must_use]
     pub const fn missed_tick_behavior(&self) -> MissedTickBehavior {
         self.missed
     }
 
-    /// Says what happens to ticks that nobody waited for in time.
+    /// Sets the behavior for missed ticks.
     pub const fn set_missed_tick_behavior(&mut self, behavior: MissedTickBehavior) {
         self.missed = behavior;
     }
 
-    /// The time between two ticks.
+    /// Returns the period of the interval.
     #[must_use]
     pub const fn period(&self) -> Duration {
         self.period

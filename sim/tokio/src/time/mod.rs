@@ -1,6 +1,6 @@
-//! Time: the clock and the timers of the simulated node, or of tokio.
+//! Clocks and timers, on a simulated node or on tokio.
 //!
-//! As in tokio, timers have a resolution of one millisecond and are never early.
+//! As in tokio, timers have a resolution of one millisecond and never fire early.
 
 mod instant;
 mod interval;
@@ -8,7 +8,7 @@ mod pausing;
 mod sleep;
 mod timeout;
 
-/// Errors of timers.
+/// Timer errors.
 pub mod error {
     pub use super::timeout::Elapsed;
     pub use tokio::time::error::Error;

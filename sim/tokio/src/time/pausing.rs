@@ -1,4 +1,4 @@
-//! Clocks that tests move. On a simulated node time is simulated anyhow.
+//! Manual clock control for tests. On a simulated node, time is always virtual.
 
 #![cfg(feature = "test-util")]
 
@@ -8,7 +8,8 @@ use steadfast_sim::SimRuntime;
 
 use super::sleep;
 
-/// Lets time stand still while there is something to do. Simulated time always does.
+/// Pauses the clock, so that it advances only when the runtime is idle. Has no effect on a
+/// simulated node, whose clock always behaves this way.
 #[track_caller]
 pub fn pause() {
     if SimRuntime::current().is_none() {
@@ -16,7 +17,7 @@ pub fn pause() {
     }
 }
 
-/// Lets time go on by itself. Simulated time stays simulated.
+/// Resumes the clock. Has no effect on a simulated node.
 #[track_caller]
 pub fn resume() {
     if SimRuntime::current().is_none() {
@@ -24,7 +25,7 @@ pub fn resume() {
     }
 }
 
-/// Moves time on. On a simulated node this waits.
+/// Advances the clock by `duration`. On a simulated node, sleeps for `duration`.
 pub async fn advance(duration: Duration) {
     if SimRuntime::current().is_none() {
         tokio::time::advance(duration).await;

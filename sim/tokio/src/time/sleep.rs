@@ -1,4 +1,4 @@
-//! Waiting for a time. Everything else in this module is made of it.
+//! The sleep timer, on which intervals and timeouts are built.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -14,13 +14,13 @@ use super::Instant;
 /// The resolution of tokio's timers, in nanoseconds.
 const TICK: u64 = 1_000_000;
 
-/// Waits until a time has passed.
+/// Waits until `duration` has elapsed.
 #[track_caller]
 pub fn sleep(duration: Duration) -> Sleep {
     sleep_until(Instant::after(duration))
 }
 
-/// Waits until the clock reads `deadline`.
+/// Waits until `deadline` is reached.
 #[track_caller]
 #[expect(
     clippy::disallowed_methods,
@@ -39,7 +39,7 @@ pub fn sleep_until(deadline: Instant) -> Sleep {
 }
 
 pin_project! {
-    /// The future of [`sleep`] and [`sleep_until`].
+    /// Future returned by [`sleep`] and [`sleep_until`].
     #[derive(Debug)]
     #[must_use = "futures do nothing unless they are awaited"]
     pub struct Sleep {
@@ -58,7 +58,7 @@ pin_project! {
 }
 
 impl Sleep {
-    /// When it is over.
+    /// Returns the instant at which the future completes.
     #[must_use]
     pub fn deadline(&self) -> Instant {
         match &self.timer {
@@ -67,7 +67,7 @@ impl Sleep {
         }
     }
 
-    /// Whether it is over.
+    /// Returns `true` if the sleep has elapsed.
     #[must_use]
     pub fn is_elapsed(&self) -> bool {
         match &self.timer {
@@ -76,7 +76,7 @@ impl Sleep {
         }
     }
 
-    /// Waits for another time from now on. Who waits already is woken then.
+    /// Resets the deadline. A task that is already waiting is woken at the new deadline.
     pub fn reset(self: Pin<&mut Self>, deadline: Instant) {
         match self.project().timer.project() {
             TimerProjection::Simulated { timer } => timer.reset(deadline),
@@ -101,13 +101,13 @@ struct NodeTimer {
     node: SimRuntime,
     deadline: Instant,
     is_over: bool,
-    /// Runs from the first poll on.
+    /// Set on the first poll.
     running: Option<Running>,
 }
 
 struct Running {
     sleep: Pin<Box<dyn Future<Output = ()> + Send + Sync>>,
-    /// Who waits.
+    /// The waker of the waiting task.
     waker: Waker,
 }
 
@@ -146,7 +146,8 @@ impl NodeTimer {
                     self.is_over = true;
                     return Poll::Ready(());
                 }
-                // Always later than now, or code that sleeps in a loop could stop the time.
+                // Always fire strictly later than now, or a sleep loop could keep time from
+                // advancing.
                 let ahead = u64::try_from((self.deadline - now).as_nanos()).unwrap_or(u64::MAX);
                 let tick = self.node.now().0.saturating_add(ahead) / TICK + 1;
                 let due = Timestamp(tick.saturating_mul(TICK));

@@ -1,4 +1,4 @@
-//! Futures that may take a limited time.
+//! Timeouts for futures.
 
 use std::error::Error;
 use std::fmt;
@@ -13,21 +13,21 @@ use tokio::task::coop;
 
 use super::{Instant, Sleep, sleep, sleep_until};
 
-/// What `future` answers, unless `duration` passes before.
+/// Requires `future` to complete before `duration` has elapsed.
 ///
 /// # Cancel safety
 ///
-/// Dropping it drops the future.
+/// Dropping the timeout drops the inner future.
 #[track_caller]
 pub fn timeout<F: IntoFuture>(duration: Duration, future: F) -> Timeout<F::IntoFuture> {
     limited(future, sleep(duration))
 }
 
-/// What `future` answers, unless the clock reads `deadline` before.
+/// Requires `future` to complete before `deadline`.
 ///
 /// # Cancel safety
 ///
-/// Dropping it drops the future.
+/// Dropping the timeout drops the inner future.
 #[track_caller]
 pub fn timeout_at<F: IntoFuture>(deadline: Instant, future: F) -> Timeout<F::IntoFuture> {
     limited(future, sleep_until(deadline))
@@ -41,7 +41,7 @@ fn limited<F: IntoFuture>(future: F, limit: Sleep) -> Timeout<F::IntoFuture> {
 }
 
 pin_project! {
-    /// The future of [`timeout`] and [`timeout_at`].
+    /// Future returned by [`timeout`] and [`timeout_at`].
     #[derive(Debug)]
     #[must_use = "futures do nothing unless they are awaited"]
     pub struct Timeout<T> {
@@ -53,17 +53,17 @@ pin_project! {
 }
 
 impl<T> Timeout<T> {
-    /// The future that is limited.
+    /// Returns a reference to the inner future.
     pub fn get_ref(&self) -> &T {
         &self.future
     }
 
-    /// The future that is limited.
+    /// Returns a mutable reference to the inner future.
     pub fn get_mut(&mut self) -> &mut T {
         &mut self.future
     }
 
-    /// The future, without its limit.
+    /// Consumes the timeout and returns the inner future.
     pub fn into_inner(self) -> T {
         self.future
     }
@@ -77,14 +77,14 @@ impl<T: Future> Future for Timeout<T> {
         if let Poll::Ready(answer) = this.future.poll(context) {
             return Poll::Ready(Ok(answer));
         }
-        // A future that uses up the budget of its task is limited all the same.
+        // The timeout must fire even if the future exhausts the task's cooperative budget.
         pin!(coop::unconstrained(this.limit))
             .poll(context)
             .map(|()| Err(Elapsed(())))
     }
 }
 
-/// The time was over before the future had answered.
+/// Error returned when a timeout elapses before the future completes.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Elapsed(());
 

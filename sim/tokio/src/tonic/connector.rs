@@ -1,4 +1,4 @@
-//! Opens simulated connections for the channel of tonic.
+//! Opens simulated connections for tonic channels.
 
 use std::future::Future;
 use std::io;
@@ -10,7 +10,7 @@ use hyper_util::rt::TokioIo;
 
 use crate::net::TcpStream;
 
-/// Connects to the host of an address.
+/// A connector that opens a TCP connection to the host of a URI.
 pub(super) struct Connector;
 
 impl Service<Uri> for Connector {
@@ -26,7 +26,7 @@ impl Service<Uri> for Connector {
         Box::pin(async move {
             let missing = || io::Error::new(io::ErrorKind::InvalidInput, format!("{uri}: no host"));
             let host = uri.host().ok_or_else(missing)?;
-            // An address of IPv6 stands in brackets.
+            // IPv6 addresses are enclosed in brackets.
             let host = host.trim_start_matches('[').trim_end_matches(']');
             let usual = if uri.scheme_str() == Some("https") {
                 443

@@ -1,4 +1,4 @@
-//! Simulated connections for the server of tonic.
+//! Accepts simulated connections for tonic servers.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,7 +10,7 @@ use ::tonic::transport::server::{Connected, TcpConnectInfo};
 
 use crate::net::{TcpListener, TcpStream};
 
-/// The connections of a listener; see [`tonic::transport::server::TcpIncoming`].
+/// A stream of incoming connections; see [`tonic::transport::server::TcpIncoming`].
 #[derive(Debug)]
 pub struct TcpIncoming {
     listener: TcpListener,
@@ -24,11 +24,11 @@ impl TcpIncoming {
         Self { nodelay, ..self }
     }
 
-    /// Where it listens.
+    /// Returns the local address of the listener.
     ///
     /// # Errors
     ///
-    /// As [`TcpListener::local_addr`].
+    /// See [`TcpListener::local_addr`].
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }

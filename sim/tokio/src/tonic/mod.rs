@@ -1,6 +1,6 @@
-//! Connections for tonic. Services, generated clients and settings stay as they are.
+//! Transport for tonic. Services, generated clients and settings need no changes.
 //!
-//! tonic opens sockets itself in two places, and these are to be replaced:
+//! tonic opens its own sockets in two places. Replace both calls:
 //!
 //! ```no_run
 //! use tonic::transport::{Endpoint, Server};
@@ -20,7 +20,7 @@
 //! # }
 //! ```
 //!
-//! Outside of a simulation both do what tonic does.
+//! Outside a simulation, both replacements delegate to tonic.
 
 #[cfg(madsim)]
 mod connector;
@@ -38,7 +38,7 @@ pub use incoming::TcpIncoming;
 ///
 /// # Errors
 ///
-/// As [`Endpoint::connect`].
+/// See [`Endpoint::connect`].
 pub async fn connect(endpoint: &Endpoint) -> Result<Channel, Error> {
     #[cfg(madsim)]
     if crate::libraries::prepare().await {

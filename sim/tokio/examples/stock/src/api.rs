@@ -1,4 +1,4 @@
-//! What browsers talk to. It asks the store, and remembers what the store said.
+//! The HTTP API. It forwards requests to the store and caches the responses.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -16,12 +16,12 @@ use tokio::time::{sleep, timeout};
 use crate::connection::{Connection, PATIENCE};
 use crate::store::{Count, Request};
 
-/// Which mistakes are mended.
+/// Selects which bugs are fixed.
 #[derive(Debug, Clone, Copy)]
 pub struct Mended {
-    /// A request that is sent again must be the same request, or the store does it twice.
+    /// Retries reuse the request ID. Otherwise the store may apply a request twice.
     pub retries: bool,
-    /// After a connection broke, nobody has told what changed meanwhile.
+    /// The cache is cleared on reconnect, because changes may have been missed.
     pub cache: bool,
 }
 
@@ -34,7 +34,7 @@ struct Api {
 #[derive(Default)]
 struct Known {
     counts: BTreeMap<String, Count>,
-    /// How often all was forgotten.
+    /// Number of times the cache has been cleared.
     forgotten: u64,
 }
 
@@ -104,7 +104,7 @@ impl Api {
 
     async fn watch(self: Arc<Self>) {
         loop {
-            // It ends only with an error.
+            // Returns only on error.
             drop(self.follow_changes().await);
             sleep(Duration::from_millis(100)).await;
         }

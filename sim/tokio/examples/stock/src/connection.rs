@@ -1,4 +1,4 @@
-//! Connections that carry JSON, one text a line.
+//! Connections that carry newline-delimited JSON.
 
 use std::io;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufStream};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// How long to wait for an answer.
+/// Timeout for connecting and for receiving a response.
 pub const PATIENCE: Duration = Duration::from_millis(300);
 
 pub struct Connection(BufStream<TcpStream>);

@@ -1,14 +1,14 @@
-//! How many of each item a shop has: an API with axum, and a store that keeps a copy on
-//! another machine. It is written with tokio and knows nothing of a simulator.
+//! An inventory service: an axum API and a store that replicates to a backup on another
+//! machine. It is ordinary tokio code with no knowledge of the simulator.
 //!
-//! Two of its mistakes are real ones, and [`api::Mended`] says whether they are still there.
-//! `tests.rs` finds them in a simulation:
+//! It has two real bugs, whose fixes are toggled by [`api::Mended`]. `tests.rs` finds them
+//! in simulation:
 //!
 //! ```text
 //! cargo test -p stock
 //! ```
 //!
-//! `cargo run -p stock` starts it on this machine.
+//! `cargo run -p stock` runs the service locally.
 
 mod api;
 mod connection;

@@ -1,4 +1,4 @@
-//! The store: a primary that confirms nothing which its backup does not have.
+//! The store: a primary that acknowledges a write only after replicating it to its backup.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -12,14 +12,14 @@ use tokio::time::{sleep, timeout};
 
 use crate::connection::Connection;
 
-/// Starts of the primary, and changes since.
+/// The primary's epoch (number of starts) and the number of changes in that epoch.
 pub type Version = (u32, u32);
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Stock {
     version: Version,
     counts: BTreeMap<String, i64>,
-    /// Requests that were done. One that comes again changes nothing.
+    /// IDs of applied requests, used to ignore duplicates.
     done: BTreeSet<u64>,
 }
 
@@ -33,11 +33,11 @@ pub enum Request {
     Get {
         item: String,
     },
-    /// From here on, tell each change.
+    /// Subscribes to all subsequent changes.
     Watch,
 }
 
-/// How many there are of an item.
+/// The quantity of an item in stock.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Count {
     pub item: String,
@@ -55,7 +55,8 @@ impl Stock {
     }
 }
 
-/// Keeps the latest stock that it was given, and answers with what it has.
+/// Runs the backup, which keeps the newest state it has received and responds with that
+/// state.
 pub async fn backup(address: &str) -> io::Result<()> {
     let listener = TcpListener::bind(address).await?;
     let kept = Arc::new(Mutex::new(Stock::default()));
@@ -84,7 +85,8 @@ struct Primary {
 
 pub async fn primary(address: &str, backup: &str) -> io::Result<()> {
     let mut stock = Stock::default();
-    // What the last primary has confirmed, and the backup must know that there is a new one.
+    // Recover the state that the previous primary acknowledged, then replicate the new
+    // epoch.
     while stock.version.0 == 0 || copy(backup, &stock).await.is_err() {
         match copy(backup, &Stock::default()).await {
             Ok(kept) => {
@@ -125,14 +127,14 @@ impl Primary {
     async fn add(&self, id: u64, item: String, count: i64) -> io::Result<Count> {
         let mut stock = self.stock.lock().await;
         if !stock.done.contains(&id) {
-            // No version is used twice, even if nobody knows what became of the first.
+            // Never reuse a version, even if the outcome of its write is unknown.
             stock.version.1 += 1;
             let mut next = stock.clone();
             *next.counts.entry(item.clone()).or_default() += count;
             next.done.insert(id);
             copy(&self.backup, &next).await?;
             *stock = next;
-            // Without watchers nobody needs to know.
+            // Sending fails only if there are no watchers.
             drop(self.changes.send(stock.count(item.clone())));
         }
         Ok(stock.count(item))
@@ -141,7 +143,7 @@ impl Primary {
     async fn tell_changes(&self, mut client: Connection) -> io::Result<()> {
         let mut changes = self.changes.subscribe();
         loop {
-            // Nothing new is said as well, so that a dead connection is noticed.
+            // Send a heartbeat when idle, so that a dead connection is detected.
             let pause = Duration::from_millis(100);
             client.send(&None::<Count>).await?;
             while let Ok(change) = timeout(pause, changes.recv()).await {
