@@ -1,4 +1,4 @@
-//! Clients on three nodes agree on one value a round.
+//! Consensus: clients on three nodes agree on one value per round.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use steadfast_sim::check::Decisions;
 use crate::coordination::{self, ConsensusImpl, LAST, all_can_be_learned, use_consensus};
 use crate::fault_profiles;
 
-/// The scenario, with one implementation of consensus.
+/// Builds the scenario for the given consensus implementation.
 pub(crate) fn scenario(
     name: &'static str,
     story: &'static str,

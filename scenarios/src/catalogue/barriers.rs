@@ -1,4 +1,4 @@
-//! Clients on three nodes meet at barriers.
+//! Clients on three nodes synchronize at barriers and double barriers.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use steadfast_sim::check::{Assemblies, Gates};
 use crate::coordination::{self, LAST, barriers_work, use_barriers};
 use crate::fault_profiles;
 
-/// The scenario.
+/// Builds the scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     coordination::scenario(
         "barriers",

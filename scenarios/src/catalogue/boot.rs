@@ -1,5 +1,4 @@
-//! Services that fail to start, crash and fail their health checks, with others that depend
-//! on them.
+//! Services with dependencies fail to start, crash and fail their health checks.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -24,7 +23,7 @@ use crate::workers::{Command, StopBehavior, Workers, run_worker, start_top};
 
 const PHASES: [&str; 3] = ["infrastructure", "foundation", "application"];
 
-/// Name, phase and dependencies.
+/// The name, phase and dependencies of each service.
 const SERVICES: [(&str, &str, &[&str]); 7] = [
     ("store", "infrastructure", &[]),
     ("telemetry", "infrastructure", &[]),
@@ -34,35 +33,36 @@ const SERVICES: [(&str, &str, &[&str]); 7] = [
     (MIGRATION, "foundation", &["store"]),
     (WARMUP, "application", &[]),
 ];
-/// Ends when it is done.
+/// A one-shot service that exits normally when it is done.
 const MIGRATION: &str = "migration";
-/// Does not always want to run.
+/// A service that sometimes declines to start.
 const WARMUP: &str = "warmup";
-/// How many checks in a row must fail, and succeed again.
+/// Consecutive failed checks that make a service unhealthy, and consecutive successful
+/// checks that make it healthy again.
 const THRESHOLDS: (u32, u32) = (2, 2);
 
-/// What the health check of a service finds at the moment.
+/// The current result of a service's health check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 enum Condition {
     #[default]
     Good,
     Degraded,
     Failing,
-    /// Its check never answers.
+    /// The check never completes.
     Hanging,
-    /// Its check panics.
+    /// The check panics.
     Panicking,
 }
 
 #[derive(Default)]
 struct State {
     conditions: BTreeMap<(NodeId, Label), Condition>,
-    /// How many of the next starts fail.
+    /// Number of upcoming starts that fail, per service.
     refusals: BTreeMap<(NodeId, Label), u64>,
     boots: BTreeMap<NodeId, BootRef<SimRuntime>>,
 }
 
-/// What the plan has set for the services, on every node.
+/// The service state that the plan has injected, for all nodes.
 #[derive(Default)]
 struct Settings(Mutex<State>);
 
@@ -71,7 +71,7 @@ impl Settings {
         action(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Takes one refusal, if any is left.
+    /// Consumes one injected start failure. Returns `false` if none is left.
     fn refuses(&self, node: NodeId, service: &Label) -> bool {
         self.with(
             |state| match state.refusals.get_mut(&(node, service.clone())) {
@@ -150,7 +150,7 @@ fn spec() -> BootSpec<SimRuntime> {
             jitter: 0.3,
             reset_after: Duration::from_secs(2),
         });
-    // Declared in an order in which they cannot start.
+    // Declared in reverse, so that the declaration order is not a valid start order.
     for (name, phase, dependencies) in SERVICES.into_iter().rev() {
         let service = Label::from(name);
         let examined = service.clone();
@@ -177,7 +177,7 @@ fn spec() -> BootSpec<SimRuntime> {
     spec
 }
 
-/// What the checker must know of the services.
+/// Returns the service rules that the checker needs.
 fn rules() -> Vec<ServiceRules> {
     let services = SERVICES.iter();
     let rules = services.map(|(name, phase, dependencies)| ServiceRules {
@@ -191,7 +191,7 @@ fn rules() -> Vec<ServiceRules> {
     rules.collect()
 }
 
-/// Whether a boot that cannot work is refused, for its own reason.
+/// Checks that each invalid boot spec is rejected with the expected error.
 async fn refuses_wrong_specs(node: &Node<SimRuntime>) -> Result<(), TestError> {
     let service = |phase, name, needs: &[&str]| {
         let child = ChildSpec::worker(name, |_| std::future::pending::<()>());
@@ -250,7 +250,7 @@ async fn refuses_wrong_specs(node: &Node<SimRuntime>) -> Result<(), TestError> {
     Ok(())
 }
 
-/// The scenario.
+/// Builds the scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "boot",
@@ -321,13 +321,13 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
             settings.with(|state| state.boots.insert(id, boot));
             return Ok(());
         }
-        // A failed boot has left nothing behind and can be tried again.
+        // A failed boot leaves nothing running and can be retried.
         runtime.sleep(Duration::from_millis(50)).await;
     }
 }
 
-/// Whether the services are below another supervisor, which restarts them, or at the top of
-/// the node; and what the rest of the first boot is drawn from.
+/// Returns whether the services run under another supervisor, which restarts them, instead
+/// of at the top level of the node, and the generator for the rest of the first boot.
 fn first_boot(seed: u64) -> (bool, Draw) {
     let mut draw = Draw::new(seed, "first boot");
     (draw.chance(0.4), draw)
@@ -342,7 +342,7 @@ async fn start_nested(node: &Node<SimRuntime>) -> Result<BootRef<SimRuntime>, Te
     Ok(boot)
 }
 
-/// Whether a status says in words what it says in other ways.
+/// Returns whether the detail text of a status is consistent with its other fields.
 fn is_explained(service: &ServiceStatus) -> bool {
     let words: &[&str] = match (service.state, service.health) {
         (ServiceState::Waiting, _) => &["not started yet"],
@@ -364,7 +364,7 @@ fn is_explained(service: &ServiceStatus) -> bool {
         && runs == (service.state == ServiceState::Running)
 }
 
-/// Notes what the boot of a node says of itself.
+/// Records the boot status of a node as a trace note.
 fn note_status(world: &World, node: NodeId, boot: &BootRef<SimRuntime>) {
     let started = boot.supervisor().map(|top| top.id().incarnation);
     if world.is_up(node) && started == world.incarnation(node) {
@@ -378,7 +378,7 @@ fn note_status(world: &World, node: NodeId, boot: &BootRef<SimRuntime>) {
     }
 }
 
-/// Restarts a service with all that need it.
+/// Restarts a service and its dependents.
 async fn restart(boot: &BootRef<SimRuntime>, name: &str) -> Result<(), TestError> {
     let starts = |names: &[Label]| -> Vec<_> {
         let services = names.iter().map(|name| boot.service(name));
@@ -388,13 +388,14 @@ async fn restart(boot: &BootRef<SimRuntime>, name: &str) -> Result<(), TestError
     };
     let mut names = boot.plan().dependents(name);
     names.insert(0, name.into());
-    // Who does not want to run is not started again.
+    // A service that declines to start is not restarted.
     names.retain(|name| &**name != WARMUP);
     let (begun, before) = (boot.status().state, starts(&names));
-    // It may be in the middle of a restart, which is an answer too.
+    // The call may fail because a restart is already in progress, which is a valid result.
     let answer = boot.restart_service(name, Duration::from_secs(2)).await;
     let after = starts(&names);
-    // One that waits for the restart of another service starts with that one.
+    // A service that is waiting for another service's restart starts together with that
+    // service.
     let runs = |name: &Label| {
         let service = boot.service(name);
         service.is_ok_and(|service| service.state == ServiceState::Running)
@@ -438,7 +439,7 @@ async fn drive(world: World) -> Result<(), TestError> {
                 continue;
             }
             "restart" => {
-                // The node may crash, and then there is no answer.
+                // The call never returns if the node crashes.
                 if let Some(boot) = boot {
                     let limit = Duration::from_secs(3);
                     world
@@ -448,7 +449,7 @@ async fn drive(world: World) -> Result<(), TestError> {
                 }
                 continue;
             }
-            // The second word is that of earlier capsules.
+            // The second name of each action is an alias that older capsules use.
             "degrade" | "limit" => Condition::Degraded,
             "fail_check" | "sicken" => Condition::Failing,
             "hang_check" | "silence" => Condition::Hanging,

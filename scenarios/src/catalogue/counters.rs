@@ -1,4 +1,4 @@
-//! Clients on three nodes add to counters, replace them and read them.
+//! Clients on three nodes add to, replace and read shared counters.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use steadfast_sim::check::{CounterBounds, CounterFacts};
 use crate::coordination::{self, COUNTERS, CounterImpl, LAST, all_can_be_read, use_counters};
 use crate::fault_profiles;
 
-/// The scenario, with one implementation of counters.
+/// Builds the scenario for the given counter implementation.
 pub(crate) fn scenario(
     name: &'static str,
     story: &'static str,

@@ -1,4 +1,4 @@
-//! Candidates on three nodes stand in one election, and watch it.
+//! Candidates on three nodes campaign in one leader election and observe it.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use steadfast_sim::{Plan, Scenario, SimRuntime};
 
 use crate::coordination::{self, ELECTION, ElectionImpl, LAST, candidate};
 
-/// The scenario, with one implementation of elections.
+/// Builds the scenario for the given election implementation.
 pub(crate) fn scenario(
     name: &'static str,
     story: &'static str,
@@ -27,17 +27,17 @@ pub(crate) fn scenario(
     }
 }
 
-/// Whether somebody can still be elected.
+/// Returns whether a new candidate can still be elected.
 async fn can_be_won(coordinator: Coordinator<SimRuntime>) -> bool {
     let options = SessionOptions::ttl(LAST);
     let Ok(session) = coordinator.session(options).await else {
         return false;
     };
     let election = Election::new(&session, ELECTION);
-    // Observers expect a leader to say its session.
+    // Observers expect the leader's value to contain its session ID.
     let value = format!("{} last", session.id().0);
     let elected = election.campaign(value, LAST).await.is_ok();
-    // Unconfirmed: the run is over.
+    // The result is ignored because the run is over.
     drop(session.close().await);
     elected
 }

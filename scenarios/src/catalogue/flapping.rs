@@ -1,4 +1,5 @@
-//! One agent fails again and again; its own limit ends it, and nobody else.
+//! One agent fails repeatedly; its own restart limit stops it without affecting its
+//! siblings.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,23 +15,23 @@ use crate::fault_profiles;
 use crate::panics;
 use crate::workers::{Command, StopBehavior, Workers, run_worker, start_top};
 
-/// How many agents share one supervisor.
+/// Number of agents under one supervisor.
 const AGENTS: u64 = 8;
 
 fn agent(index: u64) -> Label {
     format!("agent{index}").into()
 }
 
-/// Whose limit ends a flapping agent.
+/// The restart limit that stops a flapping agent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Limits {
-    /// Its own: 3 restarts in 60 s.
+    /// A per-child limit of 3 restarts in 60 s.
     Own,
-    /// One that all share: 10 restarts in 60 s, and everyone falls.
+    /// A shared limit of 10 restarts in 60 s. Exceeding it terminates all agents.
     Shared,
 }
 
-/// The scenario.
+/// Builds the scenario.
 pub(crate) fn scenario(
     name: &'static str,
     story: &'static str,

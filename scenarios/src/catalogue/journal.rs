@@ -1,4 +1,4 @@
-//! A writer that acknowledges only what it has synced, on a disk that breaks.
+//! A journal writer that acknowledges entries only after fsync, under disk faults.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,19 +16,19 @@ use crate::fault_profiles;
 use crate::panics;
 use crate::workers::start_top;
 
-/// One entry: its number and a copy of it, so that a torn entry shows.
+/// Size of an entry: its sequence number, stored twice to detect torn writes.
 const ENTRY_LEN: usize = 16;
 
-/// When an entry counts as written.
+/// The point at which the writer acknowledges an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Acknowledge {
-    /// After it was synced.
+    /// After fsync.
     AfterSync,
-    /// Before: a crash may take it back.
+    /// Before fsync, so a crash can lose an acknowledged entry.
     BeforeSync,
 }
 
-/// What each node's writer has acknowledged, and what a restarted one missed.
+/// The last entry acknowledged on each node, and any data loss detected after a restart.
 #[derive(Default)]
 struct Ledger {
     acknowledged: Mutex<BTreeMap<NodeId, u64>>,
@@ -51,7 +51,7 @@ impl Ledger {
         acknowledged.get(&node).copied().unwrap_or(0)
     }
 
-    /// Compares what a writer found on its disk with what it had acknowledged.
+    /// Compares the last entry recovered from disk with the last acknowledged entry.
     fn compare(&self, node: NodeId, found: u64) {
         let acknowledged = self.acknowledged(node);
         if found < acknowledged {
@@ -61,7 +61,7 @@ impl Ledger {
         }
     }
 
-    /// Lets the run fail if a writer has missed something.
+    /// Fails the run if an acknowledged entry was lost.
     fn judge(&self, world: &World) {
         let mut missing = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(missing) = missing.take() {
@@ -80,7 +80,8 @@ fn encode(entry: u64) -> [u8; ENTRY_LEN] {
     bytes
 }
 
-/// The number of the last whole entry in order, and the length of the good part.
+/// Returns the number of the last intact, consecutive entry and the length of the valid
+/// prefix.
 fn recover(content: &[u8]) -> (u64, usize) {
     let mut last = 0;
     let mut len = 0;
@@ -108,8 +109,8 @@ async fn write(
     };
     let (mut last, len) = recover(&content);
     ledger.compare(node, last);
-    // Written anew at every start: a torn tail goes before anything is added behind
-    // it, and after a failed sync what can be read need not be on the disk.
+    // Rewrite the file at every start: a torn tail must be removed before appending, and
+    // after a failed fsync readable data is not necessarily durable.
     context.track_failure(disk.replace(&file, &content[..len]).await)?;
     context.track_failure(disk.sync(&file).await)?;
     loop {
@@ -123,7 +124,8 @@ async fn write(
             match context.track_failure(disk.sync(&file).await) {
                 Ok(()) => ledger.acknowledge(node, last),
                 Err(failure) => {
-                    // What was not synced is unknown: start again from the disk.
+                    // The state of unsynced data is unknown, so restart and recover from
+                    // disk.
                     failure.report(Severity::Warning);
                     return Ok(());
                 }
@@ -132,7 +134,7 @@ async fn write(
     }
 }
 
-/// The scenario.
+/// Builds the scenario.
 pub(crate) fn scenario(
     name: &'static str,
     story: &'static str,

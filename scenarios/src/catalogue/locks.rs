@@ -1,4 +1,4 @@
-//! Clients on three nodes take locks of all kinds from each other.
+//! Clients on three nodes contend for locks of all kinds.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use steadfast_sim::{Plan, Scenario, SimRuntime};
 
 use crate::coordination::{self, LAST, LOCKS, LockClient, LockImpl, Wanted};
 
-/// The scenario, with clients of one kind.
+/// Builds the scenario for the given kind of client.
 pub(crate) fn scenario(
     name: &'static str,
     story: &'static str,
@@ -29,13 +29,13 @@ pub(crate) fn scenario(
     }
 }
 
-/// Whether every lock can be had, one after the other.
+/// Returns whether every lock can be acquired in turn.
 async fn all_can_be_had(coordinator: Coordinator<SimRuntime>, client: LockClient) -> bool {
     let Ok(session) = coordinator.session(SessionOptions::ttl(LAST)).await else {
         return false;
     };
     let had = has_all(&session, coordinator.node().runtime(), client).await;
-    // Unconfirmed: the run is over.
+    // The result is ignored because the run is over.
     drop(session.close().await);
     had
 }

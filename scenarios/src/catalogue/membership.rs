@@ -1,5 +1,4 @@
-//! Nodes that are members of each other live through everything that can happen to
-//! nodes and messages.
+//! Cluster membership under all node and network faults.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -21,22 +20,23 @@ use crate::fault_profiles;
 use crate::panics;
 
 const DRIVER: &str = "membership";
-/// How often a condition is looked at, in simulated time.
+/// Polling interval, in simulated time.
 const PACE: Duration = Duration::from_millis(100);
 
-/// Another membership of the same nodes, each in a cluster of its own.
+/// A second membership instance on the same nodes, in which each node has its own cluster
+/// name.
 const STRANGER: &str = "stranger";
 
 #[derive(Clone)]
 struct View {
     membership: Membership<SimRuntime>,
-    /// One that refuses everybody, in some runs.
+    /// A second instance that rejects all peers. Present in some runs only.
     stranger: Option<Membership<SimRuntime>>,
     supervisor: SupervisorRef<SimRuntime>,
     followers: Arc<Mutex<[Follower; 2]>>,
 }
 
-/// Knows the members by what it is told of changes.
+/// A view of the peers that is built only from change notifications.
 struct Follower {
     changes: MembershipSubscription<SimRuntime>,
     peers: BTreeMap<NodeId, Peer>,
@@ -50,7 +50,7 @@ impl Follower {
         }
     }
 
-    /// Takes all changes that are there.
+    /// Applies all pending changes and returns the resulting peers.
     fn follow(&mut self) -> Vec<Peer> {
         while let Some(change) = self.changes.try_next() {
             let (member, state) = match change {
@@ -75,7 +75,8 @@ impl Follower {
 }
 
 impl View {
-    /// Whether everything that the membership says fits together.
+    /// Checks that the membership's queries and subscriptions are consistent with each
+    /// other.
     fn check(&self) -> Result<(), TestError> {
         let peers = self.membership.peers();
         let mut followers = self
@@ -118,7 +119,7 @@ impl View {
     }
 }
 
-/// The memberships of the nodes, as they were started last.
+/// The membership of each node's latest incarnation.
 #[derive(Default)]
 struct Views(Mutex<BTreeMap<NodeId, View>>);
 
@@ -132,7 +133,7 @@ impl Views {
     }
 }
 
-/// The scenario.
+/// Builds the scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "membership",
@@ -156,7 +157,7 @@ fn plan(plan: &mut Plan) {
     let actions = ["leave", "join", "crash_driver", "crash_driver"];
     let until = Duration::from_secs(9);
     if draw.chance(0.25) {
-        // Nothing goes wrong, but that one node may be gone from some time on.
+        // No faults, except that one node may crash and stay down.
         let node = Target::Node(NodeId(draw.between(1, u64::from(nodes)) as u32));
         let from = draw.time(Duration::from_secs(1), Duration::from_secs(5));
         let crash = Fault::Crash { wipe_disk: false };
@@ -169,7 +170,7 @@ fn plan(plan: &mut Plan) {
 }
 
 async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
-    // Any of them may be the only one that is still there.
+    // All nodes are seeds, because any of them may be the only survivor.
     let config = MembershipConfig::fast("story").seeds(plan.topology.ids());
     let membership = Membership::new(node.runtime(), config)?;
     let followers = [membership.subscribe(), membership.subscribe_with(2)];
@@ -179,7 +180,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
         .child(membership.child_spec(DRIVER));
     let mut stranger = None;
     if plan.seed.is_multiple_of(4) {
-        // Its departure would be announced like that of the other one.
+        // Its leave events would be indistinguishable from those of the main instance.
         let alone = MembershipConfig::fast(format!("alone{}", node.runtime().node()))
             .leaves_at_shutdown(false)
             .port(Port(1_234))
@@ -235,7 +236,7 @@ async fn settle(world: World) -> Result<(), TestError> {
             .filter_map(|node| world.board::<Views>().of(*node))
         {
             view.check()?;
-            // Who has left takes part again in the end.
+            // Nodes that have left rejoin at the end.
             if view.membership.members().is_empty() {
                 join(&view, core[0])?;
             }
@@ -261,19 +262,19 @@ async fn leave(world: &World, view: &View) -> Result<(), TestError> {
     let limit = Duration::from_secs(3);
     let before = world.within(limit, running()).await.flatten();
     let Some(answer) = world.within(limit, view.membership.leave(limit)).await else {
-        // The node is gone, or stands still.
+        // The node is down or paused.
         return Ok(());
     };
     let after = world.within(limit, running()).await.flatten();
     match answer {
-        // It may have been asked to join again already.
+        // The node may already have been requested to rejoin.
         Ok(()) => Ok(()),
         Err(LeaveError::NotRunning) if before.is_some() && before == after => {
             Err("a driver that runs is asked to leave, and is said not to run".into())
         }
-        // Faults may keep the farewell from being heard, or the node from being there.
+        // Faults may drop the leave message or take the node down.
         Err(LeaveError::NotRunning | LeaveError::Unanswered) => Ok(()),
-        // Who gets no answer leaves without one.
+        // A node that receives no acknowledgement leaves anyway.
         Err(LeaveError::TimedOut { .. }) if keeps_time(world) => {
             Err(format!("a node takes more than {limit:?} to leave").into())
         }
@@ -282,7 +283,7 @@ async fn leave(world: &World, view: &View) -> Result<(), TestError> {
     }
 }
 
-/// Whether no fault of the plan changes how fast the time of a node goes.
+/// Returns whether the plan has no fault that changes the rate of a node's time.
 fn keeps_time(world: &World) -> bool {
     let mut episodes = world.plan().episodes.iter();
     !episodes.any(|episode| {
@@ -306,7 +307,7 @@ async fn crash_driver(world: &World, view: &View) {
     }
 }
 
-/// Whether a node sees all of the core alive, as they were started last.
+/// Returns whether `observer` sees the latest incarnation of every node in `core` as alive.
 fn sees(world: &World, observer: NodeId, core: &[NodeId]) -> bool {
     let Some(view) = world.board::<Views>().of(observer) else {
         return false;

@@ -1,4 +1,4 @@
-//! The catalogue: scenarios that the library must pass, one a file.
+//! The catalogue of scenarios that the library must pass, one per file.
 
 pub(crate) mod agreements;
 mod barriers;
@@ -53,7 +53,7 @@ use crate::fault_profiles;
 use crate::registry::RegistryScenario;
 use crate::store::ClientBehavior;
 
-/// Every scenario, in the order in which they are listed and run.
+/// Returns all scenarios, in the order in which they are listed and run.
 #[must_use]
 pub fn catalogue() -> Vec<Arc<dyn Scenario>> {
     let mut scenarios = Vec::from(storm::scenarios());
@@ -101,7 +101,7 @@ pub fn catalogue() -> Vec<Arc<dyn Scenario>> {
     scenarios
 }
 
-/// Scenarios about the store.
+/// Returns the store scenarios.
 fn stores() -> [Arc<dyn Scenario>; 5] {
     [
         store_registers::scenario(
@@ -127,7 +127,7 @@ fn stores() -> [Arc<dyn Scenario>; 5] {
     ]
 }
 
-/// Scenarios about coordination over a replicated store.
+/// Returns the scenarios for coordination over a replicated store.
 fn coordination() -> [Arc<dyn Scenario>; 7] {
     let client = LockClient {
         implementation: LockImpl::Library,

@@ -1,4 +1,4 @@
-//! Nodes crash and come back while others ask them questions.
+//! Nodes crash and restart while other nodes send them requests.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -20,7 +20,7 @@ use crate::workers::start_top;
 const QUESTIONS: Port = Port(1);
 const ANSWERS: Port = Port(2);
 
-/// Who has had an answer from whom since the list was last cleared.
+/// The (client, server) pairs that completed a request since the set was last cleared.
 #[derive(Default)]
 struct Answered(Mutex<BTreeSet<(NodeId, NodeId)>>);
 
@@ -30,20 +30,20 @@ impl Answered {
     }
 }
 
-/// Answers every question with the question.
+/// Echoes the payload of every request.
 async fn serve(context: Context<SimRuntime>) -> Result<(), Failure<BindError>> {
     let mut questions = context.track_failure(Responder::open(context.runtime(), QUESTIONS, 64))?;
     while let Some(question) = questions.receive().await {
         let payload = question.payload.clone();
         if let Err(failure) = context.track_failure(question.answer(&payload)) {
-            // The asker has gone, or its queue is full: it will ask again.
+            // The client is down or its queue is full. It will retry.
             failure.report(Severity::Warning);
         }
     }
     Ok(())
 }
 
-/// Asks a random peer something every so often, for ever.
+/// Sends requests to random peers at random intervals, forever.
 async fn ask(context: Context<SimRuntime>, nodes: u32) -> Result<ExitReason, Failure<BindError>> {
     let runtime = context.runtime();
     let answered = runtime.board::<Answered>();
@@ -56,7 +56,7 @@ async fn ask(context: Context<SimRuntime>, nodes: u32) -> Result<ExitReason, Fai
             .sleep(Duration::from_millis(50 + draw.below(100)))
             .await;
         let peer = NodeId(1 + draw.below(u64::from(nodes)) as u32);
-        // The wall clock is there for people to read; nothing is decided by it.
+        // The wall-clock time is informational; no decision depends on it.
         let payload = format!("{question} at {:?}", runtime.unix_time()).into_bytes();
         let limit = Duration::from_millis(300);
         let asked = requester
@@ -76,7 +76,7 @@ async fn ask(context: Context<SimRuntime>, nodes: u32) -> Result<ExitReason, Fai
     Ok(ExitReason::Normal)
 }
 
-/// The scenario.
+/// Builds the scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "node_crash",

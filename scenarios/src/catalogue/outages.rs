@@ -1,5 +1,5 @@
-//! Registers and locks at the same time, under all that befalls a cluster in production: nodes
-//! crash and stand still, links are cut, disks are full.
+//! Register and lock workloads run together under typical production faults: crashes,
+//! pauses, partitions and full disks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,10 +20,10 @@ use crate::panics;
 use crate::settle::safety_ends;
 use crate::store::{ClientBehavior, HISTORY, Registers, client};
 
-/// After how long a node that could not start is started again.
+/// Delay before a failed node start is retried.
 const AGAIN: Duration = Duration::from_millis(100);
 
-/// The scenario.
+/// Builds the scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "outages",
@@ -43,7 +43,7 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
 }
 
 async fn boot(node: Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
-    // A node whose disk fails at its start is started again.
+    // Retry if a disk fault makes the start fail.
     while let Err(error) = start(node.clone(), plan).await {
         node.runtime().note(error.to_string());
         node.runtime().sleep(AGAIN).await;
@@ -57,7 +57,7 @@ async fn start(node: Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
         ttl: TTL,
         hold_max: 250,
         looks: true,
-        // Who stands still may not know that it has lost a lock.
+        // A paused holder may not notice that it has lost its lock.
         strict: false,
     };
     let fixture = Fixture::new(node, plan);

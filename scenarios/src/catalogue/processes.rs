@@ -1,5 +1,4 @@
-//! Processes link, monitor, end and kill each other and write each other letters, in every way
-//! that there is.
+//! Processes exercise all link, monitor, exit, kill and mailbox operations on each other.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,9 +22,9 @@ use crate::workers::checked_mailbox::{
 use crate::workers::discards::Discards;
 use crate::workers::{Workers, start_top};
 
-/// How many processes there are besides those that they start.
+/// Number of actor processes, excluding their children.
 const ACTORS: u64 = 6;
-/// How many a process may start.
+/// Maximum number of children per actor.
 const CHILDREN_MAX: usize = 3;
 
 const POLICIES: [FullPolicy; 4] = [
@@ -35,17 +34,17 @@ const POLICIES: [FullPolicy; 4] = [
     FullPolicy::DropNewest,
 ];
 
-/// What a letter tells a process to do; the number chooses to whom or how.
+/// A command for an actor. The number selects the target or the variant.
 #[derive(Debug, Clone, Copy)]
 struct Task(&'static str, u64);
 
 type Known = (ProcessId, CheckedAddress<Task>);
 
-/// The processes of a run.
+/// The actor processes of a run.
 #[derive(Default)]
 struct Actors {
     known: Mutex<BTreeMap<u64, Known>>,
-    /// The mailbox of the first process.
+    /// The durable mailbox of the first actor.
     durable: Mutex<Option<CheckedDurableMailbox<Task>>>,
     letters: AtomicU64,
 }
@@ -72,9 +71,10 @@ struct Actor {
     traps: bool,
     monitors: Vec<MonitorRef>,
     children: Vec<ProcessId>,
-    /// Whether it has ended itself from outside.
+    /// Whether the actor has triggered its own termination through a signal.
     is_ending: bool,
-    /// Whether it looks at signals before everything else, instead of at all in one order.
+    /// Whether the actor drains pending signals first, instead of receiving signals and
+    /// messages in a single order.
     signals_first: bool,
 }
 
@@ -82,7 +82,7 @@ fn note(context: &Context<SimRuntime>, note: &SignalNote) {
     context.runtime().note(note.to_string());
 }
 
-/// Says how a body is about to end.
+/// Records the reason with which a process is about to exit, and returns it.
 fn ending(context: &Context<SimRuntime>, reason: ExitReason) -> ExitReason {
     let ends = SignalNote::Ends {
         process: context.id(),
@@ -168,7 +168,8 @@ impl Actor {
         }
     }
 
-    /// Takes a signal; ends with a reason if it was asked to by its supervisor.
+    /// Handles a signal. Returns an exit reason if the actor should exit, as it does when
+    /// its supervisor requests it.
     fn told(&mut self, signal: Signal, urgent_first: bool) -> Option<ExitReason> {
         self.note(&SignalNote::Told {
             process: self.id(),
@@ -234,7 +235,7 @@ impl Actor {
             ("spawn", _) if self.children.len() < CHILDREN_MAX => self.spawn(value),
             ("write", Some((_, address))) => self.write(&address, value).await,
             ("read", _) => {
-                // What is taken here is not done.
+                // Commands received here are discarded, not executed.
                 for _ in 0..value % 4 {
                     drop(
                         self.mailbox
@@ -256,13 +257,13 @@ impl Actor {
         None
     }
 
-    /// Ties itself to another process, or unties itself.
+    /// Adds or removes a link or a monitor.
     fn tie(&mut self, how: &str, other: ProcessId) {
         let process = self.id();
         match how {
             "link" => {
                 self.context.link(other);
-                // A link to a process that has ended is an exit signal.
+                // Linking to a dead process produces an exit signal.
                 self.is_ending |= !self.traps && !self.context.node().is_alive(other);
                 self.note(&SignalNote::Links { process, other });
             }
@@ -288,7 +289,7 @@ impl Actor {
         }
     }
 
-    /// Starts a process below this one.
+    /// Spawns a child process.
     fn spawn(&mut self, value: u64) {
         let traps = value.is_multiple_of(2);
         let spec = ProcessSpec::new("child")
@@ -302,14 +303,15 @@ impl Actor {
         }
     }
 
-    /// A mailbox gives what is in it, and ends with its last address.
+    /// Checks that a mailbox delivers its queued messages and closes when its last address
+    /// is dropped.
     async fn outlive_addresses(&self, value: u64) {
         let (address, mut mailbox) = self.context.mailbox(2, FullPolicy::Reject);
         let last = address.clone();
         let sent = address.try_send(value).is_ok();
         drop(address);
         let spec = ProcessSpec::new("writer");
-        // The last one goes while the mailbox is waited for.
+        // The last address is dropped while a receive is pending.
         let writer = self.context.spawn_child(spec, |context| async move {
             context.sleep(Duration::from_millis(5)).await;
             drop(last);
@@ -325,7 +327,7 @@ impl Actor {
         }
     }
 
-    /// Writes a few letters, in one way.
+    /// Sends a few messages, all with the same send method.
     async fn write(&self, address: &CheckedAddress<Task>, value: u64) {
         let runtime = self.context.runtime();
         let limit = Duration::from_millis(value % 60);
@@ -342,7 +344,7 @@ impl Actor {
     }
 }
 
-/// Waits for its end, which may be its own.
+/// Runs a child that exits either by itself or on an exit signal.
 async fn run_child(context: Context<SimRuntime>, traps: bool, value: u64) -> ExitReason {
     let process = context.id();
     note(&context, &SignalNote::Begins { process, traps });
@@ -366,7 +368,7 @@ async fn run_child(context: Context<SimRuntime>, traps: bool, value: u64) -> Exi
     }
 }
 
-/// The scenario.
+/// Builds the scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "processes",
@@ -461,7 +463,7 @@ async fn drive(world: World) -> Result<(), TestError> {
     Ok(())
 }
 
-/// Looks at a process from outside, and perhaps ends it.
+/// Observes a process from outside and sometimes sends it an exit signal.
 async fn watch(world: &World, node: &Node<SimRuntime>, process: ProcessId, value: u64) {
     let alive = node.is_alive(process);
     if alive != node.path(process).is_some() {
@@ -487,13 +489,13 @@ async fn watch(world: &World, node: &Node<SimRuntime>, process: ProcessId, value
 }
 
 async fn settle(world: World) -> Result<(), TestError> {
-    // Longer than anything may take to be told.
+    // Longer than any signal can take to be delivered.
     world.sleep(Duration::from_secs(3)).await;
-    // What nobody received goes to the hook of the durable mailbox.
+    // Undelivered messages are passed to the hook of the durable mailbox.
     drop(lock(&world.board::<Actors>().durable).take());
     for node in world.core() {
         if let Some(top) = world.board::<Workers>().supervisor(node) {
-            // Without it nothing has happened since it ended.
+            // Without this call, the trace has no event after the mailbox was dropped.
             top.count_children().await?;
         }
     }

@@ -1,4 +1,4 @@
-//! Several nodes share a registry, and everything can happen to them.
+//! A replicated registry under all node and network faults.
 
 use steadfast_sim::Plan;
 
@@ -7,7 +7,7 @@ use crate::draw::Draw;
 use crate::fault_profiles;
 use crate::registry::{Open, RegistryScenario, replicated};
 
-/// The scenario.
+/// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_cluster",
     story: "nodes that share a registry crash, pause and lose messages; what is healed agrees",

@@ -1,5 +1,4 @@
-//! Names that a replicated store gives away, under everything that does not take a disk
-//! away.
+//! A consistent registry backed by a replicated store, under all faults except disk loss.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,28 +20,28 @@ use crate::handles::Handles;
 use crate::panics;
 use crate::settle::safety_ends;
 
-/// The voters.
+/// Number of voters.
 const NODES: u32 = 3;
-/// The history that the players record, and its checker.
+/// Name of the history that the clients record, and of its checker.
 const HISTORY: &str = "names";
-/// How many names there are.
+/// Number of distinct names.
 const NAMES: u64 = 4;
-/// The scope of all of them.
+/// The scope of all names.
 const SCOPE: &str = "services";
-/// How long a change may take.
+/// Timeout of a registry write.
 const LIMIT: Duration = Duration::from_secs(2);
-/// The longest between two requests of a player, in milliseconds.
+/// Maximum delay between two requests of a client, in milliseconds.
 const PAUSE_MAX: u64 = 150;
-/// Longer than a run takes: names of a node that has crashed stay its own, so that every
-/// change of a name is one that somebody has asked for.
+/// Session TTL. It is longer than a run, so a crashed node keeps its names and every change
+/// of a name results from a client request.
 const TTL: Duration = Duration::from_secs(600);
 
-/// How the history writes who holds a name.
+/// Encodes the holder of a name as a history value.
 fn holder(node: NodeId, incarnation: Incarnation) -> Value {
     Value::from(u64::from(node.0) * 1_000 + u64::from(incarnation.0))
 }
 
-/// Somebody who takes names and lets go of them, and records it all.
+/// A client that registers and unregisters names and records each call in the history.
 struct LockClient {
     id: ProcessId,
     registry: Registry<SimRuntime>,
@@ -51,7 +50,7 @@ struct LockClient {
 }
 
 impl LockClient {
-    /// A name changes from one holder to another, in the words of a register.
+    /// Records the invocation of a change of holder as a compare-and-set on a register.
     fn asks(&self, name: &Label, from: Value, to: Value) -> RecordedCall {
         let process = self.id.node.to_string();
         let change: Value = (from, to).into();
@@ -63,7 +62,8 @@ impl LockClient {
         holder(self.id.node, self.id.incarnation)
     }
 
-    /// Asks for a name. One that it may have is one that it must let go of.
+    /// Tries to register a name. After an indeterminate result the name counts as held, so
+    /// that it is unregistered later.
     async fn take(&mut self, name: &Label) {
         let call = self.asks(name, Value::Null, self.me());
         let wanted = Registration::new(SCOPE, name, self.id);
@@ -73,7 +73,7 @@ impl LockClient {
                 if registered.fresh {
                     call.ok(());
                 } else {
-                    // What nobody answered when it was asked for was granted.
+                    // An earlier indeterminate registration took effect.
                     call.ok(false);
                 }
             }
@@ -85,7 +85,7 @@ impl LockClient {
         }
     }
 
-    /// Lets go of a name that it has, or may have.
+    /// Unregisters a name that the client holds or may hold.
     async fn let_go(&mut self, name: &Label) {
         let call = self.asks(name, self.me(), Value::Null);
         let removal = Removal::new(SCOPE, name).of(self.id);
@@ -94,7 +94,7 @@ impl LockClient {
                 self.held.remove(name);
                 call.ok(());
             }
-            // What nobody answered when it was asked for was not granted, or not yet.
+            // An earlier indeterminate registration has not taken effect, or not yet.
             Err(RegistryError::NotRegistered { .. } | RegistryError::Changed { .. }) => {
                 self.held.remove(name);
                 call.failed();
@@ -108,7 +108,8 @@ fn names() -> Vec<Label> {
     (0..NAMES).map(|name| format!("n{name}").into()).collect()
 }
 
-/// What this node held before it crashed may go from here on.
+/// Records that names held by earlier incarnations of this node may be released at any
+/// later time.
 fn record_releases(runtime: &SimRuntime) {
     let (recorder, node) = (HistoryRecorder::of_node(runtime, HISTORY), runtime.node());
     for before in 1..runtime.incarnation().0 {
@@ -144,7 +145,7 @@ async fn play(context: Context<SimRuntime>, registry: Registry<SimRuntime>) {
     }
 }
 
-/// The scenario.
+/// Builds the scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "registry_consistent",
@@ -181,7 +182,7 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     Handles::offer(runtime, raft);
     Handles::offer(runtime, registry.clone());
     record_releases(runtime);
-    // It has no session before a majority is there.
+    // The session cannot start until a quorum is available.
     let backend = backend.ok_or("it was made")?;
     let session = || backend.child_spec("session", store.clone());
     while let Err(error) = top.start_child(session()).await {
@@ -200,7 +201,7 @@ async fn settle(world: World) -> Result<(), TestError> {
     Ok(())
 }
 
-/// Whether a registry asks its store, and is answered.
+/// Returns whether the registry can complete a write to its store.
 async fn answers(node: NodeId, registry: Registry<SimRuntime>) -> bool {
     let value = i64::from(node.0);
     registry.put_meta("settled", value).await.is_ok()

@@ -1,4 +1,4 @@
-//! Several nodes share a registry, and links between them come and go all the time.
+//! A replicated registry over flapping network links.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::draw::Draw;
 use crate::fault_profiles;
 use crate::registry::{Open, RegistryScenario, replicated};
 
-/// The scenario.
+/// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_flapping",
     story: "links flap and lose messages; names come, go and are disputed, and all agree in the end",

@@ -1,4 +1,4 @@
-//! Groups whose members come and go.
+//! Processes join and leave registry groups.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::draw::Draw;
 use crate::fault_profiles;
 use crate::registry::{Open, ProcessTree, RegistryScenario, VALUES, local};
 
-/// The scenario.
+/// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_groups",
     story: "players join groups, several times each, leave them and end; every join counts once",

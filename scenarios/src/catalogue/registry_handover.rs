@@ -1,4 +1,4 @@
-//! Names are handed over from a process to its successor.
+//! Names pass from a process to its restarted successor.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::draw::Draw;
 use crate::fault_profiles;
 use crate::registry::{Open, ProcessTree, RegistryScenario, VALUES, local};
 
-/// The scenario.
+/// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_handover",
     story: "children fail and are restarted; each finds its name free, and nobody its predecessor",

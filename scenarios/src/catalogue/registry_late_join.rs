@@ -1,4 +1,4 @@
-//! A node joins late, with names that the others have given away long ago.
+//! A node joins late, holding names that other nodes registered earlier.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::draw::Draw;
 use crate::fault_profiles;
 use crate::registry::{Open, ProcessTree, RegistryScenario, replicated};
 
-/// The scenario.
+/// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_late_join",
     story: "a node joins late, sees everything, and loses what it gave away before it knew",

@@ -1,4 +1,4 @@
-//! All players of a node end at once, with everything that they hold.
+//! All clients of a node exit at once while they hold names.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::draw::Draw;
 use crate::fault_profiles;
 use crate::registry::{Open, ProcessTree, RegistryScenario, VALUES, local};
 
-/// The scenario.
+/// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_mass_death",
     story: "players hold many names and all end at once; nothing of them is left",
@@ -29,7 +29,8 @@ fn tree(seed: u64) -> ProcessTree {
     }
 }
 
-/// Several rounds: names are taken, then everybody falls.
+/// Generates several rounds in which the clients register names and are then all
+/// terminated.
 fn draw(plan: &mut Plan) {
     let mut draw = Draw::new(plan.seed, "mass death");
     let rounds = draw.between(1, 4);

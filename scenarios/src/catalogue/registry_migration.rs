@@ -1,4 +1,4 @@
-//! The backend is changed while players use the registry.
+//! The registry backend is switched under load.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::draw::Draw;
 use crate::fault_profiles;
 use crate::registry::{Open, ProcessTree, RegistryScenario, VALUES, local};
 
-/// The scenario.
+/// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_migration",
     story: "the backend changes under load; no registration is lost, and no watcher notices",

@@ -1,5 +1,5 @@
-//! Nodes move their registries into a store that they share, and out again, while names
-//! are given away.
+//! Nodes migrate their registries into and out of a shared store while names are being
+//! registered.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::draw::Draw;
 use crate::fault_profiles;
 use crate::registry::{Open, RegistryScenario, VALUES, sometimes_over_a_store};
 
-/// The scenario.
+/// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_moving",
     story: "nodes move their names into a replicated store and out again; nobody who lives loses one",

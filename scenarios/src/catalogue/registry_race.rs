@@ -1,4 +1,4 @@
-//! Players of one node race for the same names, and change and lose them.
+//! Clients on one node race to register the same names, and update and lose them.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::draw::Draw;
 use crate::fault_profiles;
 use crate::registry::{Open, ProcessTree, RegistryScenario, VALUES, local};
 
-/// The scenario.
+/// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_race",
     story: "players race for a few names; each has one holder, and every loser learns whom",

@@ -1,4 +1,5 @@
-//! Players reach each other by name, and the backend below them is replaced when it fails.
+//! Clients send messages by name, and the registry backend is replaced when it becomes
+//! unhealthy.
 
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use crate::draw::Draw;
 use crate::fault_profiles;
 use crate::registry::{Open, ProcessTree, RegistryScenario, VALUES, monitored};
 
-/// The scenario.
+/// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_services",
     story: "players send by name, tell groups and lock names; a monitor replaces an ill backend",

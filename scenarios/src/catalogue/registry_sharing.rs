@@ -1,4 +1,4 @@
-//! Nodes begin to share their registries and stop again, while names are given away.
+//! Nodes switch between local and replicated registries while names are being registered.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::draw::Draw;
 use crate::fault_profiles;
 use crate::registry::{Open, RegistryScenario, VALUES, sometimes_shared};
 
-/// The scenario.
+/// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_sharing",
     story: "nodes switch to a shared registry and back to one of their own; in the end all share",

@@ -1,4 +1,4 @@
-//! Several nodes share a registry, and lose sight of each other for a while.
+//! A replicated registry under temporary network partitions.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use crate::draw::Draw;
 use crate::registry::{Open, ProcessTree, RegistryScenario, VALUES, replicated};
 
-/// The scenario.
+/// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_split",
     story: "nodes split in two or three, or one way, give names away twice, and agree again",
@@ -30,7 +30,7 @@ pub(super) fn tree(seed: u64) -> ProcessTree {
     }
 }
 
-/// What players do in a scenario that several nodes share.
+/// Generates the client workload for scenarios with a replicated registry.
 pub(super) fn load(plan: &mut Plan) {
     let mut draw = Draw::new(plan.seed, "load");
     let count = draw.between(8, 40);
@@ -55,7 +55,7 @@ fn draw(plan: &mut Plan) {
     }
 }
 
-/// The nodes in up to three groups that do not hear each other.
+/// Returns episodes that partition the nodes into two or three groups.
 pub(super) fn split(plan: &Plan, draw: &mut Draw, at: Duration, length: Duration) -> Vec<Episode> {
     let mut groups = vec![Vec::new(); draw.between(2, 3) as usize];
     let last = groups.len() as u64 - 1;

@@ -1,4 +1,4 @@
-//! A split heals, and while the nodes find out who keeps a name, one of them crashes.
+//! A partition heals, and a node crashes while name conflicts are being resolved.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use super::registry_split::{load, split, tree};
 use crate::draw::Draw;
 use crate::registry::{Open, RegistryScenario, replicated};
 
-/// The scenario.
+/// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_winner_crash",
     story: "a node crashes while a split heals, perhaps the one whose process won",
@@ -27,7 +27,7 @@ fn draw(plan: &mut Plan) {
     let at = Duration::from_millis(draw.between(500, 2_500));
     let length = Duration::from_millis(draw.between(300, 3_000));
     plan.episodes = split(plan, &mut draw, at, length);
-    // Everybody asks for the same names on both sides.
+    // Clients on both sides of the partition register the same names.
     if let Some(operation) = plan.operations.first().cloned() {
         for _ in 0..draw.between(1, 4) {
             let mut rush = operation.clone();

@@ -1,4 +1,4 @@
-//! A child whose start fails again and again: its supervisor keeps answering.
+//! A child repeatedly fails to start, and its supervisor must stay responsive.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,7 +15,7 @@ use crate::panics;
 use crate::workers::{Command, StopBehavior, Workers, run_worker, start_top};
 use crate::{fault_profiles, settle};
 
-/// How many of the next starts fail, per node.
+/// Number of upcoming starts that fail, per node.
 #[derive(Default)]
 struct Stubbornness(Mutex<BTreeMap<NodeId, Arc<AtomicU64>>>);
 
@@ -26,7 +26,7 @@ impl Stubbornness {
     }
 }
 
-/// A start that fails as often as it was told to, each time in another way.
+/// Runs a worker whose start fails the configured number of times, in varying ways.
 async fn stubborn(context: Context<SimRuntime>) -> ExitReason {
     let left = context
         .runtime()
@@ -43,15 +43,15 @@ async fn stubborn(context: Context<SimRuntime>) -> ExitReason {
             0 => panic!("told not to start"),
             1 => return ExitReason::failed("told not to start"),
             2 => return ExitReason::Normal,
-            // Never acknowledges: the supervisor gives up waiting.
+            // Never acknowledges its start, so the supervisor times out.
             _ => std::future::pending::<()>().await,
         }
     }
     run_worker(context, "stubborn".into(), StopBehavior::IMMEDIATE).await
 }
 
-/// Fails if the group's supervisor does not answer in time. One that has just ended
-/// by its limit has no answer to give, which is another matter.
+/// Fails if a call to the group's supervisor times out. Other errors are accepted, because
+/// the supervisor may just have exceeded its restart limit and exited.
 async fn answers(world: &World, node: NodeId) -> Result<(), String> {
     let Some(group) = settle::group(world, node, "group").await else {
         return Ok(());
@@ -64,7 +64,7 @@ async fn answers(world: &World, node: NodeId) -> Result<(), String> {
     }
 }
 
-/// The scenario.
+/// Builds the scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "restart_loop",
@@ -82,13 +82,13 @@ fn plan(plan: &mut Plan) {
     plan.topology.nodes = 1;
     let count = draw.between(1, 6);
     plan.operations = draw.operations(count, Duration::from_secs(8), 1, &["trip"], 12);
-    // A node that stands still or is gone cannot answer: clocks only.
+    // Clock faults only: a paused or crashed node cannot respond.
     plan.episodes = fault_profiles::of_clocks(plan);
 }
 
 async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
     let mut draw = Draw::new(plan.seed, "shape");
-    // What a crashed node was told does not outlive it.
+    // Injected start failures do not survive a node crash.
     let runtime = node.runtime();
     runtime
         .board::<Stubbornness>()
@@ -130,7 +130,7 @@ async fn drive(world: World) -> Result<(), TestError> {
         let refusals = world.board::<Stubbornness>().of(operation.node);
         refusals.store(operation.value, Ordering::Relaxed);
         workers.send(operation.node, "stubborn", Command::Panic);
-        // Administrative calls are answered in the middle of the loop.
+        // Management calls must complete during the restart loop.
         for _ in 0..3 {
             world.sleep(Duration::from_millis(60)).await;
             answers(&world, operation.node).await?;

@@ -1,5 +1,5 @@
-//! All nodes are restarted in turn, again and again, while everybody goes on: some are
-//! stopped in an orderly way and hand their lead over, some crash.
+//! Repeated rolling restarts of all nodes under load. Some nodes transfer leadership and
+//! shut down gracefully; others crash.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,34 +24,34 @@ use crate::panics;
 use crate::settle::{in_time, safety_ends};
 use crate::store::{ClientBehavior, HISTORY, Registers, client};
 
-/// How long it goes on.
+/// Duration of the workload.
 const LENGTH: Duration = Duration::from_secs(15);
 
-/// When the first node goes.
+/// Time of the first restart.
 const FIRST: Duration = Duration::from_secs(2);
 
-/// How much time a node has to stop before it is gone.
+/// Grace period in which a node can shut down before it is killed.
 const NOTICE: Duration = Duration::from_millis(700);
 
-/// How long a node may take to hand its lead over.
+/// Timeout of a leadership transfer.
 const HANDING: Duration = Duration::from_millis(300);
 
-/// For how long no write may be confirmed: an election, and what is asked once more.
+/// Longest allowed interval without an acknowledged write: one election plus one retry.
 const GAP: Duration = Duration::from_millis(1_500);
 
-/// What a node does before it goes, in the words of plans.
+/// The plan action that shuts a node down gracefully.
 const RETIRE: &str = "retire";
 
-/// Who restarts the nodes.
+/// The behaviour of the operator that restarts the nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Operator {
-    /// Waits until a node is back before the next one goes.
+    /// Waits until a node is back before restarting the next one.
     Patient,
-    /// Waits for a while, and takes the node for being back.
+    /// Waits for a fixed time and assumes that the node is back.
     Hasty,
 }
 
-/// Adds the restarts, one after the other.
+/// Adds the sequence of restarts to the plan.
 fn restarts(plan: &mut Plan, operator: Operator) {
     let mut draw = Draw::new(plan.seed, "restarts");
     let first = draw.between(0, u64::from(NODES) - 1) as u32;
@@ -85,7 +85,7 @@ fn restarts(plan: &mut Plan, operator: Operator) {
         at = next;
     }
 }
-/// Lets a node hand its lead over, if it leads, and stops it.
+/// Transfers leadership away from a node if it is the leader, then stops the node.
 async fn retire(world: &World, node: NodeId) {
     let parts = Handles::<RaftStore<SimRuntime>>::present(world);
     let part = parts.iter().find(|(other, _)| *other == node);
@@ -98,7 +98,7 @@ async fn retire(world: &World, node: NodeId) {
             .status()
             .is_some_and(|status| status.leader == Some(node))
     {
-        // If that fails, the others elect somebody when it has gone.
+        // If the transfer fails, the remaining nodes elect a leader after this one stops.
         drop(in_time(world, HANDING * 2, part.transfer_lead(heir, HANDING)).await);
     }
     if let Some(node) = world.node(node) {
@@ -106,18 +106,18 @@ async fn retire(world: &World, node: NodeId) {
     }
 }
 
-/// Whether the store takes something, and a lock can be had.
+/// Returns whether a session can be opened and a lock acquired.
 async fn all_is_well(coordinator: Coordinator<SimRuntime>) -> bool {
     let Ok(session) = coordinator.session(SessionOptions::ttl(LAST)).await else {
         return false;
     };
     let had = Mutex::new(&session, "last").lock(LAST).await.is_ok();
-    // Unconfirmed: the run is over.
+    // The result is ignored because the run is over.
     drop(session.close().await);
     had
 }
 
-/// The scenario.
+/// Builds the scenario.
 pub(crate) fn scenario(
     name: &'static str,
     story: &'static str,

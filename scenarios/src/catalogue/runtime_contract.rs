@@ -1,4 +1,4 @@
-//! The contract of runtimes, one case a seed, with and without the faults that it allows.
+//! The runtime contract, one case per seed, with and without the faults that it permits.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -11,10 +11,10 @@ use steadfast_sim::{Scenario, SimRuntime, World};
 
 use crate::panics;
 
-/// How often a case may crash one node.
+/// Maximum number of times that a case may crash one node.
 const CRASHES_MAX: u32 = 8;
 
-/// How long a crashed node is down.
+/// Downtime of a crashed node.
 const DOWN: Duration = Duration::from_millis(20);
 
 struct SimHarness(World);
@@ -23,7 +23,7 @@ fn note(node: NodeId) -> String {
     format!("crash {node}")
 }
 
-/// The crashes that a case may ask for.
+/// Returns the crash episodes that a case can trigger.
 fn crashes() -> impl Iterator<Item = Episode> {
     let every = NODES
         .into_iter()
@@ -39,7 +39,7 @@ fn crashes() -> impl Iterator<Item = Episode> {
     })
 }
 
-/// Everything that the promises allow a runtime to do.
+/// Returns episodes for all faults that the contract permits.
 fn liberties() -> impl Iterator<Item = Episode> {
     let faults = [
         Fault::Drop { probability: 0.2 },
@@ -84,7 +84,7 @@ impl Harness for SimHarness {
     }
 }
 
-/// The scenario.
+/// Builds the scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "runtime_contract",
@@ -103,7 +103,7 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
         let cases = cases::<SimHarness>();
         let case = &cases[(world.plan().seed / 2 % cases.len() as u64) as usize];
         let verdict = case.run(Arc::new(SimHarness(world.clone()))).await;
-        // The tasks of the case are aborted by now, and end when they are polled next.
+        // The case's tasks have been aborted and exit at their next poll.
         world.sleep(Duration::from_millis(1)).await;
         verdict.map_err(|broken| format!("{}: {} But: {broken}", case.id(), case.claim()).into())
     })
@@ -116,7 +116,7 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
 mod tests {
     use super::*;
 
-    /// How many schedules each case meets.
+    /// Number of schedules per case.
     const SCHEDULES: u64 = 10;
 
     #[test]

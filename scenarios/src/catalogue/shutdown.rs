@@ -1,4 +1,4 @@
-//! Whole groups are stopped and started again while their children fail.
+//! Supervision groups are stopped and restarted while their children fail.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ fn actor(group: &str, index: u64) -> Label {
     format!("{group}{index}").into()
 }
 
-/// A group whose children say goodbye in every way there is.
+/// Returns a group whose children have random shutdown policies and stop behaviours.
 fn group(seed: u64, name: &'static str) -> SupervisorSpec<SimRuntime> {
     let mut draw = Draw::new(seed, name);
     let strategy = draw.one_of(&[
@@ -56,19 +56,19 @@ fn group(seed: u64, name: &'static str) -> SupervisorSpec<SimRuntime> {
     group
 }
 
-/// Stops a group and starts it again. Only an answer that never comes is wrong:
-/// everything else is a race that the caller can see.
+/// Stops and restarts a group. Only a timeout is a failure: any other error is a race that
+/// is visible to the caller.
 async fn cycle(leader: &SupervisorRef<SimRuntime>, group: &str) -> Result<(), String> {
     if let Err(TerminateChildError::Call(error @ SupervisorCallError::TimedOut { .. })) =
         leader.terminate_child(group).await
     {
         return Err(format!("stopping {group} was not answered: {error}"));
     }
-    // Someone else may have started it meanwhile; the settling looks at the result.
+    // The group may already have been restarted. The settle phase checks the final state.
     drop(leader.restart_child(group).await);
     Ok(())
 }
-/// The scenario.
+/// Builds the scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "shutdown_under_load",
@@ -117,8 +117,8 @@ async fn drive(world: World) -> Result<(), TestError> {
 }
 
 async fn settle(world: World) -> Result<(), TestError> {
-    // The workload may have been cut off between stopping a group and starting
-    // it again. A group that runs refuses, which is as good.
+    // The workload may have been cancelled between stopping a group and restarting it.
+    // Restarting a running group returns a harmless error.
     for node in world.core() {
         let Some(leader) = world.board::<Workers>().supervisor(node) else {
             continue;

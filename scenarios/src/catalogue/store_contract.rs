@@ -1,4 +1,4 @@
-//! The contract of engines, one case a seed: in memory, over Raft and over etcd.
+//! The store engine contract, one case per seed, for the in-memory, Raft and etcd engines.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::panics;
 
 const NODE: NodeId = NodeId(1);
 
-/// Where the member of etcd listens, and where its answers come in.
+/// The port of the etcd member, and the port on which its responses arrive.
 const MEMBER: Port = Port(2_379);
 const ANSWERS: Port = Port(2_378);
 
@@ -107,7 +107,7 @@ impl Harness for StoreHarness {
     }
 }
 
-/// The scenario.
+/// Builds the scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "store_contract",
@@ -141,7 +141,7 @@ async fn drive(world: World) -> Result<(), TestError> {
 mod tests {
     use super::*;
 
-    /// How many schedules each case meets.
+    /// Number of schedules per case.
     const SCHEDULES: usize = 5;
 
     #[test]

@@ -1,5 +1,5 @@
-//! Nodes join a replicated store, decide in it and leave it, the leader too, while clients
-//! write, nodes crash and links are cut.
+//! Raft membership changes: nodes join, become voters and leave (including the leader)
+//! while clients write, nodes crash and the network is partitioned.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,30 +20,30 @@ use crate::panics;
 use crate::settle::{in_time, safety_ends};
 use crate::store::{CHANGES, ClientBehavior, ClusterAdmin, HISTORY, Registers, client};
 
-/// How many nodes there are, and how many of them decide at first.
+/// Total number of nodes, and number of initial voters.
 const NODES: u32 = 5;
 const FIRST: u32 = 3;
 
-/// How long a client waits for the store.
+/// Client request timeout.
 const LIMIT: Duration = Duration::from_secs(1);
 
-/// When the last fault is over: who decides by then may be anybody, so that all nodes are
-/// needed for the store to work.
+/// Time by which all faults end. Any node may be a voter by then, so all nodes must be up
+/// for the store to be available.
 const CALM: Duration = Duration::from_millis(9_500);
 
-/// For how long a removed node could disturb the others: several elections.
+/// Time to watch for disruption by a removed node: several election timeouts.
 const PEACE: Duration = Duration::from_secs(3);
 
-/// How a node that joins is started.
+/// The configuration of a joining node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Newcomer {
-    /// It joins the others, and votes if a voter is missing.
+    /// Joins the existing cluster, and becomes a voter if one is missing.
     Joins,
-    /// It is told that it decides, and begins a store of its own.
+    /// Is configured as the only voter, and bootstraps a separate cluster.
     Begins,
 }
 
-/// An episode that is over when everything must be.
+/// Truncates an episode so that it ends by [`CALM`].
 fn over_in_time(mut episode: Episode) -> Option<Episode> {
     let Start::At(at) = episode.start else {
         return None;
@@ -53,7 +53,7 @@ fn over_in_time(mut episode: Episode) -> Option<Episode> {
     Some(episode)
 }
 
-/// How the store of a node is started.
+/// Returns the Raft options for a node.
 fn options(node: NodeId, newcomer: Newcomer) -> RaftOptions {
     match newcomer {
         _ if node.0 <= FIRST => RaftOptions::new((1..=FIRST).map(NodeId)),
@@ -62,7 +62,8 @@ fn options(node: NodeId, newcomer: Newcomer) -> RaftOptions {
     }
 }
 
-/// Waits until the rest decides without a node, and works; then it must not be disturbed.
+/// Removes a node, waits until the remaining cluster is available, and checks that its term
+/// then stays the same.
 async fn a_removed_node_disturbs_nobody(world: &World) -> Result<(), TestError> {
     let admin = ClusterAdmin::new(world);
     let leader = loop {
@@ -93,7 +94,7 @@ async fn a_removed_node_disturbs_nobody(world: &World) -> Result<(), TestError> 
     }
 }
 
-/// Removes a node, asked for at one node after the other until it is certain.
+/// Removes a node, retrying on each node in turn until the removal is confirmed.
 async fn remove(world: &World, removed: NodeId) {
     for turn in 0_usize.. {
         let parts = Handles::<RaftStore<SimRuntime>>::present(world);
@@ -108,7 +109,7 @@ async fn remove(world: &World, removed: NodeId) {
     }
 }
 
-/// Waits until the store works, led by one of these; answers the term.
+/// Waits until one of `voters` is the leader and a write succeeds. Returns the term.
 async fn works(world: &World, voters: &BTreeSet<NodeId>) -> u64 {
     loop {
         if let Some((leader, part, status)) = ClusterAdmin::new(world).leader()
@@ -124,7 +125,7 @@ async fn works(world: &World, voters: &BTreeSet<NodeId>) -> u64 {
     }
 }
 
-/// The scenario.
+/// Builds the scenario.
 pub(crate) fn scenario(
     name: &'static str,
     story: &'static str,
@@ -151,7 +152,7 @@ fn plan(plan: &mut Plan) {
 }
 
 async fn boot(node: Node<SimRuntime>, newcomer: Newcomer) -> Result<(), TestError> {
-    // A short history and a short log: snapshots are made and sent.
+    // Keep the history and the log short, so that snapshots are created and sent.
     let options = options(node.runtime().node(), newcomer)
         .limits(Limits::default().history_len_max(150))
         .snapshot_after(60, 20);

@@ -1,5 +1,5 @@
-//! Clients use everything that a store offers, with limits that they reach, and a plain model
-//! judges every answer.
+//! Clients exercise the whole store API up to its limits, and every response is checked
+//! against a reference model.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,22 +21,22 @@ use crate::store::{
 };
 use crate::workers::Workers;
 
-/// How many nodes replicate a store; one that is alone has it in memory.
+/// Number of replicas. Single-node runs use the in-memory store.
 const NODES: u32 = 3;
 
-/// How long a client waits for the store.
+/// Client request timeout.
 const LIMIT: Duration = Duration::from_millis(800);
 
-/// After how long a node that could not start is started again.
+/// Delay before a failed node start is retried.
 const AGAIN: Duration = Duration::from_millis(100);
 
-/// How many watches a store in memory has at a time: those of clients, and one of everything.
+/// Watch limit of the in-memory store: the clients' watches plus one on all keys.
 const WATCHES: usize = 3;
 
-/// How much faster or slower a clock may run: the model knows how long leases last.
+/// Maximum clock drift. It is bounded because the model checks lease durations.
 const DRIFT_PPM_MAX: i64 = 40_000;
 
-/// The scenario.
+/// Builds the scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "store_operations",
@@ -117,7 +117,7 @@ async fn start(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
 }
 
 async fn boot(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
-    // A node whose disk fails at its start is started again.
+    // Retry if a disk fault makes the start fail.
     while let Err(error) = start(node, plan).await {
         node.runtime().note(error.to_string());
         node.runtime().sleep(AGAIN).await;
@@ -125,7 +125,7 @@ async fn boot(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
     Ok(())
 }
 
-/// Ends the process of a store now and then: its supervisor starts it again.
+/// Occasionally restarts or kills the store process; its supervisor starts it again.
 async fn drive(world: World) -> Result<(), TestError> {
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
@@ -135,7 +135,7 @@ async fn drive(world: World) -> Result<(), TestError> {
         };
         world.note(RESTARTS);
         if operation.value == 0 {
-            // As an operator would.
+            // Restart it as an operator would.
             drop(in_time(&world, LIMIT, top.restart_child("store")).await);
         } else if let Some(Ok(child)) = in_time(&world, LIMIT, top.which_child("store")).await
             && let (Some(process), Some(node)) = (child.process, world.node(node))

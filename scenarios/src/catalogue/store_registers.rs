@@ -1,5 +1,5 @@
-//! Clients of a store that is replicated over three nodes, asked on their own node or as
-//! an etcd cluster, under everything that does not take a disk away.
+//! Register workload on a store replicated over three nodes, accessed either through the
+//! local replica or as an etcd cluster, under all faults except disk loss.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,37 +22,38 @@ use crate::store::{
     BrokenWire, ClientBehavior, Followers, HISTORY, Registers, WireBug, client, follow,
 };
 
-/// How many nodes decide, unless a plan has more.
+/// Number of voters, unless the plan has more nodes.
 const NODES: u32 = 3;
 
-/// How long a client waits for the store.
+/// Client request timeout.
 const LIMIT: Duration = Duration::from_secs(1);
 
-/// After how long a node that could not start is started again.
+/// Delay before a failed node start is retried.
 const AGAIN: Duration = Duration::from_millis(100);
 
-/// Whether a store takes something and still has it.
+/// Returns whether a write and a subsequent read succeed.
 async fn keeps_what_is_put(node: NodeId, store: Store) -> bool {
     store.put("settled", node.to_string()).await.is_ok() && store.get("settled").await.is_ok()
 }
 
-/// Where members listen, and where their answers come in.
+/// The port of the etcd members, and the port on which their responses arrive.
 const MEMBER: Port = Port(2_379);
 const ANSWERS: Port = Port(2_378);
 
-/// How clients come by the store.
+/// The way in which clients access the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Way {
-    /// Their own node's part of it is asked.
+    /// Through the replica on the client's node.
     Embedded,
-    /// The same, but each node decides alone.
+    /// Like `Embedded`, but each node is the only voter of its own cluster.
     Alone,
-    /// Its parts are members of an etcd cluster, any of which is asked, perhaps by a wire
-    /// with a bug.
+    /// Through any member of an etcd cluster formed by the replicas, optionally over a
+    /// transport with a planted bug.
     Etcd(Option<WireBug>),
 }
 
-/// What a node's clients ask, and its member, if it is one of a cluster.
+/// Returns the store handle for a node's clients and, in etcd mode, the child spec of its
+/// member.
 fn asked(
     node: &Node<SimRuntime>,
     nodes: u32,
@@ -74,7 +75,7 @@ fn asked(
     Ok((store, Some(member)))
 }
 
-/// Starts a node's part of the store, and its clients.
+/// Starts a node's replica and its clients.
 async fn start(
     node: &Node<SimRuntime>,
     nodes: u32,
@@ -85,7 +86,7 @@ async fn start(
         Way::Embedded | Way::Etcd(_) => (1..=nodes).map(NodeId).collect(),
         Way::Alone => vec![node.runtime().node()],
     };
-    // A short history and a short log: snapshots are made and sent.
+    // Keep the history and the log short, so that snapshots are created and sent.
     let options = RaftOptions::new(voters)
         .limits(Limits::default().history_len_max(150))
         .snapshot_after(60, 20);
@@ -115,7 +116,7 @@ async fn start(
     Ok(())
 }
 
-/// The scenario.
+/// Builds the scenario.
 pub(crate) fn scenario(
     name: &'static str,
     story: &'static str,
@@ -144,7 +145,7 @@ async fn boot(
     behavior: ClientBehavior,
     way: Way,
 ) -> Result<(), TestError> {
-    // A node whose disk fails at its start is started again.
+    // Retry if a disk fault makes the start fail.
     while let Err(error) = start(&node, nodes, behavior, way).await {
         node.runtime().note(error.to_string());
         node.runtime().sleep(AGAIN).await;

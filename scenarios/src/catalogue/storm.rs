@@ -1,5 +1,5 @@
-//! Crash storms: children fail at random under each strategy, sometimes faster
-//! than their supervisor's limit allows.
+//! Crash storms: children fail at random under each restart strategy, sometimes exceeding
+//! their supervisor's restart intensity.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::panics;
 use crate::settle;
 use crate::workers::{Command, StopBehavior, Workers, run_worker, start_top};
 
-/// The shape of the group, drawn from the seed apart from the operations.
+/// The parameters of the group, generated from the seed independently of the operations.
 struct Shape {
     children: u64,
     intensity: u32,
@@ -52,7 +52,7 @@ fn child(seed: u64, index: u64) -> ChildSpec<SimRuntime> {
             draw.time(Duration::from_millis(50), Duration::from_millis(600)),
         ),
     };
-    // Settling waits for all of them, so none is temporary.
+    // No child is temporary, because the settle phase waits for all children to run.
     let restart = draw.one_of(&[Restart::Permanent, Restart::Permanent, Restart::Transient]);
     let acknowledged = draw.chance(0.5);
     let spec = ChildSpec::worker(name.clone(), move |context| {
@@ -68,7 +68,7 @@ fn child(seed: u64, index: u64) -> ChildSpec<SimRuntime> {
     }
 }
 
-/// The scenario for each strategy.
+/// Returns one scenario per restart strategy.
 pub(super) fn scenarios() -> [Arc<dyn Scenario>; 3] {
     [
         scenario(
@@ -127,7 +127,7 @@ async fn boot(
     for index in 0..shape.children {
         group = group.child(child(plan.seed, index));
     }
-    // The group may use up its limit and be restarted as a whole.
+    // The group may exceed its restart intensity and be restarted as a whole.
     let top = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(10_000, Duration::from_secs(1))
         .child(ChildSpec::supervisor("group", group));

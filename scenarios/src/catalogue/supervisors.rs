@@ -1,5 +1,5 @@
-//! Everything that can be asked of supervisors, while their children fail, start slowly, or
-//! decline to start. Specs and answers are noted, and checked against what happens.
+//! Exercises the whole supervisor API while children fail, start slowly or decline to
+//! start. Specs and responses are recorded as notes and checked against the trace.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -31,19 +31,19 @@ use crate::workers::{
 const GROUP: &str = "group";
 const POOL: &str = "pool";
 const NEST: &str = "nest";
-/// Children that the group begins with, and those that callers add.
+/// The group's initial children, followed by those that callers add.
 const CHILDREN: [&str; 8] = ["a", "b", "c", "d", "e", "x", "y", "z"];
 const FIRST: usize = 5;
-/// How long a child may take to acknowledge its start.
+/// Timeout for a child's start acknowledgement.
 const START_LIMIT: Duration = Duration::from_millis(300);
-/// How long a question may take: questions are answered at once.
+/// Timeout of a query. Supervisors respond to queries immediately.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// What children do wrong; nothing once the run is to come to rest.
+/// Set in the settle phase to stop children from misbehaving at start.
 #[derive(Default)]
 struct Calm(AtomicBool);
 
-/// A child as the seed draws it.
+/// A child configuration generated from the seed.
 #[derive(Clone)]
 struct Child {
     id: &'static str,
@@ -66,7 +66,7 @@ fn backoff_rules(backoff: Backoff) -> BackoffRules {
     }
 }
 
-/// The group as the seed draws it.
+/// A group configuration generated from the seed.
 struct Group {
     flags: SupervisorFlags,
     children: Vec<Child>,
@@ -101,7 +101,7 @@ impl Group {
         flags.auto_shutdown = auto_shutdown;
         flags.backoff = draw.chance(0.4).then(|| backoff(&mut draw));
         flags.stop_when_all_ended = draw.chance(0.2);
-        // Only where all can end is there a last one.
+        // The last child can exit only if no child is permanent.
         let may_end = flags.stop_when_all_ended || draw.chance(0.2);
         let children = CHILDREN.iter().enumerate();
         let children = children
@@ -175,7 +175,7 @@ fn with_flags(flags: SupervisorFlags) -> SupervisorSpec<SimRuntime> {
     spec
 }
 
-/// A child that does what it is told and nothing else.
+/// Returns a child that only executes the commands sent to it.
 fn worker(id: &'static str) -> ChildSpec<SimRuntime> {
     ChildSpec::worker(id, move |context| {
         run_worker(context, id.into(), StopBehavior::IMMEDIATE)
@@ -248,7 +248,7 @@ impl Child {
     }
 }
 
-/// Starts well, slowly, or not at all, and then does what it is told.
+/// Runs a child that starts normally, slowly or not at all, and then executes commands.
 async fn begin(
     context: Context<SimRuntime>,
     id: &'static str,
@@ -261,7 +261,7 @@ async fn begin(
         match draw.below(20) {
             0 => return ExitReason::failed("told not to start"),
             1 => return context.ignore(),
-            // Never says that it is ready.
+            // Never acknowledges its start.
             2 => return context.exit_requested().await,
             3..6 => context.sleep(Duration::from_millis(draw.below(250))).await,
             19 => ask_supervisor(&context).await,
@@ -276,7 +276,7 @@ async fn begin(
     reason
 }
 
-/// The scenario.
+/// Builds the scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "supervisors",
@@ -377,14 +377,14 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
         .intensity(10_000, Duration::from_secs(1))
         .child(ChildSpec::supervisor(GROUP, group.spec()))
         .child(ChildSpec::dynamic_supervisor(POOL, spec));
-    // A child that does not start fails the start of all.
+    // If one child fails to start, the whole tree fails to start.
     while start_top(&node, top.clone()).await.is_err() {
         node.runtime().sleep(Duration::from_millis(50)).await;
     }
     Ok(())
 }
 
-/// Callers, each of which waits for its answers.
+/// Number of concurrent callers. Each makes one call at a time.
 const CALLERS: usize = 3;
 
 async fn drive(world: World) -> Result<(), TestError> {
@@ -440,7 +440,7 @@ async fn call_group(
     operation: &Operation,
 ) {
     let value = operation.value;
-    // What changes something may have to wait for children that stop slowly.
+    // Mutating calls may have to wait for children that stop slowly.
     let limit = match value % 7 {
         0 => Duration::from_millis(40),
         _ => Duration::from_secs(30),
@@ -494,7 +494,7 @@ async fn call_group(
     }
 }
 
-/// Other settings for the group, some of them wrong.
+/// Returns modified flags for the group, and whether they are invalid.
 fn changed(group: &Group, value: u64) -> (SupervisorFlags, bool) {
     let mut flags = group.flags;
     let strategies = [
@@ -569,7 +569,8 @@ async fn call_pool(
     }
 }
 
-/// Works for a while and ends in one way or another.
+/// Runs a job that succeeds, fails, panics, hangs or declines to start, depending on
+/// `fate`.
 async fn work(context: Context<SimRuntime>, fate: u64) -> ExitReason {
     if fate == 3 {
         return context.ignore();
@@ -586,7 +587,7 @@ async fn work(context: Context<SimRuntime>, fate: u64) -> ExitReason {
 async fn settle(world: World) -> Result<(), TestError> {
     world.board::<Calm>().0.store(true, Ordering::Relaxed);
     let client = SupervisorClient::new(&world, PATIENCE);
-    // Long enough for every restart that waits.
+    // Long enough for all delayed restarts.
     world.sleep(Duration::from_secs(2)).await;
     for node in world.core() {
         let Some(top) = world.board::<Workers>().supervisor(node) else {
@@ -599,7 +600,8 @@ async fn settle(world: World) -> Result<(), TestError> {
     Ok(())
 }
 
-/// Whether the tree shows what its supervisors say. Children may still fail meanwhile.
+/// Returns whether the tree snapshot matches the supervisor's list of children. Returns
+/// `false` if the tree changed during the comparison, because children may still fail.
 async fn is_shown(
     client: SupervisorClient<'_>,
     top: &SupervisorRef<SimRuntime>,

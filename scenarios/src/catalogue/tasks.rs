@@ -1,5 +1,5 @@
-//! Tasks that panic, hang, are waited for, given up and forgotten. What a task returns, and how
-//! it fails, is known beforehand and compared.
+//! Tasks panic, hang, and are awaited, cancelled and dropped. The outcome of each task is
+//! known in advance and compared with the actual result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,20 +22,20 @@ use crate::fault_profiles;
 use crate::panics;
 use crate::workers::{Workers, start_top};
 
-/// How many tasks there may be at once.
+/// Maximum number of concurrent tasks.
 const TASKS_MAX: usize = 12;
-/// How long a task of a stream may take.
+/// Timeout of each task in a stream.
 const STREAM_LIMIT: Duration = Duration::from_millis(50);
 
-/// Rounds of work that were done, over all nodes.
+/// Number of completed rounds, summed over all nodes.
 #[derive(Default)]
 struct Rounds(AtomicU64);
 
-/// How many tasks of each stream are running.
+/// Number of running tasks per stream.
 #[derive(Default)]
 struct Running(Mutex<BTreeMap<u64, usize>>);
 
-/// One running task of a stream.
+/// A guard that counts one running task of a stream.
 struct Place(Arc<Running>, u64);
 
 impl Place {
@@ -62,7 +62,7 @@ impl Drop for Place {
     }
 }
 
-/// Fails the run unless this holds.
+/// Fails the run unless `holds` is true.
 fn claim(context: &Context<SimRuntime>, holds: bool, what: &str, seen: impl FnOnce() -> String) {
     if !holds {
         context
@@ -71,12 +71,12 @@ fn claim(context: &Context<SimRuntime>, holds: bool, what: &str, seen: impl FnOn
     }
 }
 
-/// What a task does with its fate.
+/// The predetermined behaviour of a task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fate {
     Panics,
     Hangs,
-    /// Ends a while after it was asked to.
+    /// Exits some time after it receives an exit request.
     Lingers,
     Returns,
 }
@@ -90,12 +90,12 @@ fn fate_of(fate: u64) -> Fate {
     }
 }
 
-/// Whether a task with this fate ends if nobody stops it.
+/// Returns whether a task with this fate exits without being stopped.
 fn ends_by_itself(fate: u64) -> bool {
     matches!(fate_of(fate), Fate::Panics | Fate::Returns)
 }
 
-/// Does something that may go wrong, for `employer`.
+/// Runs a task on behalf of `employer`, with the behaviour that `fate` selects.
 async fn run_task(context: Context<SimRuntime>, fate: u64, employer: ProcessId) -> u64 {
     let callers = context.callers();
     claim(
@@ -122,7 +122,7 @@ struct Employer {
     context: Context<SimRuntime>,
     tasks: TaskSupervisorRef<SimRuntime>,
     draw: EntropyStream,
-    /// Linked tasks whose failures may be told by a signal.
+    /// Linked tasks whose failures may arrive as exit signals.
     linked: BTreeSet<ProcessId>,
 }
 
@@ -131,8 +131,8 @@ impl Employer {
         claim(&self.context, holds, what, seen);
     }
 
-    /// Whether a task with this fate may end so. `limit` is how long it was waited for, and
-    /// `stopped` whether it was asked to stop.
+    /// Checks that `result` is valid for a task with this fate. `stopped` is whether the
+    /// task was requested to stop.
     fn check(&self, result: &Result<Option<u64>, TaskError>, fate: u64, stopped: bool) {
         let right = match result {
             Ok(Some(value)) => *value == fate && fate_of(fate) != Fate::Panics,
@@ -143,7 +143,7 @@ impl Employer {
                     || *reason == ExitReason::Killed && stopped
             }
             Err(TaskError::TimedOut { .. }) => !stopped,
-            // The supervisor of the tasks is killed now and then.
+            // The task supervisor is killed occasionally.
             Err(_) => true,
         };
         self.claim(right, "a task ends as it must", || {
@@ -151,14 +151,14 @@ impl Employer {
         });
     }
 
-    /// Reports a failure, which is what is done with every one.
+    /// Reports the failure, if any. Every failure must be settled.
     fn settle<T>(&self, result: Result<T, TaskError>) {
         if let Err(failure) = self.context.track_failure(result) {
             failure.report(Severity::Warning);
         }
     }
 
-    /// A task that was started, unless there are too many.
+    /// Returns the started task, or `None` if the task limit was reached.
     fn started<T>(&self, started: Result<T, StartTaskError>) -> Result<Option<T>, ExitReason> {
         if let Err(StartTaskError::MaxChildren { limit }) = &started {
             let count = self.tasks.task_count();
@@ -207,7 +207,7 @@ impl Employer {
         Ok(task)
     }
 
-    /// Awaits, gives up, shuts down or forgets one task.
+    /// Awaits, polls, shuts down, kills, ignores or drops one task.
     async fn deal_with(&mut self, mut task: Task<SimRuntime, u64>, fate: u64, choice: u64) {
         let begun = self.context.runtime().now();
         let (result, stopped) = match choice % 6 {
@@ -243,7 +243,7 @@ impl Employer {
                 task.ignore();
                 (Ok(None), true)
             }
-            // A handle that is dropped leaves nothing behind.
+            // Dropping the handle must not leave the task running.
             _ => {
                 drop(task);
                 (Ok(None), true)
@@ -303,7 +303,7 @@ impl Employer {
         Ok(())
     }
 
-    /// Runs a stream of tasks and takes some of its results.
+    /// Runs a stream of tasks and consumes some of its results.
     async fn run_stream(&mut self, fate: u64) -> Result<(), ExitReason> {
         let (most, ordered) = (1 + self.draw.below(4) as usize, self.draw.chance(0.5));
         let options = StreamOptions::new(most)
@@ -352,7 +352,7 @@ impl Employer {
         Ok(())
     }
 
-    /// Takes what it was told; ends with a reason if it was asked to.
+    /// Handles pending signals. Returns the exit reason if an exit was requested.
     fn listen(&mut self) -> Option<ExitReason> {
         while let Some(signal) = self.context.try_signal() {
             let Signal::Exit {
@@ -377,7 +377,7 @@ impl Employer {
     }
 }
 
-/// Runs tasks of every kind, round after round.
+/// Runs rounds of tasks of every kind.
 async fn run_tasks(
     context: Context<SimRuntime>,
     tasks: TaskSupervisorRef<SimRuntime>,
@@ -401,7 +401,7 @@ async fn run_tasks(
         match employer.draw.below(6) {
             0 => {
                 let id = employer.context.id();
-                // Nobody stops it.
+                // Nothing stops this task, so it must exit by itself.
                 let fate = if ends_by_itself(fate) { fate } else { fate + 2 };
                 let work = move |task| async move {
                     run_task(task, fate, id).await;
@@ -424,7 +424,7 @@ async fn run_tasks(
     }
 }
 
-/// The scenario.
+/// Builds the scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "tasks",

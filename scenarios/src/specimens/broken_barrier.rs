@@ -1,4 +1,4 @@
-//! Barriers that are wrong in one way each.
+//! Barriers with one planted bug each.
 
 use std::sync::Arc;
 
@@ -15,16 +15,16 @@ use crate::coordination::{
 use crate::fault_profiles;
 use crate::settle::safety_ends;
 
-/// Which barrier is broken, and how.
+/// The kind of barrier and its bug.
 #[derive(Clone, Copy)]
 enum Broken {
-    /// One that so many enter together.
+    /// A double barrier, which a fixed number of participants enter together.
     Double(DoubleBarrierBug),
-    /// One that somebody holds while others wait.
+    /// A barrier that one client holds while others wait.
     Single(BarrierBug),
 }
 
-/// One client on each of three nodes meets the others at a broken barrier.
+/// Builds a scenario in which one client on each of three nodes uses a broken barrier.
 fn scenario(name: &'static str, story: &'static str, broken: Broken) -> Arc<dyn Scenario> {
     ScenarioBuilder::new(name, story)
         .plan(|plan| plan.episodes = fault_profiles::of_clocks(plan))

@@ -1,4 +1,4 @@
-//! Implementations of consensus that are wrong in one way each.
+//! Consensus implementations with one planted bug each.
 
 use super::specimen;
 use super::specimen::{CaughtBy, Specimen};

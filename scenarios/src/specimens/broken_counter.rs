@@ -1,4 +1,4 @@
-//! Counters that are wrong in one way each.
+//! Counters with one planted bug each.
 
 use super::specimen;
 use super::specimen::{CaughtBy, Specimen};
@@ -8,7 +8,7 @@ use crate::coordination::{CounterBug, CounterImpl};
 pub(super) fn specimens() -> Vec<Specimen> {
     let counter = |name, story, bug| {
         let implementation = CounterImpl::Broken(bug);
-        // Which of its bounds is broken depends on the sign of what was added.
+        // Which bound is violated depends on the sign of the increment.
         specimen(
             scenario(name, story, implementation),
             CaughtBy::Checker("counter_bounds"),

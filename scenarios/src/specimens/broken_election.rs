@@ -1,4 +1,4 @@
-//! Elections that are wrong in one way each.
+//! Leader elections with one planted bug each.
 
 use super::specimen;
 use super::specimen::{CaughtBy, Specimen};

@@ -1,4 +1,4 @@
-//! Clients of an etcd cluster whose engine has one bug.
+//! etcd client engines with one planted bug each.
 
 use super::specimen;
 use super::specimen::{CaughtBy, Specimen};

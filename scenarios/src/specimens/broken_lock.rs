@@ -1,4 +1,4 @@
-//! Locks that are wrong in one way each, and what they guard.
+//! Locks with one planted bug each, and a resource that ignores fencing tokens.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,14 +12,14 @@ use crate::catalogue::locks::scenario;
 use crate::coordination::{LockBug, LockClient, LockImpl, TTL};
 use crate::fault_profiles;
 
-/// Sessions that only a crash ends, in most runs.
+/// A session TTL so long that, in most runs, only a crash makes the session expire.
 const LONG: Duration = Duration::from_secs(4);
 
-/// Sessions that end when a node is away for a moment.
+/// A session TTL so short that a brief outage makes the session expire.
 const SHORT: Duration = Duration::from_millis(600);
 
-/// A scenario with a broken lock. A bug that shows when a session ends needs short sessions,
-/// long holds and faults that part nodes; the others need sessions that stay.
+/// Builds a scenario with a broken lock. A bug that appears on session expiry needs short
+/// sessions, long hold times and partitions; the other bugs need sessions that stay alive.
 fn broken(name: &'static str, story: &'static str, bug: LockBug) -> Arc<dyn Scenario> {
     let connected: fn(&Plan) -> Vec<Episode> = fault_profiles::of_connected_replicas;
     let (ttl, hold_max, faults) = match bug {
@@ -93,7 +93,7 @@ pub(super) fn specimens() -> Vec<Specimen> {
     ]
 }
 
-/// What is guarded by the right locks, and is wrong itself.
+/// Returns a specimen with correct locks and a resource that ignores fencing tokens.
 pub(super) fn unfenced() -> Specimen {
     let client = LockClient {
         implementation: LockImpl::Library,

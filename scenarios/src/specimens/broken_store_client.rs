@@ -1,5 +1,4 @@
-//! Clients of a store who take what it tells them for something else, and a store that is
-//! started wrongly.
+//! Store clients that misinterpret results, and a misconfigured store.
 
 use super::specimen;
 use super::specimen::{CaughtBy, Specimen};

@@ -1,5 +1,5 @@
-//! A supervisor written by hand, with one bug, announcing what it does as the real
-//! one would. Without a bug it passes every check.
+//! A hand-written supervisor with one planted bug. It emits the same events as the real
+//! supervisor, and passes every check if no bug is selected.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -17,31 +17,31 @@ use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError, Worl
 use crate::draw::Draw;
 use crate::workers::{Command, StopBehavior, Workers, run_worker, start_top};
 
-/// How many children it has.
+/// Number of children.
 const CHILDREN: u64 = 4;
-/// Restarts that it allows itself within [`PERIOD`].
+/// Maximum number of restarts within [`PERIOD`].
 const INTENSITY: u32 = 3;
-/// Its window.
+/// The restart intensity window.
 const PERIOD: Duration = Duration::from_secs(2);
-/// How long its children may take to stop.
+/// Shutdown timeout of the children.
 const DEADLINE: Duration = Duration::from_millis(400);
 
-/// What is wrong with it.
+/// A bug planted in the supervisor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SupervisorBug {
-    /// Of two exits that arrive together it restarts one.
+    /// Restarts only one of two children that exit simultaneously.
     LosesRestart,
-    /// It kills children before their time to stop is over.
+    /// Kills children before their shutdown timeout expires.
     Impatient,
-    /// It stops children in the order in which it started them.
+    /// Stops children in start order instead of reverse order.
     ForwardStop,
-    /// It counts restarts in buckets that are emptied at fixed times.
+    /// Counts restarts in fixed windows instead of a sliding window.
     ResettingWindow,
-    /// It handles some exits twice.
+    /// Handles some exits twice.
     SeesExitTwice,
 }
 
-/// The name of a child.
+/// Returns the name of a child.
 fn child_name(index: u64) -> Label {
     format!("child{index}").into()
 }
@@ -59,7 +59,7 @@ struct BrokenSupervisor {
     restarts: VecDeque<Timestamp>,
 }
 
-/// The body of the home-made supervisor.
+/// Runs the hand-written supervisor.
 async fn supervise(
     context: Context<SimRuntime>,
     bug: Option<SupervisorBug>,
@@ -120,7 +120,7 @@ impl BrokenSupervisor {
         let Some(child) = self.children.get_mut(name) else {
             return Ok(());
         };
-        // Long enough for an impatient supervisor to lose patience.
+        // Long enough for the `Impatient` bug to kill some children.
         let delay = DEADLINE.mul_f64(0.2 + 0.2 * child.index as f64);
         let actor = name.clone();
         let spec = ProcessSpec::new(name.clone()).trap_exit(true);
@@ -151,7 +151,8 @@ impl BrokenSupervisor {
                 Signal::Down { .. } => {}
                 Signal::ChildExited { process, reason } => {
                     let mut gone = self.saw_exit(process, &reason, false);
-                    // The bug: what else is queued is noted, and only the last is acted on.
+                    // The bug: all queued exits are recorded, but only the last child is
+                    // restarted.
                     while self.bug == Some(SupervisorBug::LosesRestart)
                         && let Some(Signal::ChildExited { process, reason }) =
                             self.context.try_signal()
@@ -168,7 +169,7 @@ impl BrokenSupervisor {
         }
     }
 
-    /// Notes the end of a child and answers which one it was.
+    /// Records the exit of a child and returns its name.
     fn saw_exit(
         &mut self,
         process: ProcessId,
@@ -195,7 +196,7 @@ impl BrokenSupervisor {
         Some(name)
     }
 
-    /// Restarts a child; `false` when the limit is used up.
+    /// Restarts a child. Returns `false` if the restart intensity is exceeded.
     fn restart(&mut self, name: &Label) -> Result<bool, ExitReason> {
         let now = self.context.runtime().now();
         let period = PERIOD.as_nanos() as u64;
@@ -277,8 +278,8 @@ impl BrokenSupervisor {
         }
     }
 
-    /// Takes signals until the process is known to be gone. Children that end by
-    /// themselves meanwhile are noted too.
+    /// Receives signals until `process` has exited. Exits of other children are recorded
+    /// too.
     async fn until_gone(&mut self, process: ProcessId) {
         loop {
             if let Signal::ChildExited {
@@ -295,7 +296,7 @@ impl BrokenSupervisor {
     }
 }
 
-/// The scenario.
+/// Builds the scenario.
 pub(super) fn scenario(
     name: &'static str,
     story: &'static str,
@@ -315,7 +316,7 @@ fn plan(plan: &mut Plan) {
     let actions = ["panic", "fail"];
     let singles = draw.operations(count, Duration::from_secs(9), 1, &actions, CHILDREN);
     for single in singles {
-        // Now and then a neighbour fails at the same instant.
+        // Occasionally a sibling fails at the same instant.
         if draw.chance(0.2) {
             let mut twin = single.clone();
             twin.value = (single.value + 1) % CHILDREN;

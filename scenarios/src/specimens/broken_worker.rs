@@ -1,4 +1,4 @@
-//! Stories of one worker that does what the library forbids.
+//! Scenarios in which a worker breaks one of the library's rules.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,20 +14,20 @@ use crate::fault_profiles;
 
 const CHATTER: Port = Port(7);
 
-/// What it does wrong.
+/// A bug planted in the worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum WorkerBug {
-    /// It starts a task of its own and forgets it.
+    /// Spawns an unsupervised task and leaks its handle.
     SpawnsOrphan,
-    /// It drops the error of a send with a catch-all.
+    /// Discards send errors.
     SwallowsSendError,
-    /// It waits for an answer without a time limit.
+    /// Waits for a message without a timeout.
     WaitsForEver,
-    /// The code that starts its node unwraps what may not be there.
+    /// The node's boot code assumes state that is missing after a crash.
     PanicsAtBoot,
 }
 
-/// Ends now and then, and leaves a task behind each time.
+/// Spawns a background task, then exits and leaves the task orphaned.
 async fn spawn_orphans(context: Context<SimRuntime>) -> ExitReason {
     let runtime = context.runtime().clone();
     let mut draw = runtime.stream("orphans");
@@ -35,7 +35,7 @@ async fn spawn_orphans(context: Context<SimRuntime>) -> ExitReason {
     let orphan = runtime.spawn("background".into(), async move {
         clock.sleep(Duration::from_secs(3)).await;
     });
-    // The bug: nobody owns the task any more.
+    // The bug: the task has no owner.
     std::mem::forget(orphan);
     runtime
         .sleep(Duration::from_millis(100 + draw.below(2_000)))
@@ -43,33 +43,33 @@ async fn spawn_orphans(context: Context<SimRuntime>) -> ExitReason {
     ExitReason::failed("the owner of a background task ends")
 }
 
-/// Sends to peers that may be down, and does not care.
+/// Sends to peers that may be down, and ignores the result.
 async fn swallow_errors(context: Context<SimRuntime>, nodes: u32) -> ExitReason {
     let mut draw = context.runtime().stream("chatter");
     loop {
         context.runtime().sleep(Duration::from_millis(20)).await;
         let peer = NodeId(1 + draw.below(u64::from(nodes)) as u32);
-        // The bug: every error is caught and none is looked at.
+        // The bug: every error is dropped without being handled.
         drop(context.send(peer, CHATTER, b"anyone there?".to_vec()));
     }
 }
 
-/// Rounds that each node's worker has finished.
+/// Number of token passes, summed over all nodes.
 #[derive(Default)]
 struct Echoes(std::sync::atomic::AtomicU64);
 
-/// Sends a message to a neighbour and waits until a message comes, however long.
+/// Forwards a token to the next node, waiting for it without a timeout.
 async fn wait_for_ever(context: Context<SimRuntime>, nodes: u32) -> Result<(), ExitReason> {
     let runtime = context.runtime();
     let echoes = runtime.board::<Echoes>();
     let mut inbox = context.track_failure(runtime.bind(CHATTER, 16))?;
     let next = NodeId(runtime.node().0 % nodes + 1);
-    // One token goes round; the first node puts it in.
+    // A single token circulates in a ring. The first node injects it.
     if runtime.node() == NodeId(1) && runtime.incarnation().0 == 1 {
         runtime.sleep(Duration::from_millis(50)).await;
         context.send(next, CHATTER, vec![1])?;
     }
-    // The bug: when the token is lost, everyone waits for ever.
+    // The bug: if the token is lost, all workers wait forever.
     while let Some(message) = inbox.receive().await {
         echoes.0.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
         runtime.sleep(Duration::from_millis(10)).await;
@@ -78,7 +78,7 @@ async fn wait_for_ever(context: Context<SimRuntime>, nodes: u32) -> Result<(), E
     Ok(())
 }
 
-/// The scenario.
+/// Builds the scenario.
 pub(super) fn scenario(
     name: &'static str,
     story: &'static str,
@@ -102,7 +102,7 @@ async fn boot(node: Node<SimRuntime>, nodes: u32, bug: WorkerBug) -> Result<(), 
         }
         WorkerBug::PanicsAtBoot => {
             let first = (node.runtime().incarnation().0 == 1).then_some(());
-            // The bug: true at every start but the ones after a crash.
+            // The bug: this does not hold after a crash.
             assert!(first.is_some(), "no state to start from");
             ChildSpec::worker("worker", |_| std::future::pending::<()>())
         }

@@ -1,5 +1,5 @@
-//! Memberships written by hand, by heartbeats alone, that announce what they see as the
-//! real one would.
+//! A hand-written, heartbeat-based membership protocol that emits the same events as the
+//! real one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,21 +21,21 @@ use crate::draw::Draw;
 use crate::fault_profiles;
 
 const PORT: Port = Port(7);
-/// How often a heartbeat is sent.
+/// Heartbeat interval.
 const BEAT: Duration = Duration::from_millis(200);
-/// How long a member may be silent.
+/// Time without a heartbeat after which a member is declared down.
 const SILENCE: Duration = Duration::from_secs(1);
 
-/// What is wrong.
+/// A bug planted in the membership protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum MembershipBug {
-    /// Who was taken for dead once stays dead until it restarts.
+    /// A member that was declared down stays down until it restarts.
     NeverForgives,
-    /// A restarted node goes on under its first incarnation.
+    /// A restarted node reuses its first incarnation number.
     KeepsIncarnation,
 }
 
-/// The scenario.
+/// Builds the scenario.
 pub(super) fn scenario(
     name: &'static str,
     story: &'static str,
@@ -70,12 +70,12 @@ async fn boot(
 }
 
 async fn settle(world: World) -> Result<(), TestError> {
-    // Several heartbeats of every node of the core, however they were delayed.
+    // Long enough for several heartbeats from every healed node, even if they are delayed.
     world.sleep(SILENCE * 5).await;
     Ok(())
 }
 
-/// What is known of one node.
+/// The last known state of a peer.
 struct Known {
     incarnation: Incarnation,
     heard: Timestamp,
@@ -171,7 +171,7 @@ impl Table {
         );
     }
 
-    /// Takes for dead who was silent for too long.
+    /// Declares down every peer whose heartbeats have timed out.
     fn miss(&mut self) {
         let now = self.runtime.now();
         let silent = |known: &&mut Known| known.up && now.since(known.heard) > SILENCE;

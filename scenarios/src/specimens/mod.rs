@@ -1,4 +1,4 @@
-//! Deliberately wrong code that the harness must catch, with what must catch it.
+//! Specimens: scenarios with planted bugs, each paired with the check that must detect it.
 
 mod broken_barrier;
 mod broken_consensus;
@@ -36,7 +36,7 @@ const fn specimen(scenario: Arc<dyn Scenario>, caught_by: CaughtBy) -> Specimen 
     }
 }
 
-/// All specimens, in the order in which they are listed and run.
+/// Returns all specimens, in the order in which they are listed and run.
 #[must_use]
 pub fn specimens() -> Vec<Specimen> {
     let mut specimens = broken_workers();

@@ -1,4 +1,4 @@
-//! Replicated stores that are run wrongly in one way each.
+//! Replicated stores with one operator error each.
 
 use super::specimen;
 use super::specimen::{CaughtBy, Specimen};

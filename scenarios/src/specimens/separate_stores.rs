@@ -1,4 +1,4 @@
-//! Nodes that claim names in a store, but each in one of its own.
+//! Each node backs its consistent registry with a separate store instead of a shared one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use steadfast_sim::{Scenario, ScenarioBuilder, SimRuntime, TestError};
 
 const SCOPE: &str = "services";
 
-/// Takes the name once it is free.
+/// Repeatedly tries to register the name.
 async fn lead(
     context: Context<SimRuntime>,
     registry: Registry<SimRuntime>,
@@ -32,7 +32,7 @@ async fn lead(
     }
 }
 
-/// The scenario.
+/// Builds the scenario.
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     ScenarioBuilder::new(
         "separate_stores",
@@ -45,7 +45,7 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
 
 async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     let runtime = node.runtime();
-    // The bug: what is claimed here is claimed from nobody.
+    // The bug: the store is local, so a registration does not exclude other nodes.
     let (served, store) = LocalStore::child_spec(runtime, "store", LocalOptions::default());
     let mut session = None;
     let registry = Registry::with_backend(&node, "names", |host| {

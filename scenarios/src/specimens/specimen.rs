@@ -1,31 +1,32 @@
-//! What a specimen is.
+//! The types that describe a specimen.
 
 use std::fmt;
 use std::sync::Arc;
 
 use steadfast_sim::{Outcome, Scenario};
 
-/// A scenario whose code is wrong on purpose, and what must find that out.
+/// A scenario with a planted bug, and the check that must detect it.
 #[derive(Clone)]
 pub struct Specimen {
-    /// The scenario with the wrong code.
+    /// The scenario that contains the bug.
     pub scenario: Arc<dyn Scenario>,
-    /// What must catch it. Anything else that ends a run is a false alarm.
+    /// The expected failure. Any other failure is a false positive.
     pub caught_by: CaughtBy,
 }
 
-/// What catches a specimen.
+/// The failure by which a specimen must be detected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CaughtBy {
-    /// Any invariant of this checker.
+    /// A violation of any invariant of this checker.
     Checker(&'static str),
-    /// Any invariant of one of these checkers: which one sees it first depends on the seed.
+    /// A violation reported by any of these checkers. Which one reports first depends on
+    /// the seed.
     OneOf(&'static [&'static str]),
-    /// One invariant of a checker.
+    /// A violation of a specific invariant.
     Invariant {
-        /// The checker.
+        /// The name of the checker.
         checker: &'static str,
-        /// The invariant, as in its violations.
+        /// The name of the invariant, as it appears in violations.
         invariant: &'static str,
     },
     /// The run stalls.
@@ -35,7 +36,7 @@ pub enum CaughtBy {
 }
 
 impl CaughtBy {
-    /// Whether this outcome is the catch.
+    /// Returns whether `outcome` is the expected failure.
     #[must_use]
     pub fn matches(&self, outcome: &Outcome) -> bool {
         match (self, outcome) {
@@ -65,7 +66,7 @@ impl CaughtBy {
 }
 
 impl fmt::Display for CaughtBy {
-    /// In the form of [`Outcome::key`].
+    /// Uses the format of [`Outcome::key`].
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Checker(checker) => write!(f, "violated/{checker}"),

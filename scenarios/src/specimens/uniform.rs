@@ -1,4 +1,4 @@
-//! A scenario whose plans have no mixture of their own for each seed.
+//! A scenario wrapper that disables swarm testing (a different fault mix for each seed).
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::draw::uniformly;
 
 type Answer = BoxFuture<'static, Result<(), String>>;
 
-/// The same scenario, with plans that are drawn [uniformly]: to compare with.
+/// A scenario whose plans are generated [uniformly], as a baseline for comparison.
 pub(crate) struct Uniform(pub(crate) Arc<dyn Scenario>);
 
 impl Scenario for Uniform {

@@ -1,4 +1,4 @@
-//! A backend that is right but for one bug.
+//! A registry backend with one planted bug.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,20 +21,20 @@ use crate::registry::{GROUPS, NAMES, Opened, Setup};
 
 type Rows<T> = Result<Vec<T>, (usize, RegistryError)>;
 
-/// What a broken backend remembers and should not.
+/// The extra state that the planted bugs use.
 #[derive(Default)]
 struct Memory {
     first_caller: Option<ProcessId>,
-    /// By name, as found once.
+    /// Cached lookup results, by scope and name.
     cache: BTreeMap<(String, String), RegistryEntry>,
-    /// Everything that was ever registered, as it was then.
+    /// Every entry ever registered, as it was at registration.
     index: Vec<RegistryEntry>,
-    /// Names that were ever registered for a process.
+    /// Every name ever registered, by process.
     reverse: BTreeMap<ProcessId, Vec<RegistryKey>>,
     second_table: SecondTable,
 }
 
-/// The right backend with one bug around it.
+/// A wrapper that adds one bug to a correct backend.
 pub(super) struct BrokenBackend {
     bug: RegistryBug,
     right: Arc<dyn Backend>,
@@ -52,7 +52,7 @@ pub(super) fn open(
     Ok(Registry::with_backend(node, NAMES, flawed).into())
 }
 
-/// Lets everything else run that can.
+/// Yields to the executor once.
 async fn breathe() {
     let mut breathed = false;
     std::future::poll_fn(|context| {
@@ -77,7 +77,7 @@ impl BrokenBackend {
         Self::around(Arc::new(right), host_filter, bug)
     }
 
-    /// With one bug around a backend whose host filters.
+    /// Wraps a backend that uses `host_filter` as its host.
     pub(super) fn around(
         right: Arc<dyn Backend>,
         host_filter: Arc<FilteringHost>,
@@ -114,7 +114,7 @@ impl BrokenBackend {
         }));
     }
 
-    /// What was found under a name once, if its holder lives.
+    /// Returns the cached entry for a name, if its holder is alive.
     fn cached(&self, scope: &str, name: &str) -> Option<RegistryEntry> {
         if self.bug != RegistryBug::StaleCache {
             return None;
@@ -130,7 +130,7 @@ impl BrokenBackend {
     ) -> Answer<Result<Registered, RegistryError>> {
         let (right, host_filter) = (self.right.clone(), self.host_filter.clone());
         Answer::Later(Box::pin(async move {
-            // The bug: what was true before is not asked again.
+            // The bug: the earlier check is not repeated after yielding.
             breathe().await;
             let RegistryKey { scope, name } = wanted.key.clone();
             if let Ok(Some(other)) = right.whereis(&scope, &name) {
@@ -143,7 +143,7 @@ impl BrokenBackend {
         }))
     }
 
-    /// Clears the scopes that begin like this one.
+    /// Clears all other scopes whose names start with `scope`.
     fn clear_like(&self, scope: &Label) {
         for (other, keys) in self.right.scopes() {
             if other != *scope && other.starts_with(&**scope) {
@@ -153,7 +153,7 @@ impl BrokenBackend {
         }
     }
 
-    /// As if every process of the table had ended.
+    /// Removes all entries, as if every holder had exited.
     fn lose_everything(&self) {
         let mut holders = Vec::new();
         for (scope, _) in self.right.scopes() {
@@ -165,7 +165,7 @@ impl BrokenBackend {
         }
     }
 
-    /// Registers in the first table, then in the other one.
+    /// Registers in the first table, then in the second.
     fn register_twice(&self, wanted: Registration) -> Answer<Result<Registered, RegistryError>> {
         let done = self.right.register(wanted);
         if let Answer::Now(Ok(registered)) = &done {
@@ -178,26 +178,26 @@ impl BrokenBackend {
         matches!(self.bug, RegistryBug::ZombieRow | RegistryBug::LostDelete)
     }
 
-    /// Whether a query is one for the second of two tables.
+    /// Returns whether a query is served from the second table.
     fn is_for_back_up(&self, scope: &str, query: &Query) -> bool {
         self.bug == RegistryBug::TwoTables && *scope != *GROUPS && query.holder().is_none()
     }
 
-    /// Refuses a name that has a stale row.
+    /// Returns the error for registering a name that has a stale row.
     fn haunted(&self, key: &RegistryKey) -> Option<RegistryError> {
         let ghost = self.host_filter.stale_rows.of(&key.scope, &key.name)?;
         let (key, holder) = (key.clone(), ghost.process);
         Some(RegistryError::AlreadyRegistered { key, holder })
     }
 
-    /// The same for whoever wants to change what has a stale row.
+    /// Returns the error for modifying a name that has a stale row.
     fn out_of_reach(&self, key: &RegistryKey) -> Option<RegistryError> {
         let ghost = self.host_filter.stale_rows.of(&key.scope, &key.name)?;
         let process = ghost.process;
         Some(RegistryError::NotLocal { process })
     }
 
-    /// What an index that learns of nothing but registrations finds.
+    /// Evaluates a query against an index that is updated only on registration.
     fn found_by_index(&self, scope: &str, query: &Query) -> Vec<RegistryEntry> {
         let memory = self.memory();
         let entries = memory.index.iter().rev();

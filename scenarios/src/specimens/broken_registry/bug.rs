@@ -1,45 +1,47 @@
-//! What is wrong with a registry.
+//! The bugs that can be planted in a registry.
 
-/// What is wrong with a registry.
+/// A bug planted in a registry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RegistryBug {
-    /// It looks whether a name is free, lets others run, and inserts all the same.
+    /// Checks that a name is free, yields, and then inserts without checking again.
     CheckThenInsert,
-    /// Its table belongs to the first process that registered, and goes with it.
+    /// The table is owned by the first process that registers, and is lost when that
+    /// process exits.
     TableOfFirstCaller,
-    /// What ended goes when a reader comes across it.
+    /// Entries of dead processes are removed only when a lookup finds them.
     LazyCleanUp,
-    /// Its index knows what was registered, not what was updated or went.
+    /// The index reflects registrations, but not updates or removals.
     StaleIndex,
-    /// It remembers whom it found under a name as long as that process lives.
+    /// A lookup result stays cached for as long as its process is alive.
     StaleCache,
-    /// Whoever registers again keeps the metadata of the first time.
+    /// Re-registration keeps the metadata of the first registration.
     KeptMetadata,
-    /// Some changes are not told to those who watch.
+    /// Some changes are not delivered to watchers.
     WatchGap,
-    /// Its table by process does not learn of names that are let go of.
+    /// The reverse index (process to names) is not updated on unregistration.
     StaleReverse,
-    /// Of several names it gives away those before the first that is held.
+    /// A failed batch registration keeps the entries before the first conflict.
     HalfBulk,
-    /// It clears every scope whose name begins with that of the one to clear.
+    /// Clearing a scope also clears every scope that has its name as a prefix.
     WideClear,
-    /// Anybody may take a name away, whatever the mode.
+    /// Any process can unregister a name, regardless of the mode.
     OwnerIgnored,
-    /// Leaving a group once ends all joins.
+    /// Leaving a group once removes all joins of the process.
     LostJoins,
-    /// A refusal names whoever held the name first.
+    /// A rejected registration reports the first holder of the name instead of the current
+    /// one.
     OldHolder,
-    /// A swap does not compare.
+    /// Compare-and-set skips the comparison.
     BlindSwap,
-    /// A switch of the backend leaves some registrations behind.
+    /// Switching the backend loses a registration.
     LostInMigration,
-    /// It has two tables for the same names; not everything is written to both, and a
-    /// look-up asks one, a query the other.
+    /// Two tables hold the same names, but some writes reach only one. Lookups read the
+    /// first table and queries the second.
     TwoTables,
-    /// Who has lost a name to a process of another node has it back once that lets go.
+    /// The loser of a cross-node conflict regains the name when the winner releases it.
     Resurrection,
-    /// A third node goes on seeing the loser of a conflict between two others.
+    /// A third node keeps the entry of the loser of a conflict between two other nodes.
     ZombieRow,
-    /// Of removals that come together some find no room, and nobody notices.
+    /// Removals in a large batch overflow a queue and are silently dropped.
     LostDelete,
 }

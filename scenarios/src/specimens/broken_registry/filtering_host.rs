@@ -1,4 +1,4 @@
-//! Stands between a backend and its host, and lets less through than it should.
+//! A proxy between a backend and its host that drops or alters notifications.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,10 +13,10 @@ use steadfast::runtime::{Incarnation, NodeId};
 use super::bug::RegistryBug;
 use super::stale_rows::StaleRows;
 
-/// Every so manieth change is kept from those who watch.
+/// One in this many batches of changes is withheld from watchers.
 const GAP: u64 = 5;
 
-/// A host with a tap.
+/// A host wrapper that intercepts changes and events.
 pub(super) struct FilteringHost {
     host: SharedHost,
     bug: RegistryBug,
@@ -40,7 +40,7 @@ impl FilteringHost {
         }
     }
 
-    /// Does something of which nobody hears.
+    /// Runs `action` with all changes and events suppressed.
     pub(super) fn silently<T>(&self, action: impl FnOnce() -> T) -> T {
         self.silent.store(true, Ordering::Relaxed);
         let done = action();
@@ -48,13 +48,13 @@ impl FilteringHost {
         done
     }
 
-    /// Who has lost which name.
+    /// Returns the loser of the latest conflict over each name.
     pub(super) fn losers(&self) -> BTreeMap<RegistryKey, ProcessId> {
         let losers = self.losers.lock().unwrap_or_else(PoisonError::into_inner);
         losers.clone()
     }
 
-    /// Who held the name first.
+    /// Returns the first holder of a name, recording `holder` if there is none yet.
     fn first_holder(&self, key: &RegistryKey, holder: ProcessId) -> ProcessId {
         let mut holders = self
             .first_holders

@@ -1,4 +1,5 @@
-//! Registries that are wrong in one way each: decorators around the right one.
+//! Registries with one planted bug each, implemented as wrappers around the correct
+//! backend.
 
 mod backend;
 mod bug;

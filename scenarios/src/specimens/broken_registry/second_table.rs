@@ -1,17 +1,17 @@
-//! A second table for the same names, as a back-up of the first one.
+//! A backup table that duplicates the names of the first table.
 
 use std::collections::BTreeMap;
 
 use steadfast::process::ProcessId;
 use steadfast::registry::{Query, RegistryEntry, RegistryKey};
 
-/// The second table: written after the first one, and not by everybody who writes that.
+/// The second table. It is written after the first one, and some write paths skip it.
 #[derive(Default)]
 pub(super) struct SecondTable(BTreeMap<RegistryKey, RegistryEntry>);
 
 impl SecondTable {
-    /// Writes what the first table has registered. A process that registers again is in
-    /// the table already.
+    /// Mirrors a registration. Re-registration by the same process leaves the row
+    /// unchanged.
     pub(super) fn registered(&mut self, entry: &RegistryEntry) {
         let row = self.0.entry(entry.key.clone()).or_insert(entry.clone());
         if row.process != entry.process {
@@ -19,17 +19,17 @@ impl SecondTable {
         }
     }
 
-    /// Writes what the first table has updated.
+    /// Mirrors an update.
     pub(super) fn updated(&mut self, entry: &RegistryEntry) {
         self.0.insert(entry.key.clone(), entry.clone());
     }
 
-    /// Forgets what its holder let go of.
+    /// Removes an entry that its holder unregistered.
     pub(super) fn let_go(&mut self, entry: &RegistryEntry) {
         self.0.remove(&entry.key);
     }
 
-    /// The row of a name, if its holder lives; a row of the dead goes when it is found.
+    /// Returns the row for a name if its holder is alive. Removes the row of a dead holder.
     pub(super) fn find(
         &mut self,
         scope: &str,
@@ -45,7 +45,7 @@ impl SecondTable {
         None
     }
 
-    /// The rows of the living that a query means, in the order of names.
+    /// Returns the rows of live holders that match a query, ordered by name.
     pub(super) fn select(
         &self,
         scope: &str,
@@ -58,7 +58,7 @@ impl SecondTable {
         rows.take(most).cloned().collect()
     }
 
-    /// Forgets a scope.
+    /// Removes all rows of a scope.
     pub(super) fn clear(&mut self, scope: &str) {
         self.0.retain(|key, _| *key.scope != *scope);
     }

@@ -1,4 +1,4 @@
-//! The registry that several nodes share, with one bug.
+//! The replicated registry with one planted bug.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use super::bug::RegistryBug;
 use super::filtering_host::FilteringHost;
 use crate::registry::{Opened, Setup, replicated_behind};
 
-/// How often a node puts back what it has not forgotten.
+/// Interval at which a node re-registers the losers of conflicts.
 const PACE: Duration = Duration::from_millis(300);
 
 /// Opens a replicated registry with one bug.
@@ -25,7 +25,7 @@ pub(super) fn open(
     bug: RegistryBug,
 ) -> Result<Opened, String> {
     let mut behind = None;
-    // Who lost a name must be there to get it back.
+    // The loser of a conflict must stay alive to regain the name.
     let losers_live = setup.losers_live || bug == RegistryBug::Resurrection;
     let mut opened = replicated_behind(node, setup, losers_live, None, |host, make| {
         let host_filter = Arc::new(FilteringHost::new(host, bug));
@@ -40,7 +40,7 @@ pub(super) fn open(
     Ok(opened)
 }
 
-/// Registers losers again and again, until the name is free.
+/// Periodically re-registers the losers of conflicts, which succeeds once the name is free.
 async fn revive(
     context: Context<SimRuntime>,
     right: Arc<Replicated>,

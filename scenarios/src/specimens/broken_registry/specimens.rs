@@ -1,4 +1,4 @@
-//! The scenarios in which broken registries show their bugs.
+//! Scenarios that expose the bugs of the broken registries.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::catalogue::{
 use crate::registry::{Make, Open, RegistryScenario, replicated_with};
 use crate::specimens::{CaughtBy, Specimen};
 
-/// Who sees what one node has missed, whoever comes first.
+/// The checkers that can detect a missed update on one node. Any of them may be first.
 const SEEN_BY: &[&str] = &["registry_agreement", "registry_reports", "registry_holders"];
 
 fn broken(
@@ -35,7 +35,7 @@ fn broken(
     scenario.build()
 }
 
-/// All broken registries.
+/// Returns all registry specimens.
 pub(in crate::specimens) fn specimens() -> Vec<Specimen> {
     let mut specimens = of_names();
     specimens.extend(of_promises());

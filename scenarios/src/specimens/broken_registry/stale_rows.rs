@@ -1,4 +1,4 @@
-//! Rows that a node goes on seeing although their owner has let go of them.
+//! Rows that remain visible on a node after their owner has released them.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,11 +9,11 @@ use steadfast::runtime::NodeId;
 use super::bug::RegistryBug;
 use crate::registry::GROUPS;
 
-/// How many removals of one batch find room in a queue that is too short.
+/// Number of removals per batch that fit into the undersized queue.
 const ROOM: usize = 2;
 
-/// The stale rows of one node. While a name has one, readers see it, and nobody else can
-/// have the name here.
+/// The stale rows of one node. A stale row is visible to readers and prevents registration
+/// of its name on this node.
 pub(super) struct StaleRows {
     me: NodeId,
     bug: RegistryBug,
@@ -30,7 +30,7 @@ impl StaleRows {
         self.rows.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The stale row of a name.
+    /// Returns the stale row for a name.
     pub(super) fn of(&self, scope: &str, name: &str) -> Option<RegistryEntry> {
         let rows = self.rows();
         let mut rows = rows.values();
@@ -38,14 +38,14 @@ impl StaleRows {
             .cloned()
     }
 
-    /// The names of the stale rows of a process.
+    /// Returns the keys of the stale rows of a process.
     pub(super) fn held_by(&self, process: steadfast::process::ProcessId) -> Vec<RegistryKey> {
         let rows = self.rows();
         let rows = rows.values().filter(|row| row.process == process);
         rows.map(|row| row.key.clone()).collect()
     }
 
-    /// What a query means among all entries of a scope and its stale rows.
+    /// Evaluates a query over all entries of a scope, overlaid with its stale rows.
     pub(super) fn among(
         &self,
         scope: &str,
@@ -64,14 +64,15 @@ impl StaleRows {
         found
     }
 
-    /// What this node learns of changes.
+    /// Returns the changes that this node observes, and records dropped removals as stale
+    /// rows.
     pub(super) fn pass(&self, changes: &[RegistryChange]) -> Vec<RegistryChange> {
         let mut rows = self.rows();
         let (mut passed, mut removals) = (Vec::new(), 0);
         for change in changes {
             let key = &change.entry().key;
             if let Some(ghost) = rows.get(key).cloned() {
-                // What is lost stays lost until its place is taken.
+                // A row whose removal was lost stays until a new registration replaces it.
                 if self.bug == RegistryBug::LostDelete
                     && matches!(change, RegistryChange::Registered(_))
                 {
