@@ -1,7 +1,7 @@
-//! The `steadfast` command for scenarios of one's own.
+//! Builds the `steadfast` command line for custom scenarios.
 //!
-//! `cargo run -p steadfast-scenarios --example own_scenarios -- list`. One of the two does
-//! something that no seed decides: `-- selftest` names it.
+//! Run it with `cargo run -p steadfast-scenarios --example own_scenarios -- list`. One of
+//! the two scenarios is nondeterministic, and `-- selftest` reports it.
 
 use std::process::ExitCode;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! A checker for scenarios in which one child's failures must touch no other.
+//! A checker for scenarios in which one child's failures must not affect its siblings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use steadfast::process::ProcessId;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{NodeEvent, Record, TraceEvent};
 
-/// A child that has never failed is not ended because another one has.
+/// Checks that a child that never failed is not stopped because a sibling failed.
 #[derive(Default)]
 pub(crate) struct Bystanders {
     failed: BTreeMap<ProcessId, BTreeSet<Label>>,

@@ -1,4 +1,4 @@
-//! Plans drawn from seeds.
+//! Generates plans from seeds.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -7,12 +7,13 @@ use steadfast::runtime::{EntropyStream, NodeId};
 use steadfast_sim::{Key, Operation, Plan};
 
 thread_local! {
-    /// Whether plans are drawn without mixtures on this thread.
+    /// Whether this thread generates uniform plans.
     static UNIFORM: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Draws plans that have no mixture of their own for each seed: every operation and every
-/// kind of fault is as likely in all of them, and each episode is alone. To compare with.
+/// Calls `draw` with the per-seed mix (swarm testing) disabled, as a baseline for
+/// comparison. Each operation and kind of fault has the same probability in every plan, and
+/// episodes are independent.
 pub(crate) fn uniformly<T>(draw: impl FnOnce() -> T) -> T {
     UNIFORM.set(true);
     let drawn = draw();
@@ -20,13 +21,13 @@ pub(crate) fn uniformly<T>(draw: impl FnOnce() -> T) -> T {
     drawn
 }
 
-/// Whether plans are drawn [uniformly] at present.
+/// Returns `true` while plans are generated [uniformly].
 pub(crate) fn is_uniform() -> bool {
     UNIFORM.get()
 }
 
-/// Draws how long the messages of a plan take when nothing is wrong: mostly as always, else
-/// as within one rack or as between cities.
+/// Chooses the fault-free message latency of a plan: usually the default, otherwise a
+/// latency typical of one rack or of a link between cities.
 pub(crate) fn network(plan: &mut Plan) {
     let mut draw = Draw::new(plan.seed, "network");
     if is_uniform() || draw.chance(0.5) {
@@ -37,12 +38,12 @@ pub(crate) fn network(plan: &mut Plan) {
     plan.topology.delay_max = Duration::from_micros(longest);
 }
 
-/// Draws the parts of a plan. Each label has a stream of its own, so that drawing
-/// more of one part moves no other.
+/// A random generator for the parts of a plan. Each label has its own stream, so generating
+/// more values for one part does not change the others.
 pub(crate) struct Draw(EntropyStream);
 
 impl Draw {
-    /// The stream called `label` of a seed.
+    /// Creates the stream named `label` for `seed`.
     pub(crate) fn new(seed: u64, label: &str) -> Self {
         let key = Key::new(seed, "plan").with_text(label);
         let mut bytes = [0_u8; 32];
@@ -52,29 +53,29 @@ impl Draw {
         Self(EntropyStream::from_seed(bytes))
     }
 
-    /// A whole number between two bounds, both included.
+    /// Returns an integer in `low..=high`.
     pub(crate) fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.0.below(high.saturating_sub(low) + 1)
     }
 
-    /// A time between two bounds, to the millisecond.
+    /// Returns a duration in `low..=high`, with millisecond resolution.
     pub(crate) fn time(&mut self, low: Duration, high: Duration) -> Duration {
         Duration::from_millis(self.between(low.as_millis() as u64, high.as_millis() as u64))
     }
 
-    /// Yes with this probability.
+    /// Returns `true` with the given probability.
     pub(crate) fn chance(&mut self, probability: f64) -> bool {
         self.0.chance(probability)
     }
 
-    /// One of the items.
+    /// Returns a random item.
     pub(crate) fn one_of<T: Copy>(&mut self, items: &[T]) -> T {
         items[self.0.below(items.len() as u64) as usize]
     }
 
-    /// `count` operations at random times before `until`, in order of time, each made
-    /// of an action and a value below `values`. How likely an action is differs from seed to
-    /// seed; some are left out.
+    /// Generates `count` operations at random times before `until`, sorted by time. Each
+    /// has an action and a value below `values`. The weights of the actions vary by seed,
+    /// and may be zero.
     pub(crate) fn operations(
         &mut self,
         count: u64,
@@ -96,7 +97,7 @@ impl Draw {
         operations
     }
 
-    /// The items, each as often as it is likely in this seed. Never empty.
+    /// Returns the items, each repeated according to its weight for this seed. Never empty.
     fn mixture<T: Copy>(&mut self, items: &[T]) -> Vec<T> {
         if is_uniform() || self.chance(0.25) {
             return items.to_vec();

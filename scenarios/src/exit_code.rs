@@ -1,36 +1,38 @@
-//! Every exit code of the command line.
+//! The exit codes of the command line.
 
 use std::process;
 
 use steadfast_sim::Outcome;
 
-/// How a command ends. Of several, the worst one counts; they stand here from the
-/// best to the worst. A diverged run is worse than any other outcome, for where runs
-/// diverge no other verdict can be trusted.
+/// The exit status of a command, ordered from least to most severe. If several apply, the
+/// most severe one is used. Divergence outranks all other run outcomes, because no verdict
+/// can be trusted if runs are nondeterministic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ExitCode {
     /// Everything passed.
     Passed,
-    /// It was interrupted, and everything before that passed.
+    /// The command was interrupted, and all completed runs passed.
     Interrupted,
-    /// A history could not be judged: a bound was hit. It never counts as passed.
+    /// A history check hit a limit and is inconclusive. This never counts as a pass.
     Unknown,
-    /// A run stalled: its core did not converge, nothing could run, or its time was up.
+    /// A run stalled: the healed quorum did not converge, no task was runnable, or the run
+    /// timed out.
     Stalled,
     /// Code under test panicked.
     Panicked,
-    /// A check failed, a history is not linearizable, or a specimen was not caught by what must catch it.
+    /// A check failed, a history is not linearizable, or the expected check did not catch a
+    /// specimen.
     Violated,
-    /// Two runs of one plan were not the same.
+    /// Two runs of the same plan differed.
     Diverged,
-    /// The command was used in a wrong way; nothing was run and nothing was written.
+    /// A usage error. Nothing was run or written.
     Usage,
     /// The harness itself failed.
     Internal,
 }
 
 impl ExitCode {
-    /// The help text that lists them all.
+    /// The help text that lists all exit codes.
     pub(crate) const HELP: &'static str = "\
 Exit codes, the worst one counts:
   0   everything passed
@@ -43,7 +45,7 @@ Exit codes, the worst one counts:
   2   wrong usage; nothing was run or written
   1   the harness itself failed";
 
-    /// The code of a run's outcome.
+    /// Returns the exit code for a run's outcome.
     pub(crate) const fn of(outcome: &Outcome) -> Self {
         match outcome {
             Outcome::Passed => Self::Passed,
@@ -54,7 +56,7 @@ Exit codes, the worst one counts:
         }
     }
 
-    /// The number.
+    /// Returns the numeric exit code.
     pub(crate) const fn number(self) -> u8 {
         match self {
             Self::Passed => 0,

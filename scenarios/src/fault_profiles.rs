@@ -1,7 +1,7 @@
-//! Which faults a scenario's plan may hold, drawn from its seed.
+//! Fault profiles: the faults that a scenario's plan may contain, generated from its seed.
 //!
-//! A kind that could change nothing in a scenario is left out of its profile, so that
-//! the table of effective faults means something.
+//! A profile omits faults that could have no effect on its scenarios, so that the table of
+//! effective faults is meaningful.
 
 use std::time::Duration;
 
@@ -10,13 +10,13 @@ use steadfast_sim::fault::{Episode, Fault, FaultKind, Start, Swarm, Target, Trig
 
 use crate::draw::{Draw, is_uniform};
 
-/// How much faster or slower a clock may run so that no two differ by the tenth that the
-/// sessions of scenarios allow.
+/// Maximum clock drift. It keeps any two clock rates within the 10% that the scenarios'
+/// sessions tolerate.
 const DRIFT_PPM_MAX: i64 = 40_000;
 
-/// The steps of a write at which something can befall a leader, and up to which occurrence
-/// of each: when it has begun to lead, when only it has an entry on its disk, when another
-/// one has it, too, and when the entry is decided.
+/// The steps of a write at which a fault can hit the leader, each with the highest
+/// occurrence to trigger on: the node became leader, only the leader stored an entry, a
+/// follower also stored it, and the entry was committed.
 const STEPS: [(Trigger, u64); 4] = [
     (Trigger::Led, 3),
     (Trigger::LeaderStored, 60),
@@ -24,7 +24,7 @@ const STEPS: [(Trigger, u64); 4] = [
     (Trigger::LeaderApplied, 60),
 ];
 
-/// What happens to the children of a supervisor and to names that they hold.
+/// Trigger events for supervised children and their registered names.
 const OF_CHILDREN: [&str; 8] = [
     "child.",
     "child.exited",
@@ -36,11 +36,11 @@ const OF_CHILDREN: [&str; 8] = [
     "boot.",
 ];
 
-/// What happens to files that are written.
+/// Trigger events for file writes.
 const OF_FILES: [&str; 4] = ["disk.append", "disk.replace", "disk.sync", "disk.remove"];
 
-/// What happens in a replicated store and to those who use it. What is rare has a name of
-/// its own here; the rest is struck by the names of whole domains.
+/// Trigger events for a replicated store and its clients. Rare events are listed
+/// individually; domain prefixes cover the rest.
 const OF_REPLICAS: [&str; 13] = [
     "store.voted",
     "store.led",
@@ -57,7 +57,7 @@ const OF_REPLICAS: [&str; 13] = [
     "node.started",
 ];
 
-/// What happens between nodes that know of each other.
+/// Trigger events for communication between cluster members.
 const OF_MEMBERS: [&str; 8] = [
     "member.",
     "member.suspected",
@@ -69,7 +69,7 @@ const OF_MEMBERS: [&str; 8] = [
     "message.sent",
 ];
 
-/// The episodes of a plan's seed.
+/// Generates the episodes for a plan's seed.
 pub(crate) fn draw(swarm: &Swarm, plan: &Plan) -> Vec<Episode> {
     if is_uniform() {
         return swarm.clone().uniform().draw(plan.seed, &plan.topology);
@@ -77,7 +77,7 @@ pub(crate) fn draw(swarm: &Swarm, plan: &Plan) -> Vec<Episode> {
     swarm.draw(plan.seed, &plan.topology)
 }
 
-/// Clocks and speed, for scenarios in which a node that is gone could not answer.
+/// Clock drift and slow nodes, for scenarios that need every node to stay responsive.
 pub(crate) fn of_clocks(plan: &Plan) -> Vec<Episode> {
     draw(
         &Swarm::of(&[FaultKind::ClockDrift, FaultKind::Slow]).intensity(3.0),
@@ -85,7 +85,7 @@ pub(crate) fn of_clocks(plan: &Plan) -> Vec<Episode> {
     )
 }
 
-/// Whole nodes and their clocks.
+/// Node faults and clock drift.
 pub(crate) fn of_nodes(plan: &Plan) -> Vec<Episode> {
     let swarm = Swarm::of(FaultKind::NODES)
         .and(&[FaultKind::ClockDrift])
@@ -94,8 +94,8 @@ pub(crate) fn of_nodes(plan: &Plan) -> Vec<Episode> {
     draw(&swarm.on_events(1.0, OF_CHILDREN).sequences(0.3), plan)
 }
 
-/// Disks that fail and lose what was not synced. A wiped disk keeps no promise, so
-/// it is not among them.
+/// Disk errors and loss of unsynced data. Excludes disk wipes, after which no durability
+/// guarantee holds.
 pub(crate) fn of_disks(plan: &Plan) -> Vec<Episode> {
     let kinds = [
         FaultKind::Crash,
@@ -109,8 +109,8 @@ pub(crate) fn of_disks(plan: &Plan) -> Vec<Episode> {
     draw(&swarm.sequences(0.3), plan)
 }
 
-/// Everything that replicas of a store must live through: what was synced stays, and
-/// what was not may be torn.
+/// All faults that store replicas must tolerate: synced data survives, and unsynced writes
+/// may be torn.
 pub(crate) fn of_replicas(plan: &Plan) -> Vec<Episode> {
     let swarm = Swarm::of(FaultKind::MESSAGES)
         .and(&[
@@ -126,7 +126,7 @@ pub(crate) fn of_replicas(plan: &Plan) -> Vec<Episode> {
     and_of_leaders(draw(&swarm, plan), plan, true)
 }
 
-/// What replicas live through, with disks that fail and fill up as well.
+/// Replica faults, plus disk errors and full disks.
 pub(crate) fn of_replicas_and_disks(plan: &Plan) -> Vec<Episode> {
     let swarm = Swarm::of(FaultKind::MESSAGES)
         .and(&[
@@ -144,8 +144,8 @@ pub(crate) fn of_replicas_and_disks(plan: &Plan) -> Vec<Episode> {
     and_of_leaders(draw(&swarm, plan), plan, true)
 }
 
-/// What a cluster in production lives through: nodes crash or stand still, links are cut or
-/// slow, disks fail and fill up.
+/// Typical production outages: crashed or paused nodes, cut or slow links, and failing or
+/// full disks.
 pub(crate) fn of_outages(plan: &Plan) -> Vec<Episode> {
     let kinds = [
         FaultKind::Crash,
@@ -159,7 +159,7 @@ pub(crate) fn of_outages(plan: &Plan) -> Vec<Episode> {
     and_of_leaders(draw(&swarm.intensity(4.0), plan), plan, true)
 }
 
-/// These, and what befalls whoever leads a store at a chosen step of a write.
+/// Adds faults that hit the store's leader at a random step of a write.
 fn and_of_leaders(mut episodes: Vec<Episode>, plan: &Plan, pauses: bool) -> Vec<Episode> {
     if is_uniform() {
         return episodes;
@@ -187,8 +187,8 @@ fn and_of_leaders(mut episodes: Vec<Episode>, plan: &Plan, pauses: bool) -> Vec<
     and_slow_disks(episodes, plan)
 }
 
-/// These, and disks that are stalled or slow for a while: any, and in every second plan that
-/// of whoever leads a store at a chosen step of a write.
+/// Adds temporarily stalled or slow disks on any node. Half of the plans also stall the
+/// leader's disk at a random step of a write.
 fn and_slow_disks(mut episodes: Vec<Episode>, plan: &Plan) -> Vec<Episode> {
     episodes.extend(draw(&Swarm::of(&[]).slow_disks(1.0), plan));
     let mut draw = Draw::new(plan.seed, "disks of leaders");
@@ -205,8 +205,8 @@ fn and_slow_disks(mut episodes: Vec<Episode>, plan: &Plan) -> Vec<Episode> {
     episodes
 }
 
-/// What replicas live through, without what can let a holder of the past believe that it
-/// still holds: nobody stands still, and clocks differ in pace by less than sessions allow.
+/// Replica faults, except those that could make a stale holder consider its session valid:
+/// no node is paused, and clock drift stays within the sessions' tolerance.
 pub(crate) fn of_punctual_replicas(plan: &Plan) -> Vec<Episode> {
     let swarm = Swarm::of(FaultKind::MESSAGES)
         .and(&[FaultKind::Crash, FaultKind::TornTail, FaultKind::ClockDrift])
@@ -222,7 +222,7 @@ pub(crate) fn of_punctual_replicas(plan: &Plan) -> Vec<Episode> {
     episodes
 }
 
-/// What replicas live through, without what ends sessions of those who live.
+/// Replica faults, except those that expire the sessions of live nodes.
 pub(crate) fn of_connected_replicas(plan: &Plan) -> Vec<Episode> {
     let kinds = [
         FaultKind::Drop,
@@ -234,9 +234,9 @@ pub(crate) fn of_connected_replicas(plan: &Plan) -> Vec<Episode> {
     draw(&Swarm::of(&kinds).intensity(2.0), plan)
 }
 
-/// What nodes and messages live through, without what would go on after the safety phase:
-/// for scenarios in which every node must reach whoever leads a store in the end, which a
-/// majority that is healed does not promise to each of its members.
+/// Node and message faults that all end within the safety phase. For scenarios in which
+/// every node must eventually reach the store's leader, which healing a majority does not
+/// guarantee for each of its members.
 pub(crate) fn of_passing_replicas(plan: &Plan) -> Vec<Episode> {
     let kinds = [
         FaultKind::Drop,
@@ -254,8 +254,8 @@ pub(crate) fn of_passing_replicas(plan: &Plan) -> Vec<Episode> {
     episodes
 }
 
-/// What happens while nodes are restarted on purpose: nothing that keeps those who are
-/// there from an answer.
+/// Faults for deliberate restarts. None of them prevents a running node from getting a
+/// response.
 pub(crate) fn of_restarts(plan: &Plan) -> Vec<Episode> {
     let kinds = [
         FaultKind::Duplicate,
@@ -263,7 +263,7 @@ pub(crate) fn of_restarts(plan: &Plan) -> Vec<Episode> {
         FaultKind::TornTail,
     ];
     let mut episodes = draw(&Swarm::of(&kinds).intensity(3.0), plan);
-    // Shorter than anybody waits.
+    // Shorter than any timeout.
     let (shortest, longest) = (Duration::from_millis(5), Duration::from_millis(100));
     let disks = Swarm::of(&[])
         .slow_disks(1.0)
@@ -273,7 +273,7 @@ pub(crate) fn of_restarts(plan: &Plan) -> Vec<Episode> {
     episodes
 }
 
-/// Everything that can happen to nodes and messages.
+/// All node and message faults.
 pub(crate) fn of_everything(plan: &Plan) -> Vec<Episode> {
     let swarm = Swarm::of(FaultKind::MESSAGES)
         .and(FaultKind::NODES)
@@ -293,7 +293,7 @@ mod tests {
     #[test]
     fn whoever_has_faults_of_disks_has_stalled_and_slow_ones() {
         let mut with_disks = 0;
-        // The faults of the contract are fixed: those that it allows a runtime.
+        // The contract scenario has a fixed set of faults: those that the contract permits.
         for scenario in catalogue()
             .iter()
             .filter(|it| it.name() != "runtime_contract")

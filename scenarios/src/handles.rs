@@ -1,4 +1,4 @@
-//! What the nodes of a run offer to its workload.
+//! Handles that the nodes of a run expose to its workload.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -8,10 +8,10 @@ use steadfast::runtime::{Identity as _, Incarnation, NodeId};
 use steadfast::store::RaftStore;
 use steadfast_sim::{SimRuntime, World};
 
-/// How often a condition is looked at, in simulated time.
+/// Polling interval, in simulated time.
 const PACE: Duration = Duration::from_millis(100);
 
-/// A handle of each node, as it was started last.
+/// The handle of each node's latest incarnation.
 pub(crate) struct Handles<T>(Mutex<BTreeMap<NodeId, (Incarnation, T)>>);
 
 impl<T> Default for Handles<T> {
@@ -25,7 +25,7 @@ impl<T: Clone + Send + 'static> Handles<T> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Makes the handle of a node known.
+    /// Publishes the handle of a node.
     pub(crate) fn offer(runtime: &SimRuntime, handle: T) {
         runtime
             .board::<Self>()
@@ -33,7 +33,7 @@ impl<T: Clone + Send + 'static> Handles<T> {
             .insert(runtime.node(), (runtime.incarnation(), handle));
     }
 
-    /// The handles of the nodes that are up, in ascending order of these.
+    /// Returns the handles of the running nodes, in ascending node order.
     pub(crate) fn present(world: &World) -> Vec<(NodeId, T)> {
         let handles = world.board::<Self>();
         let known = handles.lock().clone();
@@ -43,12 +43,12 @@ impl<T: Clone + Send + 'static> Handles<T> {
         present.map(|(node, (_, handle))| (node, handle)).collect()
     }
 
-    /// Tries something at one node of the core after the other, until it works at one.
+    /// Calls `works` on each node of the healed quorum in turn, until it succeeds on one.
     ///
-    /// A handle of an incarnation that is gone is not tried: it could wait for ever.
+    /// Handles of dead incarnations are skipped, because a call on one could block forever.
     ///
-    /// One is enough. A leader outside of the core may be heard by one node of it and
-    /// not by the others: these can neither reach nor replace it.
+    /// One success is enough: a leader outside the quorum may be connected to only one of
+    /// its nodes, and the others can then neither reach nor replace that leader.
     pub(crate) async fn works_somewhere<F>(world: &World, works: impl Fn(NodeId, T) -> F + Send)
     where
         F: Future<Output = bool> + Send,
@@ -69,10 +69,10 @@ impl<T: Clone + Send + 'static> Handles<T> {
     }
 }
 
-/// Whether the core cannot elect a leader of its replicated store: a node that nobody had
-/// reached since the others founded it has no data, and does not vote before it gets some from
-/// a leader; nor does one that crashed just after it got its first snapshot.
-/// The core is no more than a majority.
+/// Returns `true` if the healed quorum cannot elect a leader for its replicated store. A
+/// node that has been unreachable since bootstrap has no data and does not vote until a
+/// leader sends it some. The same holds for a node that crashed just after receiving its
+/// first snapshot. The quorum is a bare majority, so it needs every vote.
 fn lacks_voters(world: &World) -> bool {
     let stores = world.board::<Handles<RaftStore<SimRuntime>>>();
     let stores = stores.lock();

@@ -1,4 +1,5 @@
-//! The catalogue of scenarios and the specimens that the harness must catch.
+//! The scenario catalogue, the specimens (known-bad scenarios that the simulator must
+//! catch) and the `steadfast` command line.
 
 mod bystanders;
 mod catalogue;

@@ -1,4 +1,4 @@
-//! The command line of Steadfast.
+//! The `steadfast` command.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! A checker for panics that a supervisor would hide by a restart.
+//! A checker for panics that a supervisor's restart would otherwise hide.
 
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::ExitReason;
@@ -6,10 +6,10 @@ use steadfast_sim::ScenarioBuilder;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{Record, TraceEvent};
 
-/// The text of each panic that a scenario causes on purpose has one of these.
+/// Every intentional panic message contains one of these strings.
 const INTENDED: [&str; 2] = ["told to panic", "told not to start"];
 
-/// A scenario with the standard checkers, in which the library must not panic.
+/// Returns a scenario builder with the standard checkers and a check for unintended panics.
 pub(crate) fn builder(name: &'static str, story: &'static str) -> ScenarioBuilder {
     ScenarioBuilder::new(name, story).checker(|| Panics)
 }

@@ -1,4 +1,5 @@
-//! What scenarios wait for once the core is healed, and how they reach into a tree.
+//! Helpers that wait for convergence after the quorum is healed, and that access
+//! supervision trees.
 
 use std::pin::pin;
 use std::task::Poll;
@@ -11,16 +12,18 @@ use steadfast_sim::{SimRuntime, TestError, World};
 
 use crate::workers::Workers;
 
-/// How often a condition is looked at, in simulated time.
+/// Polling interval, in simulated time.
 const PACE: Duration = Duration::from_millis(100);
 
-/// The drive of a scenario in which everything happens on the nodes.
+/// Waits until the safety phase ends. Drives scenarios whose workload runs entirely on the
+/// nodes.
 pub(crate) async fn safety_ends(world: World) -> Result<(), TestError> {
     world.sleep_until(world.plan().limits.safety).await;
     Ok(())
 }
 
-/// What a call to a node answers within a time; one to a node that has crashed never would.
+/// Awaits `call`, or returns `None` after `limit`. A call to a crashed node never
+/// completes.
 pub(crate) async fn in_time<T>(
     world: &World,
     limit: Duration,
@@ -34,7 +37,7 @@ pub(crate) async fn in_time<T>(
     .await
 }
 
-/// The supervisor of a group on a node, if it answers.
+/// Returns the supervisor of a group on a node, or `None` if the lookup fails.
 pub(crate) async fn group(
     world: &World,
     node: NodeId,
@@ -44,7 +47,7 @@ pub(crate) async fn group(
     leader.child_supervisor(group).await.ok()
 }
 
-/// The process of a group's child at this moment.
+/// Returns the current process of a group's child.
 pub(crate) async fn member(
     world: &World,
     node: NodeId,
@@ -55,7 +58,7 @@ pub(crate) async fn member(
     group.which_child(child).await.ok()?.process
 }
 
-/// Kills a group's child without asking, if it is there.
+/// Kills a group's child, if it is running.
 pub(crate) async fn kill(world: &World, node: NodeId, group: &str, child: &str) {
     if let (Some(process), Some(node)) = (member(world, node, group, child).await, world.node(node))
     {
@@ -70,14 +73,15 @@ async fn all_run(world: &World, node: NodeId, name: &str) -> bool {
     let Ok(children) = group.which_children().await else {
         return false;
     };
-    // Only a permanent child must run; the others may have ended for good.
+    // Only permanent children must be running; others may have exited without a restart.
     let mut permanent = children
         .iter()
         .filter(|child| child.restart == Restart::Permanent);
     permanent.all(|child| child.status == ChildStatus::Running)
 }
 
-/// Waits until every permanent child of the groups runs, on every node of the core.
+/// Waits until every permanent child of `groups` is running on every node of the healed
+/// quorum.
 pub(crate) async fn every_child_runs(
     world: World,
     groups: &'static [&'static str],

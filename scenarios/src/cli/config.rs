@@ -1,4 +1,4 @@
-//! `steadfast.toml`: what `run` does unless its arguments say otherwise.
+//! `steadfast.toml`: defaults for the arguments of `run`.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -11,10 +11,10 @@ use steadfast_sim::sweep::Seeds;
 use super::arguments::{WATCHDOG_RANGE, parse_duration, parse_jobs};
 use super::error::CommandError;
 
-/// The name of the file, looked for in the working directory and in those above it.
+/// Name of the file, which is searched for in the working directory and its ancestors.
 const FILE: &str = "steadfast.toml";
 
-/// What a file says. Every key may be missing, and there are no others.
+/// The contents of the file. All keys are optional, and unknown keys are rejected.
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Config {
@@ -27,14 +27,14 @@ pub(crate) struct Config {
     pub(super) watchdog: Option<u64>,
     #[serde(default, deserialize_with = "duration")]
     pub(super) shrink: Option<Duration>,
-    /// Relative to the folder of the file.
+    /// Relative to the directory that contains the file.
     pub(super) out: Option<PathBuf>,
 }
 
 impl Config {
-    /// Reads the nearest file; says nothing if there is none.
+    /// Reads the nearest file, or returns an empty configuration if there is none.
     pub(crate) fn find() -> Result<Self, CommandError> {
-        // Without a working directory there is no file for it.
+        // A missing working directory is treated like a missing file.
         let folder = env::current_dir().unwrap_or_default();
         for folder in folder.ancestors() {
             let path = folder.join(FILE);

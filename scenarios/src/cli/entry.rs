@@ -1,4 +1,4 @@
-//! Where the command line begins.
+//! Entry point of the command line.
 
 use std::process;
 use std::sync::Arc;
@@ -11,13 +11,12 @@ use super::subject::Subjects;
 use crate::commands::perform;
 use crate::specimens::Specimen;
 
-/// The whole `steadfast` command for these scenarios and specimens, whose names must
-/// be unique: reads the arguments of the process, performs the command, and answers
-/// its exit code. A `main` of your own that calls it with your own scenarios has
-/// everything that the command has.
+/// Runs the `steadfast` command with the given scenarios and specimens, whose names must be
+/// unique. Parses the process's arguments, executes the subcommand and returns its exit
+/// code. Call it from your own `main` to get the full command line for your own scenarios.
 ///
-/// Call it before the process has any other thread: runs are forked, and a process
-/// with several threads cannot be.
+/// Call it before spawning any thread: each run is forked, and a multi-threaded process
+/// cannot be forked safely.
 pub fn command_line(
     scenarios: Vec<Arc<dyn Scenario>>,
     specimens: Vec<Specimen>,

@@ -1,4 +1,4 @@
-//! Why a command ends without a result.
+//! The error type of commands.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -9,8 +9,8 @@ use steadfast_sim::{Outcome, Plan};
 
 use crate::exit_code::ExitCode;
 
-/// A command that ends without a result. Shown as one message with the input that it
-/// is about, and a hint where there is a remedy.
+/// An error that prevents a command from producing a result. Printed as one message that
+/// names the offending input, followed by a hint if there is a remedy.
 #[derive(Debug)]
 pub(crate) struct CommandError {
     pub(crate) code: ExitCode,
@@ -19,7 +19,7 @@ pub(crate) struct CommandError {
 }
 
 impl CommandError {
-    /// The command was used in a wrong way.
+    /// Creates a usage error.
     pub(crate) fn usage(message: impl Into<String>, hint: impl Into<String>) -> Self {
         Self {
             code: ExitCode::Usage,
@@ -28,7 +28,7 @@ impl CommandError {
         }
     }
 
-    /// The harness failed.
+    /// Creates an error for an internal failure of the harness.
     pub(crate) fn internal(what: &str, error: &dyn Error) -> Self {
         let mut message = format!("{what}: {error}");
         let mut cause = error.source();
@@ -43,7 +43,7 @@ impl CommandError {
         }
     }
 
-    /// A run left no trace to be shown.
+    /// Creates an error for a run that produced no trace.
     pub(crate) fn lost(plan: &Plan, outcome: &Outcome) -> Self {
         Self {
             code: ExitCode::of(outcome),
@@ -57,7 +57,7 @@ impl CommandError {
         }
     }
 
-    /// A file that was named cannot be written.
+    /// Creates an error for an output path that cannot be written.
     pub(crate) fn unwritable(path: &Path, error: &dyn Error) -> Self {
         Self::usage(
             format!("{} cannot be written: {error}", path.display()),
@@ -65,12 +65,13 @@ impl CommandError {
         )
     }
 
-    /// Tells of it on standard error. If that is closed, the exit code has to do.
+    /// Prints the error to standard error. Write errors are ignored, because the exit code
+    /// still reports the failure.
     pub(crate) fn tell(&self) {
         drop(io::stderr().write_all(self.text().as_bytes()));
     }
 
-    /// The text for standard error, with its line end.
+    /// Returns the text for standard error, including the trailing newline.
     pub(super) fn text(&self) -> String {
         match &self.hint {
             Some(hint) => format!("error: {}\n\nhint: {hint}\n", self.message),

@@ -1,4 +1,4 @@
-//! Whether somebody wants the command to end.
+//! Handling of `SIGINT` and `SIGTERM`.
 
 use std::io;
 use std::sync::Arc;
@@ -10,11 +10,11 @@ use signal_hook::flag;
 use super::error::CommandError;
 use crate::exit_code::ExitCode;
 
-/// Set by the first signal that asks the command to end; the second one ends it.
+/// A flag that the first termination signal sets. A second signal exits the process.
 pub(crate) struct Interruption(Arc<AtomicBool>);
 
 impl Interruption {
-    /// Listens from here on.
+    /// Installs the signal handlers.
     pub(crate) fn awaited() -> Result<Self, CommandError> {
         let wanted = Arc::new(AtomicBool::new(false));
         for signal in [SIGINT, SIGTERM] {
@@ -28,7 +28,7 @@ impl Interruption {
         self.0.load(Ordering::Relaxed)
     }
 
-    /// What the first signal sets.
+    /// Returns the flag that the first signal sets.
     pub(crate) fn flag(&self) -> Arc<AtomicBool> {
         self.0.clone()
     }
@@ -36,7 +36,7 @@ impl Interruption {
 
 fn listen(signal: i32, wanted: &Arc<AtomicBool>) -> io::Result<()> {
     let code = ExitCode::Interrupted.number();
-    // In this order: the first signal finds the flag unset.
+    // Order matters: the shutdown handler must see the flag unset on the first signal.
     flag::register_conditional_shutdown(signal, code.into(), wanted.clone())?;
     flag::register(signal, wanted.clone())?;
     Ok(())

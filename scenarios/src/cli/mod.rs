@@ -1,4 +1,4 @@
-//! The command line: its arguments, its output, its errors.
+//! Command-line arguments, output and errors.
 
 mod arguments;
 mod config;

@@ -1,4 +1,4 @@
-//! Standard output, which a reader may close at any time.
+//! Standard output that tolerates a closed pipe.
 
 use std::fmt::Display;
 use std::io::{self, BufWriter, StdoutLock, Write};
@@ -7,10 +7,10 @@ use anstream::AutoStream;
 
 use super::error::CommandError;
 
-/// Where results go. Colour is shown on a terminal only, and not if `NO_COLOR` is set.
-/// Once the reader has closed it, what is written is dropped: `steadfast … | head`
-/// ends quietly, and with the exit code of its result. What cannot be written, because
-/// the disk is full, is complained of once and ends no command either.
+/// The writer for command results. Uses colour only on a terminal, and only if `NO_COLOR`
+/// is unset. After the reader closes the pipe, output is discarded, so `steadfast … | head`
+/// exits quietly with the exit code of its result. Other write errors, such as a full disk,
+/// are reported once and do not abort the command either.
 pub(crate) struct Output {
     stream: BufWriter<AutoStream<StdoutLock<'static>>>,
     closed: bool,
@@ -26,7 +26,7 @@ impl Output {
         }
     }
 
-    /// Whether something could not be written although somebody may want to read it.
+    /// Returns `true` if output was lost to an error other than a closed pipe.
     pub(crate) const fn is_lost(&self) -> bool {
         self.lost
     }
@@ -36,7 +36,7 @@ impl Output {
         self.write(|stream| writeln!(stream, "{text}"))
     }
 
-    /// Writes in whatever way.
+    /// Calls `write` with the underlying stream.
     pub(crate) fn write(
         &mut self,
         write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
@@ -49,7 +49,7 @@ impl Output {
         Ok(())
     }
 
-    /// Hands over everything written so far.
+    /// Flushes buffered output.
     pub(crate) fn flush(&mut self) -> Result<(), CommandError> {
         if self.closed {
             return Ok(());

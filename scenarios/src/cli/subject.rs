@@ -1,4 +1,4 @@
-//! What can be run by its name.
+//! Lookup of scenarios and specimens by name.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,17 +8,17 @@ use steadfast_sim::Scenario;
 use super::error::CommandError;
 use crate::specimens::{CaughtBy, Specimen};
 
-/// How alike two names must be for one to be meant by the other.
+/// Minimum similarity for a name to be suggested.
 const SIMILARITY_MIN: f64 = 0.75;
 
-/// How many names are proposed.
+/// Maximum number of suggested names.
 const PROPOSALS_MAX: usize = 3;
 
-/// A scenario of the catalogue, or a specimen.
+/// A catalogue scenario or a specimen.
 #[derive(Clone)]
 pub(crate) struct Subject {
     pub(crate) scenario: Arc<dyn Scenario>,
-    /// What must catch it, if it is a specimen.
+    /// The check that must catch it, if it is a specimen.
     pub(crate) caught_by: Option<CaughtBy>,
 }
 
@@ -42,7 +42,7 @@ impl Subjects {
         self.0.iter()
     }
 
-    /// The one of that name; `input` says where the name comes from.
+    /// Looks up a subject by name. `input` describes the source of the name in the error.
     pub(crate) fn find(&self, name: &str, input: &str) -> Result<&Subject, CommandError> {
         let named = self.iter().find(|subject| subject.scenario.name() == name);
         named.ok_or_else(|| {
@@ -56,13 +56,13 @@ impl Subjects {
     }
 }
 
-/// The program as it was called, for commands that can be pasted.
+/// Returns the program path as it was invoked, quoted for use in suggested commands.
 pub(crate) fn program() -> String {
     let program = std::env::args().next();
     program.map_or_else(|| "steadfast".to_owned(), |program| quoted(&program))
 }
 
-/// The name by which a shell knows the program.
+/// Returns the file name of the program.
 pub(crate) fn program_name() -> String {
     let program = std::env::args_os().next().map(PathBuf::from);
     let name = program.as_deref().and_then(Path::file_name);
@@ -72,7 +72,7 @@ pub(crate) fn program_name() -> String {
     )
 }
 
-/// A word of a command that can be pasted into a shell.
+/// Quotes `word` for a shell, if necessary.
 pub(crate) fn quoted(word: &str) -> String {
     let is_plain = |char: char| char.is_ascii_alphanumeric() || "_-./=:,@%+".contains(char);
     if !word.is_empty() && word.chars().all(is_plain) {
@@ -81,7 +81,7 @@ pub(crate) fn quoted(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 
-/// The names that are most like this one, the best first.
+/// Returns the names most similar to `name`, best match first.
 fn proposals<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     let mut scored: Vec<_> = names
         .map(|known| (strsim::jaro_winkler(name, known), known))

@@ -1,24 +1,24 @@
-//! Failures as annotations of GitHub Actions, which shows them beside the changes.
+//! Reports failures as GitHub Actions annotations, which GitHub shows next to the diff.
 
 use std::fmt::Write as _;
 use std::io::{self, Write as _};
 
 use super::summary::Summary;
 
-/// Set to `true` in every job of GitHub Actions.
+/// Set to `true` in every GitHub Actions job.
 const VARIABLE: &str = "GITHUB_ACTIONS";
 
-/// How many annotations GitHub shows for one step.
+/// Maximum number of annotations that GitHub shows per step.
 const ANNOTATIONS_MAX: usize = 10;
 
-/// Writes the annotations to standard error if GitHub is there to read them.
+/// Writes the annotations to standard error when running in GitHub Actions.
 #[expect(
     clippy::disallowed_methods,
     reason = "GitHub Actions says by its environment alone that it is there"
 )]
 pub(super) fn tell(summary: &Summary) {
     if std::env::var(VARIABLE).is_ok_and(|value| value == "true") {
-        // If nobody listens, the exit code has to do.
+        // Ignore write errors: the exit code still reports the failure.
         drop(io::stderr().write_all(lines(summary).as_bytes()));
     }
 }

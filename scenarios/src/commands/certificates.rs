@@ -1,4 +1,4 @@
-//! `steadfast certificates`: an authority and a certificate for each node, for development.
+//! `steadfast certificates`: generates a development CA and a certificate for each node.
 
 use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
@@ -14,15 +14,15 @@ use rcgen::{
 use crate::cli::{CertificatesArguments, CommandError, Output};
 use crate::exit_code::ExitCode;
 
-/// The name of the authority. A certificate that is added later names it, too.
+/// Common name of the CA. Certificates that are added later use it as their issuer, too.
 const AUTHORITY: &str = "Steadfast development authority";
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// The authority outlives all that it signs.
+/// Validity period of the CA, which should outlive the certificates that it signs.
 const AUTHORITY_DAYS: u32 = 10 * 365;
 
-/// Where the certificate and the private key of `name` are.
+/// Returns the paths of the certificate and the private key of `name`.
 fn files(directory: &Path, name: &str) -> [PathBuf; 2] {
     ["pem", "key"].map(|end| directory.join(format!("{name}.{end}")))
 }
@@ -61,7 +61,7 @@ pub(super) fn certificates(
     Ok(ExitCode::Passed)
 }
 
-/// The authority of a directory, made if there is none.
+/// Loads the CA from `directory`, or creates it if there is none.
 fn authority(directory: &Path) -> Result<Issuer<'static, KeyPair>, CommandError> {
     let failed = |error: Error| CommandError::internal("the authority", &error);
     let [certificate_file, key_file] = files(directory, "authority");
@@ -92,7 +92,7 @@ fn authority(directory: &Path) -> Result<Issuer<'static, KeyPair>, CommandError>
     Ok(Issuer::new(parameters, key))
 }
 
-/// A certificate for both ends of a connection, and its private key.
+/// Returns a certificate for both client and server authentication, and its private key.
 fn sign(authority: &Issuer<'_, KeyPair>, host: &str, days: u16) -> Result<[String; 2], Error> {
     let mut parameters = CertificateParams::new([host.to_owned()])?;
     parameters.distinguished_name = rcgen::DistinguishedName::new();
@@ -109,7 +109,7 @@ fn sign(authority: &Issuer<'_, KeyPair>, host: &str, days: u16) -> Result<[Strin
     Ok([certificate.pem(), key.serialize_pem()])
 }
 
-/// From yesterday on, since clocks differ.
+/// Sets the validity period. It starts one day in the past to tolerate clock skew.
 #[expect(
     clippy::disallowed_methods,
     clippy::disallowed_types,
@@ -122,7 +122,7 @@ fn valid_for(parameters: &mut CertificateParams, days: u32) {
     parameters.not_after = now + DAY * days;
 }
 
-/// Writes a new file; one that is secret can be read by its owner only.
+/// Writes a new file. If `secret` is set, only the owner can read it.
 fn write(path: &Path, content: &str, secret: bool) -> Result<(), CommandError> {
     let mut options = OpenOptions::new();
     options.write(true).create_new(true);

@@ -1,4 +1,4 @@
-//! `steadfast check`: whether a recorded history is linearizable.
+//! `steadfast check`: checks a recorded history for linearizability.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
@@ -41,13 +41,13 @@ pub(super) fn check(
     })
 }
 
-/// A verdict, and all that is told with it.
+/// A verdict and the details that are reported with it.
 struct Judged {
     model: &'static str,
     input: HistoryFormat,
     place: &'static str,
     keys: EveryKey,
-    /// What the verdict hangs on, if another way to read the file leads to another one.
+    /// A hint, if another interpretation of the file would change the verdict.
     hint: Option<String>,
 }
 
@@ -62,7 +62,7 @@ impl Judged {
         }
     }
 
-    /// The place of the operation that cannot be explained, if there is one.
+    /// Returns the position of the operation that cannot be linearized, if any.
     fn culprit(&self) -> Option<u64> {
         match &self.keys.judgement.verdict {
             Verdict::Illegal(witness) => Some(witness.culprit.invoked),
@@ -82,7 +82,7 @@ fn register(arguments: &CheckArguments) -> Result<Judged, CommandError> {
         let mut operations = file.history.operations().iter();
         operations.find(|operation| operation.invoked.position == invoked)
     });
-    // What was seen there may have been there from the beginning.
+    // The observed value may have been the register's initial value.
     let seen = culprit.and_then(|operation| match (&operation.call, &operation.outcome) {
         (RegisterCall::Read, Outcome::Ok(RegisterAnswer::Value(value))) => Some(value.clone()),
         (RegisterCall::Cas { old, .. }, Outcome::Ok(RegisterAnswer::Done)) => Some(old.clone()),
@@ -120,7 +120,7 @@ fn counter(arguments: &CheckArguments) -> Result<Judged, CommandError> {
     Ok(judged)
 }
 
-/// Whether the answers of all additions, and of more than one, are what was added.
+/// Returns `true` if there are at least two additions and each returned its own operand.
 fn repeats_additions(history: &HistoryOf<Counter>) -> bool {
     let answers = history.operations().iter().filter_map(|operation| {
         match (&operation.call, &operation.outcome) {
@@ -181,7 +181,7 @@ fn bounds(arguments: &CheckArguments) -> Bounds {
     }
 }
 
-/// The value of `--initial`: what it is in JSON, or else the text itself.
+/// Parses `--initial` as JSON, or else as a bare word.
 fn initial(arguments: &CheckArguments) -> Result<Option<Value>, CommandError> {
     let Some(text) = &arguments.initial else {
         return Ok(None);
@@ -247,7 +247,7 @@ fn unreadable(path: &Path, error: &HistoryError) -> CommandError {
     )
 }
 
-/// A verdict for programs.
+/// The JSON form of a verdict.
 #[derive(Serialize)]
 struct ForPrograms<'a> {
     verdict: &'static str,
@@ -263,15 +263,15 @@ struct ForPrograms<'a> {
     reason: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     hint: Option<&'a str>,
-    /// What the places of a witness are the numbers of.
+    /// The unit of the positions in a witness.
     #[serde(skip_serializing_if = "Option::is_none")]
     place: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     witness: Option<&'a Witness>,
-    /// Those of further keys.
+    /// Witnesses for additional keys.
     #[serde(skip_serializing_if = "<[Witness]>::is_empty")]
     more_witnesses: &'a [Witness],
-    /// Further keys without an order, which are not explained.
+    /// Additional non-linearizable keys, for which no witness was computed.
     #[serde(skip_serializing_if = "<[Label]>::is_empty")]
     unexplained_keys: &'a [Label],
 }

@@ -1,4 +1,4 @@
-//! Specimens, hunted in other ways than by the plans of their seeds, and shrunk.
+//! Compares search strategies and shrinking results on the specimens.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -15,24 +15,25 @@ use super::table::Columns;
 use crate::cli::{CommandError, Interruption, Output, RunArguments};
 use crate::specimens::{CaughtBy, Uniform};
 
-/// How many runs each hunt took in one way; the hunts are those of the other ways.
+/// The number of runs that each search took with one strategy. All strategies perform the
+/// same searches.
 #[derive(Debug, Clone, Default, Serialize)]
 pub(super) struct Way {
     hunts: u64,
-    /// One number for each hunt that caught the specimen, ascending.
+    /// One entry per search that caught the specimen, in ascending order.
     runs: Vec<u64>,
 }
 
-/// How a specimen was hunted in other ways.
+/// The results of the alternative strategies for one specimen.
 #[derive(Debug, Clone, Default, Serialize)]
 pub(super) struct OtherWays {
-    /// Without mixtures of operations and faults.
+    /// Uniform plans, without a per-seed mix of operations and faults.
     uniform: Way,
-    /// With plans near those that did something new.
+    /// Coverage-guided plans.
     guided: Way,
 }
 
-/// How large the plan of a run that caught a specimen was, and what it was shrunk to.
+/// The plan size of a run that caught a specimen, before and after shrinking.
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct Sizes {
     before: PlanSize,
@@ -40,7 +41,7 @@ pub(super) struct Sizes {
     seconds: f64,
 }
 
-/// One line of the table.
+/// One row of the table.
 pub(super) struct Row<'a> {
     pub(super) name: &'static str,
     pub(super) swarm: Way,
@@ -61,14 +62,14 @@ impl Way {
         }
     }
 
-    /// The median over all hunts; `None` if half of them caught nothing.
+    /// Returns the median over all searches, or `None` if more than half of them missed.
     fn median(&self) -> Option<u64> {
         let middle = self.hunts.saturating_sub(1) / 2;
         self.runs.get(middle as usize).copied()
     }
 }
 
-/// Hunts each specimen in the other ways.
+/// Searches for each specimen's bug with the alternative strategies.
 pub(super) fn other_ways(
     scenarios: &[Arc<dyn Scenario>],
     expected: &[CaughtBy],
@@ -112,7 +113,7 @@ pub(super) fn other_ways(
     Ok(ways)
 }
 
-/// Shrinks one run.
+/// Shrinks one run and returns its plan sizes.
 pub(super) fn sizes(
     scenario: &dyn Scenario,
     caught: &PlannedRun,
@@ -130,7 +131,7 @@ pub(super) fn sizes(
     })
 }
 
-/// A table, with the medians over all specimens as its last row.
+/// Prints the table, with the medians over all specimens as its last row.
 pub(super) fn write(rows: &[Row<'_>], output: &mut Output) -> Result<(), CommandError> {
     let headings = ["SPECIMEN", "UNIFORM", "SWARM", "GUIDED", "BEFORE", "AFTER"];
     let mut columns = Columns::new(&headings, 1..headings.len());

@@ -1,4 +1,5 @@
-//! `steadfast completions` and `steadfast man`: for shells, and for `man`.
+//! `steadfast completions` and `steadfast man`: generate completion scripts and manual
+//! pages.
 
 use clap::CommandFactory;
 use clap::builder::PossibleValuesParser;
@@ -9,7 +10,7 @@ use crate::cli::{
 };
 use crate::exit_code::ExitCode;
 
-/// Writes the script that makes a shell complete commands, options and scenarios.
+/// Prints a shell completion script for commands, options and scenarios.
 pub(super) fn completions(
     arguments: &CompletionsArguments,
     subjects: &Subjects,
@@ -29,7 +30,7 @@ pub(super) fn completions(
     Ok(ExitCode::Passed)
 }
 
-/// Writes a page for `man`, of the whole or of one command.
+/// Prints the manual page of the program or of one subcommand.
 pub(super) fn man(arguments: &ManArguments, output: &mut Output) -> Result<ExitCode, CommandError> {
     let mut whole = Arguments::command();
     whole.build();
@@ -43,7 +44,7 @@ pub(super) fn man(arguments: &ManArguments, output: &mut Output) -> Result<ExitC
             };
             let names = || shown().map(clap::Command::get_name);
             let known = whole.find_subcommand(name);
-            // Its name there is steadfast-run, as git-log is the page of `git log`.
+            // The page is named `steadfast-run`, like `git-log` for `git log`.
             known.cloned().ok_or_else(|| {
                 CommandError::usage(
                     format!("man: there is no command {name:?}"),

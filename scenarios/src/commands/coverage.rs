@@ -1,4 +1,4 @@
-//! `steadfast coverage`: which faults struck what.
+//! `steadfast coverage`: reports which faults hit which protocol phases.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -16,16 +16,16 @@ use crate::cli::{
 };
 use crate::exit_code::ExitCode;
 
-/// How wide a line of text is at most.
+/// Maximum line width.
 const WIDTH: usize = 80;
 
-/// What `coverage` tells.
+/// The output of `coverage`.
 #[derive(Serialize)]
 struct Report {
     seeds: String,
     runs: u64,
     failed: u64,
-    /// Every planned fault with every phase.
+    /// One cell per combination of planned fault and phase.
     cells: Vec<Cell>,
     events_never_seen: Vec<String>,
 }
@@ -62,7 +62,7 @@ pub(super) fn coverage(
         code = code.max(ExitCode::Interrupted);
     }
     if let Err(error) = explored {
-        // What was reached by then is told all the same.
+        // Still report the coverage collected before the error.
         let error = failed(&error);
         error.tell();
         code = code.max(error.code);
@@ -90,7 +90,7 @@ pub(super) fn coverage(
 }
 
 impl Report {
-    /// What could have happened, and did not.
+    /// Returns the cells that were possible but never covered.
     fn empty(&self) -> impl Iterator<Item = &Cell> {
         let is_empty = |cell: &&Cell| cell.effective == 0 && !cell.possible_in.is_empty();
         self.cells.iter().filter(is_empty)
@@ -144,7 +144,7 @@ impl Report {
         Ok(())
     }
 
-    /// A row for each fault, a column for each phase. What cannot happen is left blank.
+    /// Prints a row per fault and a column per phase. Impossible combinations are blank.
     fn write_cells(&self, output: &mut Output) -> Result<(), CommandError> {
         let mut headings = vec!["FAULT"];
         headings.extend(ProtocolPhase::ALL.map(ProtocolPhase::word));
@@ -157,7 +157,7 @@ impl Report {
     }
 }
 
-/// At most 4 letters.
+/// Formats a cell in at most 4 characters.
 fn short(cell: &Cell) -> String {
     match cell.effective {
         0 if cell.possible_in.is_empty() => String::new(),
@@ -167,7 +167,7 @@ fn short(cell: &Cell) -> String {
     }
 }
 
-/// Words in lines that are not too wide.
+/// Wraps `words` to the maximum line width.
 fn wrapped(words: &[String]) -> Vec<String> {
     let mut lines = vec![String::from(" ")];
     for word in words {

@@ -1,4 +1,4 @@
-//! `steadfast diff`: where two runs part.
+//! `steadfast diff`: finds the first difference between two runs.
 
 use std::fs::File;
 use std::io::BufReader;
@@ -13,7 +13,7 @@ use super::target::{Target, source};
 use crate::cli::{CommandError, DiffArguments, Output, Subjects};
 use crate::exit_code::ExitCode;
 
-/// A run with what it is called.
+/// A run and its display name.
 struct Side {
     name: String,
     planned: PlannedRun,
@@ -51,7 +51,7 @@ pub(super) fn diff(
     tell(&left, &right, output)
 }
 
-/// Runs what is named, or reads its trace.
+/// Runs the target, or reads it if it is a trace file.
 fn side(name: &str, target: &Target, watchdog: Watchdog) -> Result<Side, CommandError> {
     let planned = match source(target) {
         Some((scenario, source)) => run_isolated(scenario, source, Keep::Trace, watchdog)
@@ -91,7 +91,7 @@ fn read(path: &Path) -> Result<PlannedRun, CommandError> {
     })
 }
 
-/// The run most like a failed one that passes.
+/// Finds the passing run that is most similar to a failed run.
 fn nearest(
     target: &Target,
     failed: &Side,

@@ -1,4 +1,4 @@
-//! What a sweep does with the runs that fail.
+//! Handling of failed runs during a sweep.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,26 +14,26 @@ use super::replay::further_commands;
 use super::shrink::write_test;
 use crate::cli::{CommandError, Format, Interruption, Output, RunArguments, program, quoted};
 
-/// How many capsules one sweep writes, besides those of the smallest runs of each kind of
-/// failure.
+/// Maximum number of capsules per sweep. The smallest runs of each distinct failure get a
+/// capsule even beyond this limit.
 const CAPSULES_MAX: u64 = 1_000;
 
-/// How many kinds of failure are shrunk, and told in full.
+/// Maximum number of distinct failures that are shrunk and reported in full.
 pub(super) const REPORTS_MAX: usize = 8;
 
-/// Takes runs that failed, writes their capsules, tells of them and shrinks them.
+/// Writes capsules for failed runs, reports them and shrinks them.
 pub(super) struct Failures<'a> {
     arguments: &'a RunArguments,
     folder: CapsuleFolder,
     build: Option<Build>,
-    /// How many capsules were written.
+    /// Number of capsules written.
     written: u64,
-    /// How many could not be written.
+    /// Number of capsules that could not be written.
     unwritten: u64,
 }
 
 impl<'a> Failures<'a> {
-    /// Finds out whether capsules can be written before anything is run.
+    /// Opens the capsule directory, so that an unwritable one is detected before any run.
     pub(super) fn open(arguments: &'a RunArguments) -> Result<Self, CommandError> {
         let folder = CapsuleFolder::open(arguments.out()).map_err(|error| unwritable(&error))?;
         Ok(Self {
@@ -45,8 +45,9 @@ impl<'a> Failures<'a> {
         })
     }
 
-    /// Writes the capsule of a run and answers what is to be added to `kinds`; `None` of a
-    /// run that passed. `is_drawn` says whether its plan is the one that its seed draws.
+    /// Writes the capsule of a failed run and returns the entry to add to `kinds`, or
+    /// `None` if the run passed. `is_drawn` is `true` if the plan is the one generated from
+    /// its seed.
     pub(super) fn take(
         &mut self,
         planned: &PlannedRun,
@@ -68,8 +69,8 @@ impl<'a> Failures<'a> {
         Some(failed)
     }
 
-    /// Tells of the first run of a new kind in short: its report comes after the sweep, which
-    /// may be hours away.
+    /// Prints a short notice for the first run of a new kind of failure. The full report
+    /// follows after the sweep, which may take hours.
     pub(super) fn announce(
         &self,
         planned: &PlannedRun,
@@ -87,8 +88,8 @@ impl<'a> Failures<'a> {
         output.flush()
     }
 
-    /// Shrinks the smallest run of each kind, of the first [`REPORTS_MAX`], and hands over
-    /// what it comes to.
+    /// Shrinks the smallest run of each of the first [`REPORTS_MAX`] kinds of failure and
+    /// passes each result to `hand_over`.
     pub(super) fn shrink(
         &mut self,
         kinds: &mut Kinds,
@@ -109,7 +110,7 @@ impl<'a> Failures<'a> {
             {
                 bar.set_message(kind.scenario.clone());
                 if let Some(small) = self.small(&**scenario, kind, interruption)? {
-                    // One that was interrupted may be made smaller next time.
+                    // Do not record an interrupted shrink: a resumed sweep may get further.
                     if !interruption.is_wanted() {
                         hand_over(&small)?;
                     }
@@ -122,8 +123,8 @@ impl<'a> Failures<'a> {
         Ok(())
     }
 
-    /// Shrinks a run where that is of use: one that was killed takes as long each time, and
-    /// one that differs each time cannot be compared.
+    /// Shrinks the smallest run of `kind`. Skips killed runs, because every attempt would
+    /// take as long, and nondeterministic runs, because they cannot be compared.
     fn small(
         &mut self,
         scenario: &dyn Scenario,
@@ -154,7 +155,7 @@ impl<'a> Failures<'a> {
         }))
     }
 
-    /// Writes a capsule if it can: the failure is told in any case.
+    /// Tries to write a capsule. The failure is reported even if the write fails.
     fn write(
         &mut self,
         planned: &PlannedRun,
@@ -180,7 +181,8 @@ impl<'a> Failures<'a> {
         }
     }
 
-    /// Tells how many capsules could not be written, if the first one was not all.
+    /// Reports the number of capsules that could not be written, if there was more than
+    /// one.
     pub(super) fn tell_unwritten(&self) {
         if self.unwritten > 1 {
             let text = format!("{} capsules could not be written", self.unwritten);
@@ -189,20 +191,20 @@ impl<'a> Failures<'a> {
     }
 }
 
-/// The build of this executable.
+/// Returns the build identity of this executable.
 pub(super) fn current_build() -> Result<Build, CommandError> {
     Build::current()
         .map_err(|error| CommandError::internal("this executable cannot be read", &error))
 }
 
-/// A command that does something with a capsule.
+/// Returns the command line that runs subcommand `verb` on a capsule.
 pub(super) fn capsule_command(verb: &str, capsule: &Path) -> String {
     let file = quoted(&capsule.to_string_lossy());
     format!("{} {verb} {file}", program())
 }
 
-/// What is to be told of a kind of failure, at most 40 lines: of the small run if there is
-/// one, else of the smallest that failed.
+/// Returns the report for a kind of failure, at most 40 lines long. It describes the shrunk
+/// run if there is one, and otherwise the smallest failed run.
 pub(super) fn report(kind: &Kind) -> Option<String> {
     if let Some(small) = &kind.small
         && let Some(capsule) = &small.capsule
@@ -229,7 +231,7 @@ pub(super) fn report(kind: &Kind) -> Option<String> {
     Some(report.to_string())
 }
 
-/// What failed, in a few words.
+/// Returns a one-line summary of an outcome.
 fn headline(outcome: &Outcome) -> String {
     let word = outcome.word();
     match outcome {

@@ -1,10 +1,10 @@
-//! The faults, for the list.
+//! The fault descriptions that `list` prints.
 
 use std::time::Duration;
 
 use steadfast_sim::fault::{Delay, Fault};
 
-/// One of each kind.
+/// One fault of each kind.
 pub(super) const ALL: [Fault; 17] = [
     Fault::Drop { probability: 0.5 },
     Fault::Delay(Delay::Uniform {
@@ -37,13 +37,13 @@ pub(super) const ALL: [Fault; 17] = [
     Fault::DiskFull,
 ];
 
-/// What faults on messages do when they are put on a disk: their word there, and one line.
+/// Names and one-line descriptions of message faults when they are applied to a disk.
 pub(super) const ON_DISKS: [(&str, &str); 2] = [
     ("disk_stall", "the disk answers nothing until it ends"),
     ("disk_delay", "operations of the disk take longer"),
 ];
 
-/// What it does, in one line.
+/// Returns a one-line description of a fault.
 pub(super) const fn story(fault: &Fault) -> &'static str {
     match fault {
         Fault::Drop { .. } => "messages are lost",

@@ -1,4 +1,4 @@
-//! `steadfast run --guided` and `--until-stable`: runs that look for new behaviour.
+//! `steadfast run --guided` and `--until-stable`: sweeps that track new coverage.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -16,10 +16,10 @@ use super::table::{Columns, grouped};
 use crate::cli::{CommandError, Format, Interruption, Output, RunArguments, Shard, Subjects};
 use crate::exit_code::ExitCode;
 
-/// How many runs each scenario gets unless it is said.
+/// Default number of runs per scenario.
 const RUNS_DEFAULT: u64 = 100;
 
-/// The same if it is to go on until nothing new comes.
+/// Default number of runs per scenario with `--until-stable`.
 const STABLE_RUNS_DEFAULT: u64 = 100_000;
 
 pub(super) fn run_guided(
@@ -71,7 +71,7 @@ pub(super) fn run_guided(
         Err(error) => (Vec::new(), Some(failed(&error))),
     };
     if let Some(error) = &error {
-        // What was found by then is told all the same.
+        // Still report the results collected before the error.
         error.tell();
     }
     let total = Total {
@@ -100,7 +100,7 @@ pub(super) fn run_guided(
     Ok(summary.worst())
 }
 
-/// What was asked for, and how many runs each scenario gets unless it is said.
+/// Returns the requested exploration and its default number of runs per scenario.
 fn exploration(arguments: &RunArguments) -> (Exploration, u64) {
     let exploration = if arguments.guided {
         Exploration::guided()

@@ -1,7 +1,8 @@
-//! The file that a long sweep writes its results into, to go on from there.
+//! The journal: a results file from which an interrupted sweep can resume.
 //!
-//! Lines of JSON, each written at once: a header, then portions of runs in their order.
-//! Whoever is killed while writing leaves a last line without an end, which is cut off.
+//! The format is JSON Lines, with one write per line: a header, then batches of runs in
+//! order. A process that is killed during a write leaves an unterminated last line, which
+//! is truncated when the journal is reopened.
 
 use std::fmt::Display;
 use std::fs::{File, OpenOptions};
@@ -19,16 +20,17 @@ use super::results::{Portion, Results};
 use super::runs::Runs;
 use crate::cli::{CommandError, Shard};
 
-/// The longest line that is read.
+/// Maximum length of a line.
 const LINE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// How every journal begins.
+/// The prefix of every journal.
 const START: &[u8] = b"{\"header\":{\"journal_version\":";
 
-/// The layout that is written and read.
+/// The format version that is written and read.
 const VERSION: u32 = 1;
 
-/// What the runs of a journal depend on. They go on only where all of it is the same.
+/// The parameters that a journal's runs depend on. A sweep resumes only if all of them
+/// match.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Header {
     journal_version: u32,
@@ -38,27 +40,27 @@ pub(super) struct Header {
     pub(super) shard: Shard,
 }
 
-/// One line.
+/// One line of a journal.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 enum Line {
     Header(Header),
     Runs(Portion),
-    /// What a failure was shrunk to.
+    /// The result of shrinking a failure.
     Small(Box<SmallRun>),
-    /// The sweep ended before this seed, as it was asked to.
+    /// The sweep stopped before this seed, as requested.
     EndedBefore(u64),
 }
 
-/// A journal that was read.
+/// The parsed contents of a journal.
 pub(super) struct Stored {
     pub(super) header: Header,
     pub(super) results: Results,
-    /// How many bytes of the file are whole lines.
+    /// Total length of the complete lines, in bytes.
     bytes: u64,
 }
 
-/// A journal that is being written.
+/// A journal that is open for writing.
 pub(super) struct Journal {
     path: PathBuf,
     file: File,
@@ -84,8 +86,8 @@ impl Header {
         })
     }
 
-    /// The first thing in which the runs of two journals differ, which are called by these
-    /// names. Which seeds and which shard is not compared.
+    /// Describes the first difference between two headers, referring to them by `names`.
+    /// Seeds and shard are not compared.
     pub(super) fn difference(&self, other: &Self, names: [&str; 2]) -> Option<String> {
         let only = |left: &Self, right: &Self| {
             let mut only = left.scenarios.clone();
@@ -109,16 +111,16 @@ impl Header {
     }
 }
 
-/// What two journals say of the same thing.
+/// Formats the values that two journals have for the same field.
 fn told(what: &str, names: [&str; 2], left: &dyn Display, right: &dyn Display) -> String {
     let [first, second] = names;
     format!("{what} {first}: {left}; {second}: {right}")
 }
 
 impl Journal {
-    /// Opens the journal of the sweep that the header describes, and answers what was done
-    /// by then. A new file is made if there is none; a file of something else is refused
-    /// and left as it is.
+    /// Opens the journal of the sweep that `header` describes and returns it with the
+    /// results so far. Creates the file if it is missing. Any other file is rejected and
+    /// left unchanged.
     pub(super) fn open(path: &Path, header: &Header) -> Result<(Self, Results), CommandError> {
         let unusable = |error: io::Error| {
             CommandError::usage(
@@ -140,7 +142,7 @@ impl Journal {
         if let Some(stored) = &stored {
             stored.check(path, header)?;
         }
-        // What was written of a line when its writer was killed.
+        // Truncate any partial line that a killed writer left behind.
         file.set_len(bytes)
             .and_then(|()| file.seek(SeekFrom::Start(bytes)))
             .map_err(unusable)?;
@@ -168,7 +170,7 @@ impl Journal {
         self.write(&Line::Small(Box::new(small.clone())))
     }
 
-    /// Notes that the sweep ended before this seed because that was asked for.
+    /// Records that the sweep stopped before `seed`, as requested.
     pub(super) fn end_before(&mut self, seed: u64) -> Result<(), CommandError> {
         self.write(&Line::EndedBefore(seed))
     }
@@ -178,7 +180,7 @@ impl Journal {
         let mut bytes =
             serde_json::to_vec(line).map_err(|error| CommandError::internal(&what, &error))?;
         bytes.push(b'\n');
-        // On the disk before the next line, so that only the last one can be damaged.
+        // Sync each line before writing the next, so that only the last one can be corrupt.
         self.file
             .write_all(&bytes)
             .and_then(|()| self.file.sync_data())
@@ -187,7 +189,7 @@ impl Journal {
 }
 
 impl Stored {
-    /// Reads a journal that nobody goes on with.
+    /// Reads a journal without opening it for writing.
     pub(super) fn read(path: &Path) -> Result<Self, CommandError> {
         let unreadable = |error: io::Error| {
             CommandError::usage(
@@ -199,7 +201,7 @@ impl Stored {
         read_from(path, &file)?.ok_or_else(|| damaged(path, 1, "it is empty"))
     }
 
-    /// Refuses to go on with the runs of another sweep.
+    /// Returns an error if the journal belongs to a different sweep.
     fn check(&self, path: &Path, header: &Header) -> Result<(), CommandError> {
         let names = ["there", "here"];
         let difference = self.header.difference(header, names).or_else(|| {
@@ -223,7 +225,7 @@ impl Stored {
     }
 }
 
-/// Reads the whole lines; `None` if there is not even a header.
+/// Reads all complete lines. Returns `None` if the file has no header.
 fn read_from(path: &Path, file: &File) -> Result<Option<Stored>, CommandError> {
     let failed = |error: io::Error| {
         CommandError::usage(
@@ -260,7 +262,7 @@ fn read_from(path: &Path, file: &File) -> Result<Option<Stored>, CommandError> {
             .and_then(|line| take(&mut stored, line));
         match taken {
             Ok(()) => {}
-            // The disk may have kept the end of the last line without its beginning.
+            // After a crash, the end of the last line may be on disk without its beginning.
             Err(_) if number > 1 && reader.fill_buf().map_err(failed)?.is_empty() => break,
             Err(error) => return Err(damaged(path, number, &error)),
         }
@@ -305,8 +307,9 @@ fn damaged(path: &Path, line: u64, reason: &str) -> CommandError {
     )
 }
 
-/// Takes the lock of a file until this process ends; answers whether it could be had. The
-/// lock is not handed on to forked workers, which may outlive a killed sweep for a while.
+/// Tries to lock `file` until this process exits, and returns `false` if another process
+/// holds the lock. Forked workers, which may briefly outlive a killed sweep, do not inherit
+/// it.
 fn lock(file: &File) -> io::Result<bool> {
     let whole = libc::flock {
         l_type: libc::F_WRLCK as libc::c_short,
@@ -318,7 +321,7 @@ fn lock(file: &File) -> io::Result<bool> {
     match fcntl(file, FcntlArg::F_SETLK(&whole)) {
         Ok(_) => Ok(true),
         Err(nix::Error::EAGAIN | nix::Error::EACCES) => Ok(false),
-        // A file system without locks: whoever uses one knows that it has none.
+        // The file system does not support locks: proceed without one.
         Err(nix::Error::ENOLCK | nix::Error::ENOSYS | nix::Error::EOPNOTSUPP) => Ok(true),
         Err(error) => Err(error.into()),
     }

@@ -1,8 +1,8 @@
-//! The results of a sweep as JUnit XML, which CI systems show.
+//! Writes the results of a sweep as JUnit XML for CI systems.
 //!
-//! A suite for each scenario, in it a case for its seeds as a whole and one for each kind
-//! of failure, so that the file stays small with any number of seeds. The names of cases are
-//! the same every time, because CI systems compare results by them.
+//! Each scenario is a test suite, with one case for all passing seeds and one per distinct
+//! failure, so the file stays small for any number of seeds. Case names are stable, because
+//! CI systems use them to compare results.
 
 use std::fmt::Write as _;
 use std::fs::{self, File, OpenOptions};
@@ -12,17 +12,18 @@ use std::path::{Path, PathBuf};
 use super::summary::{Failure, Summary};
 use crate::cli::CommandError;
 
-/// A file that is written at the end of a sweep. Until then it is empty, so that the
-/// results of an earlier sweep are not taken for those of one that was killed.
+/// A file that is written at the end of a sweep. It is empty until then, so that stale
+/// results are not mistaken for those of a sweep that was killed.
 pub(super) struct JunitFile {
     path: PathBuf,
     file: File,
-    /// Whether to remove it if it is not written.
+    /// Whether to remove the file if the sweep never starts.
     is_new: bool,
 }
 
 impl JunitFile {
-    /// Finds out whether the file can be written. What it holds stays until the sweep begins.
+    /// Opens the file to check that it is writable. Its contents are kept until the sweep
+    /// starts.
     pub(super) fn open(path: &Path) -> Result<Self, CommandError> {
         let is_new = !path.exists();
         let mut options = OpenOptions::new();
@@ -35,11 +36,11 @@ impl JunitFile {
         })
     }
 
-    /// Makes the file empty: the sweep begins.
+    /// Truncates the file at the start of the sweep.
     pub(super) fn begin(&mut self) -> Result<(), CommandError> {
         self.is_new = false;
         let emptied = self.file.metadata().and_then(|metadata| {
-            // A pipe has nothing to lose.
+            // Only regular files need truncating; the path may be a pipe.
             let is_file = metadata.is_file();
             if is_file {
                 self.file.set_len(0)
@@ -60,7 +61,7 @@ impl JunitFile {
 impl Drop for JunitFile {
     fn drop(&mut self) {
         if self.is_new {
-            // If it stays, it is empty.
+            // Ignore errors: at worst, an empty file remains.
             drop(fs::remove_file(&self.path));
         }
     }
@@ -163,7 +164,7 @@ fn failed_case(failure: &Failure) -> String {
     )
 }
 
-/// A case with one element in it.
+/// Returns a test case that contains one element.
 fn case(class: &str, name: &str, element: &str, attributes: &[(&str, &str)], text: &str) -> String {
     let mut opened = element.to_owned();
     for (attribute, value) in attributes {
@@ -177,7 +178,7 @@ fn case(class: &str, name: &str, element: &str, attributes: &[(&str, &str)], tex
     )
 }
 
-/// The text for an element or for an attribute. What no XML document can hold is replaced.
+/// Escapes text for an element or attribute, replacing characters that XML does not allow.
 fn escaped(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for char in text.chars() {

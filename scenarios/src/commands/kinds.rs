@@ -1,4 +1,4 @@
-//! Failed runs, those that failed the same way together.
+//! Groups failed runs by scenario and outcome. Each group is a kind of failure.
 
 use std::path::PathBuf;
 
@@ -9,13 +9,13 @@ use steadfast_sim::sweep::PlannedRun;
 use super::failures::capsule_command;
 use crate::cli::program;
 
-/// How many different failures are listed.
+/// Maximum number of distinct failures that are listed.
 const KINDS_MAX: usize = 100;
 
-/// How many seeds of one failure are listed for programs.
+/// Maximum number of seeds per failure in JSON output.
 const SEEDS_MAX: usize = 1_000;
 
-/// How many of the smallest runs of one failure are kept.
+/// Number of smallest runs that are kept per failure.
 const SMALLEST_MAX: usize = 3;
 
 /// A run that did not pass.
@@ -25,24 +25,24 @@ pub(super) struct FailedRun {
     pub(super) seed: u64,
     /// The key of the outcome.
     pub(super) outcome: String,
-    /// How many faults, operations and nodes the plan has.
+    /// Total number of faults, operations and nodes in the plan.
     size: u64,
     pub(super) capsule: Option<PathBuf>,
-    /// Whether the plan is the one that the seed draws.
+    /// Whether the plan is the one generated from the seed.
     is_drawn: bool,
     /// The run itself, if it was among the smallest of its kind when it was found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) planned: Option<Box<PlannedRun>>,
 }
 
-/// What a failed run was shrunk to.
+/// The result of shrinking a failed run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct SmallRun {
     /// The seed whose run was shrunk.
     pub(super) seed: u64,
     pub(super) shrunk: Shrunk,
     pub(super) capsule: Option<PathBuf>,
-    /// The source of a test that runs the capsule.
+    /// Path of the generated test that replays the capsule.
     pub(super) test: Option<PathBuf>,
 }
 
@@ -52,26 +52,26 @@ pub(super) struct Kind {
     pub(super) scenario: String,
     /// The key of the outcome.
     pub(super) outcome: String,
-    /// How many runs failed so.
+    /// Number of runs that failed this way.
     pub(super) count: u64,
-    /// The seeds of the first of them.
+    /// The seeds of the first such runs.
     pub(super) seeds: Vec<u64>,
-    /// The capsule of the first one.
+    /// The capsule of the first run.
     pub(super) capsule: Option<PathBuf>,
-    /// The command that runs the first one again.
+    /// The command that replays the first run.
     pub(super) command: String,
-    /// A few, the smallest first, with their runs.
+    /// The smallest few runs, in ascending order of size.
     pub(super) smallest: Vec<FailedRun>,
-    /// What is left of the smallest one.
+    /// The result of shrinking the smallest run.
     pub(super) small: Option<SmallRun>,
 }
 
-/// All kinds of failure of a sweep, in the order in which they were found.
+/// The distinct failures of a sweep, in order of discovery.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Kinds(Vec<Kind>);
 
 impl FailedRun {
-    /// Without its capsule and the run itself. See the fields.
+    /// Creates an entry with `capsule` and `planned` unset.
     pub(super) fn new(planned: &PlannedRun, is_drawn: bool) -> Self {
         let plan = &planned.plan;
         Self {
@@ -85,7 +85,7 @@ impl FailedRun {
         }
     }
 
-    /// The command that does something with this run.
+    /// Returns the command line that runs subcommand `verb` on this run.
     pub(super) fn command(&self, verb: &str) -> String {
         match &self.capsule {
             Some(capsule) if !self.is_drawn => capsule_command(verb, capsule),
@@ -99,7 +99,7 @@ impl FailedRun {
     }
 }
 
-/// One number to compare plans by.
+/// Returns a single number for comparing plan sizes.
 const fn size(plan: PlanSize) -> u64 {
     plan.episodes + plan.operations + plan.nodes as u64
 }
@@ -121,7 +121,7 @@ impl Kinds {
         self.0.iter_mut().find(|kind| kind.is(scenario, outcome))
     }
 
-    /// Whether this run would be among the smallest of its kind.
+    /// Returns `true` if this run would be among the smallest of its kind.
     pub(super) fn would_keep(&self, failed: &FailedRun) -> bool {
         let mut kinds = self.0.iter();
         match kinds.find(|kind| kind.is(&failed.scenario, &failed.outcome)) {
@@ -130,7 +130,7 @@ impl Kinds {
         }
     }
 
-    /// Takes the next failed run. Answers whether it is the first of its kind.
+    /// Adds a failed run. Returns `true` if it is the first of its kind.
     pub(super) fn add(&mut self, failed: FailedRun) -> bool {
         let is_full = self.0.len() >= KINDS_MAX;
         if let Some(kind) = self.find(&failed.scenario, &failed.outcome) {
@@ -155,7 +155,7 @@ impl Kinds {
         true
     }
 
-    /// Takes what a failure was shrunk to, unless a smaller run is known.
+    /// Records a shrunk run, unless a smaller one is already known.
     pub(super) fn add_small(&mut self, small: SmallRun) {
         let planned = &small.shrunk.planned;
         let outcome = planned.run.report.outcome.key();
@@ -164,8 +164,8 @@ impl Kinds {
         }
     }
 
-    /// Takes the failures of another part of the same sweep. The order is then as if there
-    /// had been no parts: by the first seeds, and for one seed by `scenarios`.
+    /// Merges in the failures of another part of the same sweep. The result is ordered as
+    /// in an undivided sweep: by first seed, then by position in `scenarios`.
     pub(super) fn absorb(&mut self, other: Self, scenarios: &[String]) {
         for theirs in other.0 {
             let is_full = self.0.len() >= KINDS_MAX;
@@ -186,7 +186,7 @@ impl Kind {
         self.scenario == scenario && self.outcome == outcome
     }
 
-    /// Where the run stands among the smallest ones.
+    /// Returns the index that the run would have among the smallest runs.
     fn place(&self, failed: &FailedRun) -> usize {
         let order = |failed: &FailedRun| (failed.size, failed.seed);
         self.smallest

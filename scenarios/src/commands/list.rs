@@ -1,4 +1,4 @@
-//! `steadfast list`: what there is.
+//! `steadfast list`: lists scenarios, specimens and faults.
 
 use std::io::{self, IsTerminal as _};
 
@@ -9,7 +9,7 @@ use super::table::Columns;
 use crate::cli::{CommandError, Format, ListArguments, Output, Subject, Subjects};
 use crate::exit_code::ExitCode;
 
-/// How wide the list is for people; programs get one line for each entry.
+/// Line width on a terminal. Redirected output has one line per entry.
 const WIDTH: u16 = 80;
 
 #[derive(Serialize)]
@@ -76,7 +76,7 @@ fn listing(subjects: &Subjects) -> Listing {
 }
 
 fn section(output: &mut Output, heading: &str, entries: &[Named]) -> Result<(), CommandError> {
-    // On a terminal the stories go on in further lines.
+    // Wrap the descriptions on a terminal.
     let is_narrow = io::stdout().is_terminal();
     let catches = entries.iter().any(|entry| entry.caught_by.is_some());
     let headings: &[&str] = if catches && !is_narrow {

@@ -1,4 +1,4 @@
-//! `steadfast merge`: the parts of one sweep, put together.
+//! `steadfast merge`: combines the journals of one sweep.
 
 use std::path::PathBuf;
 
@@ -58,13 +58,13 @@ fn refused(message: String) -> CommandError {
     CommandError::usage(message, "name each part of one sweep once, and all of them")
 }
 
-/// Which runs a file has.
+/// The runs that one journal covers.
 struct Part {
     name: String,
     runs: Runs,
 }
 
-/// Refuses parts that overlap, and parts between which something is missing.
+/// Returns an error if the parts overlap or leave a gap.
 fn check(mut parts: Vec<Part>) -> Result<(), String> {
     parts.sort_by_key(|part| {
         let seeds = part.runs.seeds.range();
@@ -91,7 +91,7 @@ fn check(mut parts: Vec<Part>) -> Result<(), String> {
     })
 }
 
-/// Of parts with the same seeds, by ascending shards.
+/// Checks parts that have the same seed range. They must be sorted by shard.
 fn check_shards(parts: &[Part]) -> Result<(), String> {
     let (first, seeds) = (&parts[0], parts[0].runs.seeds);
     let count = first.runs.shard.count();

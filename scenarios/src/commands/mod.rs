@@ -1,4 +1,4 @@
-//! One command a file.
+//! Implementations of the subcommands, one per file, and their helpers.
 
 mod annotations;
 mod certificates;

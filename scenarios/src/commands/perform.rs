@@ -1,4 +1,4 @@
-//! From the command to its file.
+//! Dispatches a parsed command to its implementation.
 
 use super::{
     certificates, check, completions, coverage, diff, guided, list, merge, real, replay, run,
@@ -7,7 +7,7 @@ use super::{
 use crate::cli::{Command, CommandError, Output, Subjects, World};
 use crate::exit_code::ExitCode;
 
-/// Performs a command and answers how it went.
+/// Executes a command and returns its exit code.
 pub(crate) fn perform(command: &Command, subjects: &Subjects) -> Result<ExitCode, CommandError> {
     let mut output = Output::standard();
     let code = match command {
@@ -40,7 +40,7 @@ pub(crate) fn perform(command: &Command, subjects: &Subjects) -> Result<ExitCode
         Command::Node => return real::node(subjects),
     }?;
     output.flush()?;
-    // A failure that was found is worth more than that nobody can read of it.
+    // The exit code of a detected failure takes precedence over that of lost output.
     if code == ExitCode::Passed && output.is_lost() {
         return Ok(ExitCode::Internal);
     }

@@ -1,4 +1,4 @@
-//! The line that shows how far a sweep is, on a terminal.
+//! Progress reporting for sweeps.
 
 use std::collections::BTreeSet;
 use std::io::{self, Write as _};
@@ -11,36 +11,36 @@ use steadfast_sim::sweep::SeedResult;
 
 use super::table::grouped;
 
-/// How many kinds of failure are told apart.
+/// Maximum number of distinct failures that are counted.
 const KINDS_MAX: usize = 100;
 
-/// How often a line tells the same where there is no terminal. Some CI systems end a job that
-/// says nothing for 10 minutes.
+/// Interval between progress lines when there is no terminal. Some CI systems kill a job
+/// that prints nothing for 10 minutes.
 const LINE_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
-/// How far a sweep is, and what it has found.
+/// The progress of a sweep and the failures found so far.
 pub(super) struct Progress {
     bar: ProgressBar,
-    /// How long the sweep is to go on, if its time decides.
+    /// Elapsed time and time limit, if the sweep is time-limited.
     time: Option<(Stopwatch, Duration)>,
     done: u64,
     failed: u64,
     kinds: BTreeSet<(usize, String)>,
-    /// Since the last line.
+    /// Time since the last progress line.
     since: Stopwatch,
 }
 
 impl Progress {
-    /// Of so many runs, of which the first ones are done.
+    /// Tracks a sweep of `count` runs, of which `done` are already complete.
     pub(super) fn of_runs(count: u64, done: u64) -> Self {
         let bar = bar(count, "{bar:20} {pos}/{len} {eta} left{msg}");
         bar.set_position(done);
-        // So that the pace is that of this sweep.
+        // Exclude previously completed runs from the ETA.
         bar.reset_eta();
         Self::new(bar, None, done)
     }
 
-    /// Of as many runs as there is time for.
+    /// Tracks a time-limited sweep.
     pub(super) fn of_time(left: Duration, done: u64) -> Self {
         let bar = bar(left.as_secs(), "{bar:20} {elapsed} of {len} s{msg}");
         Self::new(bar, Some((Stopwatch::start(), left)), done)
@@ -57,12 +57,12 @@ impl Progress {
         }
     }
 
-    /// The bar, to print lines while it is shown.
+    /// Returns the progress bar, so that the caller can print while it is shown.
     pub(super) fn bar(&self) -> ProgressBar {
         self.bar.clone()
     }
 
-    /// Takes a run that is done.
+    /// Records a completed run.
     pub(super) fn take(&mut self, result: &SeedResult) {
         self.done += 1;
         let outcome = &result.planned.run.report.outcome;
@@ -84,12 +84,12 @@ impl Progress {
         }
         if self.bar.is_hidden() && self.since.elapsed() >= LINE_INTERVAL {
             self.since = Stopwatch::start();
-            // If nobody listens, the result has to do.
+            // Ignore write errors: progress lines are optional.
             drop(writeln!(io::stderr(), "{}", self.line()));
         }
     }
 
-    /// How far it is, as a line of a log.
+    /// Formats the progress as a log line.
     fn line(&self) -> String {
         match self.time {
             None => {
@@ -104,7 +104,7 @@ impl Progress {
         }
     }
 
-    /// What was found so far.
+    /// Summarizes the results so far.
     fn found(&self) -> String {
         let runs = match self.time {
             None => String::new(),
@@ -122,13 +122,13 @@ impl Progress {
     }
 }
 
-/// A bar on standard error, if that is a terminal. It has no thread of its own: the
-/// process must have a single one when the workers are forked.
+/// Creates a progress bar that is shown if standard error is a terminal. It has no ticker
+/// thread, because the process must be single-threaded when the workers are forked.
 pub(super) fn bar(length: u64, template: &str) -> ProgressBar {
     let bar = ProgressBar::new(length);
     match ProgressStyle::with_template(template) {
         Ok(style) => bar.with_style(style),
-        // The plain bar does as well.
+        // Fall back to the default style.
         Err(_) => bar,
     }
 }

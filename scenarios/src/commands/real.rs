@@ -1,4 +1,4 @@
-//! `steadfast run --world real`: scenarios on processes of this machine.
+//! `steadfast run --world real`: runs scenarios on local operating-system processes.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -24,10 +24,10 @@ use crate::cli::{
 };
 use crate::exit_code::ExitCode;
 
-/// How many seeds each scenario is run with unless it is said: each takes its time.
+/// Default number of seeds per scenario. It is small because runs take real time.
 const SEEDS_DEFAULT: u64 = 1;
 
-/// One run, as it is told.
+/// The reported result of one run.
 #[derive(Serialize)]
 struct RealRun {
     scenario: String,
@@ -36,31 +36,31 @@ struct RealRun {
     outcome: String,
     unknown: u64,
     faults: Faults,
-    /// All that happened, if the run failed.
+    /// Path of the trace file, if the run failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     trace: Option<PathBuf>,
     #[serde(flatten)]
     figures: Figures,
 }
 
-/// What became of the episodes of a run.
+/// Counts of a run's fault episodes.
 #[derive(Serialize)]
 struct Faults {
     planned: usize,
     effective: usize,
-    /// Those that changed something, by their names.
+    /// Number of effective episodes, by fault name.
     kinds: BTreeMap<String, u64>,
 }
 
 #[derive(Serialize)]
 struct Told {
     runs: Vec<RealRun>,
-    /// Scenarios that were named and are for the simulation only, with the reason.
+    /// The reason for each selected scenario that was skipped as simulation-only.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     not_played: Vec<String>,
 }
 
-/// The process of one node.
+/// Runs this process as a single node.
 pub(super) fn node(subjects: &Subjects) -> Result<ExitCode, CommandError> {
     let find = |name: &str| {
         let found = subjects.find(name, "the plan").ok();
@@ -129,11 +129,11 @@ pub(super) fn run_real(
     Ok(worst)
 }
 
-/// The scenarios that can be played, and why others cannot.
+/// The scenarios that can run on real processes, and the reasons why the others cannot.
 type Playable = (Vec<Arc<dyn Scenario>>, Vec<String>);
 
-/// Sorts out what can be played. One that is named alone must be
-/// playable.
+/// Selects the scenarios that can run on real processes. Fails if one that was explicitly
+/// named cannot.
 fn playable(
     arguments: &RunArguments,
     scenarios: Vec<Arc<dyn Scenario>>,
@@ -159,7 +159,7 @@ fn refused(error: &LengthError) -> CommandError {
     CommandError::usage(error.to_string(), hint)
 }
 
-/// Tells of a run at once, and writes the trace of one that failed.
+/// Reports a run immediately, and writes its trace if it failed.
 fn told(
     arguments: &RunArguments,
     planned: &PlannedRun,
@@ -211,7 +211,7 @@ fn told(
     })
 }
 
-/// The command that plays a plan once more; what happens then is up to the machine.
+/// Returns the command that reruns a plan. The rerun is not deterministic.
 fn again(arguments: &RunArguments, plan: &Plan) -> String {
     let mut command = format!(
         "{} run --world real {} --seeds {}",
@@ -234,7 +234,7 @@ fn again(arguments: &RunArguments, plan: &Plan) -> String {
     command
 }
 
-/// Writes the trace of a run beside the capsules of simulated ones.
+/// Writes the trace of a run to the capsule directory.
 fn write_trace(folder: &Path, planned: &PlannedRun) -> Result<PathBuf, CommandError> {
     let (plan, report) = (&planned.plan, &planned.run.report);
     let build = current_build()?;
@@ -343,7 +343,7 @@ fn say_faults(all: &Told, output: &mut Output) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// The most in each quarter of a run: what does not grow is kept.
+/// Formats a resource's peak usage in each quarter of a run, so that growth is visible.
 fn quarters(figures: &Figures, of: impl Fn(&steadfast_sim::real::Resources) -> u64) -> String {
     let quarters = figures
         .resources

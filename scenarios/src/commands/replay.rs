@@ -1,4 +1,4 @@
-//! `steadfast replay`: the same run again, or not.
+//! `steadfast replay`: repeats a run and checks that the result is identical.
 
 use std::io::BufReader;
 use std::process::{Command, Stdio};
@@ -46,11 +46,11 @@ pub(super) fn replay(
     let mut first = run()?;
     let second = match first.run.report.known_digest() {
         Some(_) => run_elsewhere(&first, arguments)?,
-        // A run that leaves no trace is only compared by how it ends.
+        // Without a trace, only the outcomes can be compared.
         None => run()?,
     };
     let mut difference = compare(&first, &second);
-    // One that was given up has nothing to be compared, and says why itself.
+    // An aborted run has no digest to compare, and its outcome already gives the reason.
     let ended = first.run.report.known_digest().is_some();
     if let (None, true, Target::Capsule { capsule, ours, .. }) = (&difference, ended, &target)
         && *ours
@@ -60,8 +60,8 @@ pub(super) fn replay(
     tell(arguments, &mut first, difference, output)
 }
 
-/// Runs the same thing in a process that is executed anew, so that nothing is shared
-/// with this one, not even the addresses of its memory.
+/// Repeats the run in a newly executed process, which shares no state with this one, not
+/// even its address space layout.
 fn run_elsewhere(
     first: &PlannedRun,
     arguments: &ReplayArguments,
@@ -109,7 +109,7 @@ fn run_elsewhere(
     })
 }
 
-/// What names the same target, with everything else that was said of it.
+/// Returns the arguments that select the same target with the same options.
 fn words(arguments: &ReplayArguments) -> Vec<String> {
     let mut words = vec![arguments.target.clone()];
     if let Some(seed) = arguments.seed {
@@ -125,14 +125,14 @@ fn words(arguments: &ReplayArguments) -> Vec<String> {
     words
 }
 
-/// The command that does something with the same target, to be pasted.
+/// Returns the shell command that runs subcommand `verb` on the same target.
 fn again(verb: &str, arguments: &ReplayArguments) -> String {
     let words: Vec<_> = words(arguments).iter().map(|word| quoted(word)).collect();
     format!("{} {verb} {}", program(), words.join(" "))
 }
 
-/// What else can be done with a failed run, as lines for its report. `target` names it on a
-/// command line, `stem` begins the names of files about it.
+/// Returns report lines that suggest further commands for a failed run. `target` identifies
+/// the run on the command line, and `stem` is the prefix of output file names.
 pub(super) fn further_commands(target: &str, stem: &str) -> [String; 2] {
     let program = program();
     let page = quoted(&format!("{stem}.html"));
@@ -181,7 +181,7 @@ fn tell(
         let target: Vec<_> = words(arguments).iter().map(|word| quoted(word)).collect();
         let target = target.join(" ");
         let mut more = Vec::new();
-        // Of a run without a trace there is nothing more to see.
+        // The other commands need a trace.
         if first.run.report.known_digest().is_some() {
             more.push(format!("smaller: {} shrink {target}", program()));
             more.extend(further_commands(&target, &stem));

@@ -1,4 +1,4 @@
-//! `steadfast replay --reseed-after`: when a failure became inevitable.
+//! `steadfast replay --reseed-after`: finds when a failure became inevitable.
 
 use std::time::Duration;
 
@@ -10,14 +10,14 @@ use super::target::{Target, source};
 use crate::cli::{CommandError, Output, ReplayArguments};
 use crate::exit_code::ExitCode;
 
-/// How many of the events are shown during which a failure became likely.
+/// Maximum number of events shown from the interval in which the failure became likely.
 const EVENTS_MAX: usize = 12;
 
-/// How wide the bar of a probability of 1 is.
+/// Width of the bar for a probability of 1.
 const BAR: f64 = 20.0;
 
-/// Runs a failed run again and again, the same up to `after` and otherwise from then on; up
-/// to several times if none is said.
+/// Repeats a failed run, reseeding it at time `after`, or at several times if `after` is
+/// `None`.
 pub(super) fn reseed(
     arguments: &ReplayArguments,
     target: &Target,

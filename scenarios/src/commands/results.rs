@@ -1,4 +1,4 @@
-//! What came of the runs of a sweep, as far as they are done.
+//! The accumulated results of a sweep.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -15,25 +15,25 @@ use super::kinds::{FailedRun, Kinds};
 use super::runs::{OneRun, Runs};
 use crate::cli::Shard;
 
-/// Consecutive runs: what a journal holds in one line.
+/// A batch of consecutive runs, stored as one line of a journal.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Portion {
-    /// The digests of the runs, in their order.
+    /// The digests of the runs, in run order.
     digests: Digests,
-    /// Those that failed, in their order.
+    /// The failed runs, in run order.
     failed: Vec<FailedRun>,
-    /// Of the scenarios that were run.
+    /// Statistics of the scenarios that were run.
     scenarios: Vec<ScenarioFigures>,
     faults: BTreeMap<String, FaultFigures>,
-    /// How long it took.
+    /// Wall-clock time of the batch.
     wall: Duration,
 }
 
-/// Written as one text of hexadecimal digits.
+/// Digests, serialized as a single hexadecimal string.
 #[derive(Debug, Clone, Default, PartialEq)]
 struct Digests(Vec<Digest>);
 
-/// Takes runs until they are a portion.
+/// Collects runs into a batch.
 pub(super) struct Collector {
     names: Vec<&'static str>,
     figures: Figures,
@@ -41,27 +41,26 @@ pub(super) struct Collector {
     failed: Vec<FailedRun>,
 }
 
-/// All runs of a sweep that were done so far.
+/// The results of all completed runs of a sweep.
 pub(super) struct Results {
-    /// Those that are to be done.
+    /// The planned runs.
     runs: Runs,
-    /// The last one that was done; all before it were, too.
+    /// The last completed run. All earlier runs are complete, too.
     last: Option<OneRun>,
     pub(super) done: u64,
-    /// Before which seed the sweep was ended as it was asked to, with all runs before it
-    /// done.
+    /// The seed before which the sweep stopped as requested. All earlier runs are complete.
     ended_before: Option<u64>,
     scenarios: Vec<ScenarioFigures>,
     faults: BTreeMap<String, FaultFigures>,
     pub(super) kinds: Kinds,
     pub(super) wall: Duration,
-    /// For each scenario, by ascending seeds.
+    /// The digests of each scenario, in ascending order of seed.
     digests: Vec<Vec<Digest>>,
-    /// The keys of the outcomes that were not passed, by scenario and seed.
+    /// The outcome keys of failed runs, by scenario and seed.
     outcomes: BTreeMap<(usize, u64), String>,
 }
 
-/// What a sweep came to, in one piece or in several.
+/// The combined results of all parts of a sweep.
 pub(super) struct Total {
     pub(super) seeds: Seeds,
     pub(super) shard: Shard,
@@ -82,7 +81,7 @@ impl Collector {
         }
     }
 
-    /// Takes the next run, and what is to be known of it if it failed.
+    /// Adds the next run, with its details if it failed.
     pub(super) fn add(&mut self, result: &SeedResult, failed: Option<FailedRun>) {
         self.figures.add(result);
         self.digests.push(result.planned.run.report.digest);
@@ -93,7 +92,7 @@ impl Collector {
         self.digests.len()
     }
 
-    /// Everything since the last portion.
+    /// Takes the runs collected since the previous batch.
     pub(super) fn portion(&mut self, wall: Duration) -> Portion {
         let names = self.names.iter().copied();
         let figures = mem::replace(&mut self.figures, Figures::new(names));
@@ -110,7 +109,7 @@ impl Collector {
 }
 
 impl Results {
-    /// Nothing done yet.
+    /// Creates empty results.
     pub(super) fn new<'a>(runs: Runs, names: impl IntoIterator<Item = &'a str>) -> Self {
         let figures = Figures::new(names);
         Self {
@@ -127,35 +126,35 @@ impl Results {
         }
     }
 
-    /// The last run that was done.
+    /// Returns the last completed run.
     pub(super) const fn last(&self) -> Option<OneRun> {
         self.last
     }
 
-    /// The runs that are to be done.
+    /// Returns the planned runs.
     pub(super) const fn planned(&self) -> Runs {
         self.runs
     }
 
-    /// Forgets the seeds that were not begun: there were to be as many as there is time for.
+    /// Removes the seeds that a time-limited sweep never started from the planned runs.
     pub(super) fn forget_rest(&mut self) {
         let begun = self.last.map_or(0, |last| last.seed.saturating_add(1));
         self.runs = self.runs.before(begun);
     }
 
-    /// The runs that are to be done, or those before the seed where the sweep was ended.
+    /// Returns the planned runs, up to the seed at which the sweep stopped, if any.
     pub(super) fn runs(&self) -> Runs {
         self.ended_before
             .map_or(self.runs, |seed| self.runs.before(seed))
     }
 
-    /// Whether nothing is missing.
+    /// Returns `true` if no run is missing.
     pub(super) fn are_complete(&self) -> bool {
         self.done == self.runs().count()
     }
 
-    /// Notes that the sweep was ended before this seed, as it was asked to. That holds until
-    /// further runs are done.
+    /// Records that the sweep stopped before `seed`, as requested. Adding more runs clears
+    /// this.
     pub(super) fn end_before(&mut self, seed: u64) -> Result<(), String> {
         if self.runs.before(seed).count() != self.done {
             return Err(format!("runs of seeds before {seed} are missing"));
@@ -164,7 +163,7 @@ impl Results {
         Ok(())
     }
 
-    /// Takes the next portion; refuses one that does not fit.
+    /// Adds the next batch. Fails if the batch does not belong to this sweep.
     pub(super) fn absorb(&mut self, portion: Portion) -> Result<(), String> {
         let mut order = self.runs.after(self.last);
         for digest in &portion.digests.0 {
@@ -190,7 +189,7 @@ impl Results {
 }
 
 impl Total {
-    /// Puts parts of one sweep together; there is at least one.
+    /// Combines the parts of one sweep. `parts` must not be empty.
     pub(super) fn of(parts: Vec<Results>) -> Self {
         let digest = digest(&parts);
         let ranges = || parts.iter().map(|part| part.runs().seeds.range());
@@ -224,7 +223,7 @@ impl Total {
         total
     }
 
-    /// The sums over all scenarios.
+    /// Returns the totals over all scenarios.
     pub(super) fn sum(&self) -> ScenarioFigures {
         let mut figures = Figures::new([]);
         figures.scenarios.clone_from(&self.scenarios);
@@ -232,7 +231,7 @@ impl Total {
     }
 }
 
-/// Adds figures to those of the same scenarios.
+/// Adds `figures` to the totals of the matching scenarios.
 fn add_up(sums: &mut [ScenarioFigures], figures: &[ScenarioFigures]) {
     for scenario in figures {
         if let Some(sum) = sums.iter_mut().find(|sum| sum.name == scenario.name) {
@@ -241,7 +240,7 @@ fn add_up(sums: &mut [ScenarioFigures], figures: &[ScenarioFigures]) {
     }
 }
 
-/// Adds figures to those of the same faults.
+/// Adds `figures` to the totals of the matching faults.
 fn add_up_faults(
     sums: &mut BTreeMap<String, FaultFigures>,
     figures: &BTreeMap<String, FaultFigures>,
@@ -251,9 +250,8 @@ fn add_up_faults(
     }
 }
 
-/// The digest of all runs of these parts of one sweep, in the order of scenarios and
-/// seeds, whatever the order in which they were done, and the parts into which they were
-/// divided.
+/// Returns the digest of all runs, ordered by scenario and seed. It is independent of
+/// execution order and of how the sweep was divided.
 fn digest(parts: &[Results]) -> Digest {
     let passed = Outcome::Passed.key();
     let mut digest = SweepDigest::new();
@@ -330,7 +328,7 @@ mod tests {
         }
     }
 
-    /// Does all runs, in portions of a few.
+    /// Completes all runs, in small batches.
     fn done(runs: Runs) -> Results {
         let mut results = Results::new(runs, NAMES);
         let mut collector = Collector::new(NAMES.to_vec());
@@ -341,7 +339,7 @@ mod tests {
             collector.add(&result, failed);
             if collector.count() == 4 {
                 let portion = collector.portion(Duration::from_secs(1));
-                // As a journal keeps it.
+                // Round-trip through the journal format.
                 let line = serde_json::to_string(&portion).unwrap();
                 assert_eq!(serde_json::from_str::<Portion>(&line).unwrap(), portion);
                 results.absorb(portion).unwrap();

@@ -1,4 +1,4 @@
-//! `steadfast run`: scenarios over seeds.
+//! `steadfast run`: runs scenarios over a range of seeds.
 
 use std::cell::Cell;
 use std::io;
@@ -23,13 +23,13 @@ use super::summary::{Ending, Summary, write_all};
 use crate::cli::{CommandError, Interruption, Output, RunArguments, Subject, Subjects};
 use crate::exit_code::ExitCode;
 
-/// How many seeds each scenario is run with unless it is said.
+/// Default number of seeds per scenario.
 const SEEDS_DEFAULT: u64 = 100;
 
-/// How many runs one sweep has at most: the digest of each is remembered.
+/// Maximum number of runs per sweep, because every run's digest is kept in memory.
 const RUNS_MAX: u64 = 100_000_000;
 
-/// After how many runs, and after how much time, a portion is written into the journal.
+/// Number of runs, and time, after which a batch is written to the journal.
 const PORTION_RUNS_MAX: usize = 10_000;
 const PORTION_TIME: Duration = Duration::from_secs(5);
 
@@ -64,7 +64,7 @@ pub(super) fn run(
     failures.tell_unwritten();
     let error = error.or(shrunk.err());
     if let Some(error) = &error {
-        // What was found by then is told all the same.
+        // Still report the results collected before the error.
         error.tell();
     }
     let is_complete = sweep.results.are_complete();
@@ -82,19 +82,19 @@ pub(super) fn run(
     Ok(summary.worst())
 }
 
-/// A sweep that is going on.
+/// A sweep in progress.
 struct Sweeping<'a> {
     arguments: &'a RunArguments,
     collector: Collector,
     results: Results,
     journal: Option<Journal>,
     failures: Failures<'a>,
-    /// Since the last portion.
+    /// Time since the last batch.
     since: Stopwatch,
 }
 
 impl<'a> Sweeping<'a> {
-    /// Finds out what was done already.
+    /// Opens the journal, if any, and loads the runs that are already complete.
     fn open(
         arguments: &'a RunArguments,
         names: Vec<&'static str>,
@@ -120,7 +120,7 @@ impl<'a> Sweeping<'a> {
         })
     }
 
-    /// Does the runs that are left. Answers what ended the sweep if that was an error.
+    /// Executes the remaining runs. Returns the error that stopped the sweep, if any.
     fn run(
         &mut self,
         scenarios: &[Arc<dyn Scenario>],
@@ -132,7 +132,7 @@ impl<'a> Sweeping<'a> {
         }
         let runs = self.results.planned();
         let time = self.arguments.time.map(|time| {
-            // What was spent before an interruption counts, too.
+            // Time spent before an interruption counts toward the limit.
             time.saturating_sub(self.results.wall)
         });
         let mut progress = match time {
@@ -171,14 +171,14 @@ impl<'a> Sweeping<'a> {
         trouble.or_else(|| self.finish(&boundary).err())
     }
 
-    /// Whether there is nothing left to be done.
+    /// Returns `true` if no more runs should be started.
     fn is_over(&self) -> bool {
         let has_failed = self.results.kinds.len() > 0;
         self.results.done == self.results.planned().count()
             || (self.arguments.fail_fast && has_failed)
     }
 
-    /// Takes the next result.
+    /// Processes the next result.
     fn take(
         &mut self,
         result: &SeedResult,
@@ -207,7 +207,7 @@ impl<'a> Sweeping<'a> {
         Ok(ControlFlow::Continue(()))
     }
 
-    /// Hands over what was collected.
+    /// Adds the collected batch to the journal and the results.
     fn flush(&mut self) -> Result<(), CommandError> {
         if self.collector.count() == 0 {
             return Ok(());
@@ -219,7 +219,7 @@ impl<'a> Sweeping<'a> {
             None => Ok(()),
         };
         if written.is_err() {
-            // Nothing may follow a line that was written in part.
+            // Nothing may be appended after a partially written line.
             self.journal = None;
         }
         let absorbed = self.results.absorb(portion).map_err(|error| {
@@ -228,11 +228,11 @@ impl<'a> Sweeping<'a> {
         written.and(absorbed)
     }
 
-    /// After the last result.
+    /// Flushes the last batch and records where the sweep stopped.
     fn finish(&mut self, boundary: &Boundary) -> Result<(), CommandError> {
         self.flush()?;
         if let Some(seed) = boundary.ended_before.get()
-            // Not if somebody has interrupted it before the last runs were done.
+            // Fails if the sweep was interrupted before its last runs completed.
             && self.results.end_before(seed).is_ok()
             && let Some(journal) = &mut self.journal
         {
@@ -248,10 +248,10 @@ impl<'a> Sweeping<'a> {
     }
 }
 
-/// Where a sweep may end early: before a seed that no scenario was run with, so that it is
-/// the same sweep as one of fewer seeds.
+/// Stops a sweep early only between seeds, so that the result equals that of a sweep over
+/// fewer seeds.
 struct Boundary {
-    /// The seed that was begun last.
+    /// The most recently started seed.
     begun: Cell<Option<u64>>,
     runs: Cell<u64>,
     ended_before: Cell<Option<u64>>,
@@ -268,7 +268,8 @@ impl Boundary {
         }
     }
 
-    /// Whether the next run is to be done. `is_over` says whether the sweep is to end soon.
+    /// Returns `true` if `run` should be started. `is_over` returns `true` once the sweep
+    /// should stop.
     fn passes(&self, run: OneRun, is_over: impl Fn() -> bool) -> bool {
         let begins = self.begun.replace(Some(run.seed)) != Some(run.seed);
         let is_first = self.runs.get() == 0;
@@ -285,7 +286,7 @@ impl Boundary {
     }
 }
 
-/// The subjects that are named, or all that are of the kind, as scenarios.
+/// Returns the named scenarios, or all that match `kind` if none is named.
 pub(super) fn chosen(
     arguments: &RunArguments,
     subjects: &Subjects,
@@ -294,7 +295,7 @@ pub(super) fn chosen(
     named_or_all(&arguments.scenarios, subjects, "run", kind)
 }
 
-/// As [`chosen`], for any command.
+/// Like [`chosen`], but for any command.
 pub(super) fn named_or_all(
     names: &[String],
     subjects: &Subjects,
@@ -330,7 +331,7 @@ pub(super) fn sweep(scenarios: Vec<Arc<dyn Scenario>>, arguments: &RunArguments)
     sweep_by(scenarios, arguments.jobs, watchdog)
 }
 
-/// A sweep with so many jobs, or as many as there are processors.
+/// Creates a sweep with `jobs` workers, by default one per CPU.
 pub(super) fn sweep_by(
     scenarios: Vec<Arc<dyn Scenario>>,
     jobs: Option<usize>,
@@ -340,7 +341,7 @@ pub(super) fn sweep_by(
     Sweep::new(scenarios, jobs.unwrap_or_else(processors), watchdog)
 }
 
-/// A bar for so many things that are to be done.
+/// Creates a progress bar for `total` items.
 pub(super) fn progress(total: u64) -> ProgressBar {
     progress::bar(total, "{bar:40} {pos}/{len} {per_sec} {eta} left")
 }

@@ -1,19 +1,19 @@
-//! Which runs a sweep has, and in which order.
+//! The set of runs in a sweep, and their order.
 
 use steadfast_sim::sweep::Seeds;
 
 use crate::cli::Shard;
 
-/// Every seed with every scenario, or one shard of that.
+/// Every combination of seed and scenario, or one shard of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Runs {
-    /// How many scenarios.
+    /// Number of scenarios.
     pub(super) scenarios: usize,
     pub(super) seeds: Seeds,
     pub(super) shard: Shard,
 }
 
-/// One run: a seed, and the index of a scenario. They are done in ascending order.
+/// One run: a seed and a scenario index. Runs are executed in ascending order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct OneRun {
     pub(super) seed: u64,
@@ -21,8 +21,8 @@ pub(super) struct OneRun {
 }
 
 impl Runs {
-    /// The runs after `last`, or all, in the order in which they are done: each seed with
-    /// all scenarios, then the next seed, so that the first runs touch all scenarios.
+    /// Returns the runs after `last`, or all runs, in execution order. Each seed is run
+    /// with all scenarios before the next seed, so the first runs cover every scenario.
     pub(super) fn after(self, last: Option<OneRun>) -> impl Iterator<Item = OneRun> {
         let range = self.seeds.range();
         let first = last.map_or(range.start, |last| last.seed);
@@ -32,7 +32,7 @@ impl Runs {
         runs.filter(move |run| Some(*run) > last && self.has(*run))
     }
 
-    /// The seeds of one scenario, ascending.
+    /// Returns the seeds of one scenario, in ascending order.
     pub(super) fn seeds_of(self, scenario: usize) -> impl Iterator<Item = u64> {
         let range = self.seeds.range();
         let first = range.start.saturating_add(self.first_of(scenario));
@@ -40,7 +40,7 @@ impl Runs {
         (first..range.end).step_by(step)
     }
 
-    /// Those of the seeds before this one, which must not be the first.
+    /// Returns the runs with seeds below `seed`, which must not be the first seed.
     pub(super) fn before(self, seed: u64) -> Self {
         let first = self.seeds.range().start;
         let seeds = Seeds::new(first..seed.min(self.seeds.range().end));
@@ -48,7 +48,7 @@ impl Runs {
         Self { seeds, ..self }
     }
 
-    /// How many runs there are.
+    /// Returns the number of runs.
     pub(super) fn count(self) -> u64 {
         let of_scenario = |scenario| {
             let seeds = self.seeds.count().saturating_sub(self.first_of(scenario));
@@ -59,14 +59,15 @@ impl Runs {
             .fold(0, u64::saturating_add)
     }
 
-    /// The first seed of the scenario in this shard, counted from the first one of all.
+    /// Returns the offset of the scenario's first seed in this shard from the start of the
+    /// range.
     const fn first_of(self, scenario: usize) -> u64 {
         let shards = self.shard.count();
         (self.shard.number() - 1 + shards - scenario as u64 % shards) % shards
     }
 
-    /// Whether the run is in this shard. Each scenario begins with another shard, so every
-    /// shard has its part of every scenario, and of every seed.
+    /// Returns `true` if the run is in this shard. Each scenario starts at a different
+    /// shard, so both scenarios and seeds are spread evenly across shards.
     fn has(self, run: OneRun) -> bool {
         let shards = self.shard.count();
         let index = run.seed - self.seeds.range().start;

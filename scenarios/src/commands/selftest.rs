@@ -1,4 +1,4 @@
-//! `steadfast selftest`: whether scenarios are deterministic.
+//! `steadfast selftest`: checks that scenarios are deterministic.
 
 use std::error::Error;
 use std::io::{BufRead, BufReader, Read};
@@ -13,7 +13,7 @@ use steadfast_sim::{Build, Scenario};
 use crate::cli::{CommandError, Output, SelftestArguments, Subjects, program};
 use crate::exit_code::ExitCode;
 
-/// How often a seed whose runs differed is run twice again to see where.
+/// Maximum number of attempts to reproduce a divergence in order to locate it.
 const ATTEMPTS_MAX: usize = 3;
 
 pub(super) fn selftest(
@@ -69,7 +69,7 @@ fn chosen(
         .collect()
 }
 
-/// One line a seed: the seed, then what must be the same.
+/// Prints one line per seed: the seed, followed by the values that must match.
 fn print_digests(
     arguments: &SelftestArguments,
     scenarios: &[Arc<dyn Scenario>],
@@ -91,7 +91,8 @@ fn print_digests(
     Ok(ExitCode::Passed)
 }
 
-/// Says where the runs of a seed part: at another event each time, perhaps, or not again.
+/// Reports where two runs of a seed diverge. The divergence may move between attempts, or
+/// not recur.
 fn tell(name: &str, (left, right): (&str, &str), output: &mut Output) -> Result<(), CommandError> {
     let (seed, expected) = left.split_once(' ').unwrap_or((left, ""));
     let (_, found) = right.split_once(' ').unwrap_or((right, ""));
@@ -122,7 +123,7 @@ fn tell(name: &str, (left, right): (&str, &str), output: &mut Output) -> Result<
     ))
 }
 
-/// This program once more, with other arguments and in another environment.
+/// Spawns this executable with the given arguments and additional environment variables.
 fn start(words: &[&str], environment: &[(&str, &str)]) -> Result<Child, CommandError> {
     let program = Build::executable_file().map_err(|error| failed(&error))?;
     Command::new(program)
@@ -143,7 +144,7 @@ fn lines(process: &mut Child) -> Result<Vec<String>, CommandError> {
 fn trace(mut process: Child) -> Result<Vec<steadfast_sim::trace::Record>, CommandError> {
     let trace = file::read(BufReader::new(stdout(&mut process)));
     process.wait().map_err(|error| failed(&error))?;
-    // A run that is killed leaves none; that the outcomes differ is told all the same.
+    // A killed run has no trace. The difference in outcomes is still reported.
     Ok(trace.map(|trace| trace.records).unwrap_or_default())
 }
 

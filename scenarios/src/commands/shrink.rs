@@ -1,4 +1,4 @@
-//! `steadfast shrink`: a failure with as few faults and operations as it takes.
+//! `steadfast shrink`: minimizes the faults and operations of a failing run.
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -21,7 +21,7 @@ pub(super) fn shrink(
     subjects: &Subjects,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    // Whatever another build saw, it is this one that must fail.
+    // Accept capsules from any build: only a failure in this build matters.
     let target = Target::resolve(subjects, &arguments.target, arguments.seed, true)?;
     let Some((scenario, source)) = source(&target) else {
         return Err(CommandError::usage(
@@ -55,8 +55,8 @@ pub(super) fn shrink(
     Ok(ExitCode::of(outcome))
 }
 
-/// The run that is to be made small. It is run twice if it fails, to see whether both runs
-/// are the same.
+/// Executes the run to be shrunk. A failing run is repeated to check that it is
+/// deterministic.
 fn failed_run(
     scenario: &dyn Scenario,
     source: Source<'_>,
@@ -96,8 +96,8 @@ fn tell(shrunk: &Shrunk, capsule: &Path, output: &mut Output) -> Result<(), Comm
     Ok(())
 }
 
-/// Writes the test beside its capsule and answers its file. What is there already stays as it
-/// is.
+/// Writes a regression test next to its capsule and returns its path. Never overwrites a
+/// file.
 pub(super) fn write_test(planned: &PlannedRun, capsule: &Path) -> Option<PathBuf> {
     let path = capsule.with_extension("rs");
     let name = capsule.file_name()?.to_string_lossy();
@@ -117,14 +117,14 @@ pub(super) fn write_test(planned: &PlannedRun, capsule: &Path) -> Option<PathBuf
     Some(path)
 }
 
-/// The expression that gives the list in which the scenario stands.
+/// Returns the Rust expression for the list that contains the scenario.
 fn scenarios(name: &str) -> &'static str {
     if catalogue().iter().any(|it| it.name() == name) {
         "steadfast_scenarios::catalogue().into_iter()"
     } else if specimens().iter().any(|it| it.scenario.name() == name) {
         "steadfast_scenarios::specimens().into_iter().map(|it| it.scenario)"
     } else {
-        // The list that the caller of `command_line` has made.
+        // The list that the caller passed to `command_line`.
         "scenarios().into_iter()"
     }
 }

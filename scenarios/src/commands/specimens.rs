@@ -1,4 +1,4 @@
-//! `steadfast run --specimens`: wrong code, until it is caught.
+//! `steadfast run --specimens`: runs known-bad scenarios until their bugs are caught.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -15,33 +15,33 @@ use crate::cli::{CommandError, Format, Interruption, Output, RunArguments, Subje
 use crate::exit_code::ExitCode;
 use crate::specimens::CaughtBy;
 
-/// How many hunts each specimen gets; an odd number, for the median.
+/// Number of searches per specimen. Odd, so that the median is well defined.
 const HUNTS: u64 = 9;
 
-/// How far apart hunts begin.
+/// Distance between the starting seeds of searches.
 const STRIDE: u64 = 1_000_000;
 
-/// How far a hunt goes unless it is said.
+/// Default number of seeds per search.
 const SEEDS_DEFAULT: u64 = 1_000;
 
-/// What came of the hunts for one specimen.
+/// The results of all searches for one specimen.
 #[derive(Debug, Serialize)]
 struct Hunted {
     name: &'static str,
     caught_by: String,
     hunts: u64,
     caught: u64,
-    /// How many seeds it took, one number for each hunt that caught it, ascending.
+    /// Number of seeds that each successful search needed, in ascending order.
     seeds: Vec<u64>,
     median: Option<u64>,
-    /// A seed that catches it.
+    /// A seed that catches the specimen.
     example: Option<u64>,
-    /// The outcomes that were no catch, with the first seed of each.
+    /// Outcomes other than the expected one, each with its first seed.
     wrong: Vec<(String, u64)>,
-    /// With other plans than those of the seeds.
+    /// Results of the alternative strategies.
     #[serde(flatten)]
     other: Option<OtherWays>,
-    /// The plan of the first catch, before and after shrinking.
+    /// Plan size of the first catch, before and after shrinking.
     #[serde(skip_serializing_if = "Option::is_none")]
     sizes: Option<Sizes>,
     #[serde(skip)]
@@ -93,7 +93,7 @@ pub(super) fn run_specimens(
     }
     let ended_early = interruption.is_wanted() || failure.is_some();
     if ended_early {
-        // Nothing can be said of what was not hunted.
+        // Omit specimens without a completed search.
         hunted.retain(|specimen| specimen.hunts > 0);
     }
     let caught = hunted.iter().all(Hunted::is_caught);
@@ -106,7 +106,7 @@ pub(super) fn run_specimens(
         code = code.max(ExitCode::Interrupted);
     }
     if let Some(error) = failure {
-        // What was found by then is told all the same.
+        // Still report the results collected before the error.
         error.tell();
         code = code.max(error.code);
     }
@@ -123,7 +123,7 @@ pub(super) fn run_specimens(
     Ok(code)
 }
 
-/// The hunts for so many specimens.
+/// Returns the searches for the given number of specimens.
 fn hunts(specimens: usize, seeds: Seeds) -> Vec<Hunt> {
     let hunts = (0..specimens).flat_map(|scenario| {
         (0..HUNTS).map(move |hunt| Hunt {
@@ -135,7 +135,7 @@ fn hunts(specimens: usize, seeds: Seeds) -> Vec<Hunt> {
     hunts.collect()
 }
 
-/// Hunts in other ways and shrinks what was caught, as far as that is asked for.
+/// Runs the alternative strategies and shrinks the caught runs, if requested.
 fn compare(
     hunted: &mut [Hunted],
     scenarios: &[Arc<dyn Scenario>],
@@ -182,7 +182,8 @@ impl Hunted {
         }
     }
 
-    /// Takes the result of the hunt that began at `first`. Hunts come in order.
+    /// Records the result of the search that started at seed `first`. Results arrive in
+    /// order.
     fn take(&mut self, first: u64, result: &SeedResult) {
         self.hunts += 1;
         let outcome = &result.planned.run.report.outcome;
@@ -218,7 +219,7 @@ impl Hunted {
         }
     }
 
-    /// Whether every hunt caught it, by what must catch it.
+    /// Returns `true` if every search caught the specimen with the expected check.
     const fn is_caught(&self) -> bool {
         self.hunts > 0 && self.caught == self.hunts
     }

@@ -1,4 +1,4 @@
-//! The end of a sweep: tables for people, one JSON object for programs.
+//! The summary of a sweep, as tables or as one JSON object.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -20,39 +20,39 @@ use crate::exit_code::ExitCode;
 const RED: Style = AnsiColor::Red.on_default().bold();
 const GREEN: Style = AnsiColor::Green.on_default();
 
-/// How a sweep ended.
+/// The circumstances in which a sweep ended.
 #[derive(Default)]
 pub(super) struct Ending {
-    /// How many runs there were to be, if some are missing.
+    /// Number of planned runs, if the sweep is incomplete.
     pub(super) planned: Option<u64>,
-    /// Whether somebody has interrupted it.
+    /// Whether a signal interrupted the sweep.
     pub(super) was_interrupted: bool,
-    /// What the sweep itself failed with.
+    /// The exit code of an error in the sweep itself.
     pub(super) error: Option<ExitCode>,
-    /// How many kinds of failure are told in full.
+    /// Number of distinct failures to report in full.
     pub(super) reports: usize,
 }
 
-/// All that is told at the end of a sweep.
+/// The report that is printed at the end of a sweep.
 #[derive(Serialize)]
 pub(super) struct Summary {
     seeds: String,
-    /// Which part of the sweep this is, if it was divided.
+    /// The shard, if the sweep was sharded.
     #[serde(skip_serializing_if = "Option::is_none")]
     shard: Option<Shard>,
     scenarios: Vec<ScenarioFigures>,
     total: ScenarioFigures,
     faults: BTreeMap<String, FaultFigures>,
     failures: Vec<Failure>,
-    /// Over all runs, in the order of scenarios and seeds: the same with any number of jobs.
+    /// Digest of all runs, ordered by scenario and seed. Independent of the number of jobs.
     digest: Digest,
     wall_seconds: f64,
     seeds_per_second: f64,
     simulated_per_wall_second: f64,
-    /// How many runs there were to be, if some are missing.
+    /// Number of planned runs, if the sweep is incomplete.
     #[serde(skip_serializing_if = "Option::is_none")]
     interrupted_of: Option<u64>,
-    /// What guided runs have found, by scenario.
+    /// Coverage reached by guided runs, per scenario.
     #[serde(skip_serializing_if = "Option::is_none")]
     explored: Option<BTreeMap<String, Explored>>,
     #[serde(skip)]
@@ -65,35 +65,35 @@ pub(super) struct Failure {
     pub(super) scenario: String,
     /// The key of the outcome.
     pub(super) outcome: String,
-    /// How many seeds failed so.
+    /// Number of seeds that failed this way.
     count: u64,
-    /// The first of them.
+    /// The first of those seeds.
     seeds: Vec<u64>,
-    /// The capsule of the first one.
+    /// The capsule of the first run.
     capsule: Option<PathBuf>,
-    /// The command that runs the first one again.
+    /// The command that replays the first run.
     command: String,
     /// A few seeds with small plans, the smallest first.
     smallest: Vec<u64>,
-    /// What the first of these was shrunk to.
+    /// The result of shrinking the smallest run.
     #[serde(skip_serializing_if = "Option::is_none")]
     small: Option<Small>,
-    /// What is told of it in full.
+    /// The full failure report.
     #[serde(skip)]
     pub(super) report: Option<String>,
 }
 
-/// A run that was made small.
+/// A shrunk run.
 #[derive(Serialize)]
 struct Small {
     seed: u64,
     faults: u64,
     operations: u64,
     nodes: u32,
-    /// How many runs it took to find it.
+    /// Number of runs that shrinking took.
     runs: u64,
     capsule: Option<PathBuf>,
-    /// The source of a test that runs the capsule.
+    /// Path of the generated test that replays the capsule.
     test: Option<PathBuf>,
     command: Option<String>,
 }
@@ -123,7 +123,7 @@ impl Failure {
         }
     }
 
-    /// One line: what fails, how, and how often.
+    /// Returns one line with the scenario, the outcome and the number of failed runs.
     pub(super) fn in_short(&self) -> String {
         format!(
             "{}: {} in {}",
@@ -137,7 +137,7 @@ impl Failure {
 impl Summary {
     pub(super) fn new(total: Total, ending: Ending) -> Self {
         let sum = total.sum();
-        // A sweep that took no time has no pace.
+        // Avoid dividing by zero if the sweep took no time.
         let wall_seconds = total.wall.as_secs_f64();
         let pace = |amount: f64| {
             if wall_seconds > 0.0 {
@@ -163,7 +163,7 @@ impl Summary {
         }
     }
 
-    /// With what became of each scenario whose runs were looked at for new behaviour.
+    /// Adds the exploration results of each scenario.
     pub(super) fn with_explored(self, explored: BTreeMap<String, Explored>) -> Self {
         Self {
             explored: Some(explored),
@@ -171,7 +171,7 @@ impl Summary {
         }
     }
 
-    /// The exit code.
+    /// Returns the most severe exit code.
     pub(super) fn worst(&self) -> ExitCode {
         let total = &self.total;
         let codes = [
@@ -205,7 +205,7 @@ impl Summary {
         self.wall_seconds
     }
 
-    /// What keeps the sweep from being whole, if anything does.
+    /// Describes how many runs completed, if the sweep is incomplete.
     pub(super) fn shortfall(&self) -> Option<String> {
         let planned = self.interrupted_of?;
         let word = if self.ending.was_interrupted || self.ending.error.is_some() {
@@ -289,7 +289,7 @@ impl Summary {
             ]);
             columns.row(cells);
         }
-        // The first line is that of the headings.
+        // The first line is the header.
         let mut failed = vec![false];
         failed.extend(rows.iter().map(|figures| figures.passed < figures.runs));
         for (line, has_failed) in columns.lines().into_iter().zip(failed) {
@@ -331,7 +331,7 @@ impl Summary {
     }
 }
 
-/// Writes the summary in every way that was asked for.
+/// Writes the summary in all requested formats.
 pub(super) fn write_all(
     summary: &Summary,
     format: Format,

@@ -1,15 +1,15 @@
-//! Tables without lines, which stay readable in a log.
+//! Borderless tables that stay readable in logs.
 
 use std::fmt::Display;
 use std::ops::Range;
 
 use comfy_table::{CellAlignment, ColumnConstraint, ContentArrangement, Table};
 
-/// A table with these headings; the columns in `right` are aligned right.
+/// A table whose columns in `right` are right-aligned.
 pub(super) struct Columns {
     table: Table,
     right: Range<usize>,
-    /// How far columns are apart.
+    /// Number of spaces between columns.
     gap: u16,
 }
 
@@ -27,7 +27,7 @@ impl Columns {
         }
     }
 
-    /// With less room between columns.
+    /// Reduces the gap between columns.
     pub(super) fn narrow(self) -> Self {
         Self { gap: 1, ..self }
     }
@@ -37,7 +37,7 @@ impl Columns {
         self.table.add_row(cells);
     }
 
-    /// Goes on in the next line where the last column would go beyond this width.
+    /// Wraps the last column so that lines fit in `width`.
     pub(super) fn wrapped(mut self, width: u16) -> Self {
         self.table
             .set_content_arrangement(ContentArrangement::Dynamic)
@@ -49,7 +49,7 @@ impl Columns {
         self
     }
 
-    /// The lines of the table, without spaces at their ends.
+    /// Returns the lines of the table, without trailing spaces.
     pub(super) fn lines(mut self) -> Vec<String> {
         for (index, column) in self.table.column_iter_mut().enumerate() {
             column.set_padding((0, self.gap));
@@ -62,7 +62,7 @@ impl Columns {
     }
 }
 
-/// A whole number with its thousands apart, such as `12,345`.
+/// Formats a number with thousands separators, such as `12,345`.
 pub(super) fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::with_capacity(digits.len() + digits.len() / 3);
@@ -75,7 +75,7 @@ pub(super) fn grouped(number: u64) -> String {
     text
 }
 
-/// So many things, such as `1 run` or `1,200 processes`.
+/// Formats a count with a pluralized noun, such as `1 run` or `1,200 processes`.
 pub(super) fn counted(number: u64, thing: &str) -> String {
     let end = match number {
         1 => "",
@@ -85,7 +85,7 @@ pub(super) fn counted(number: u64, thing: &str) -> String {
     format!("{} {thing}{end}", grouped(number))
 }
 
-/// A whole number in at most six characters, such as `12,345` or `1.2M`.
+/// Abbreviates a number to about six characters, such as `12,345` or `1.2M`.
 pub(super) fn short(number: u64) -> String {
     const UNITS: [(u64, char); 5] = [
         (1_000_000_000_000_000, 'P'),

@@ -1,4 +1,5 @@
-//! What `replay` and `trace` are about: a seed, a capsule, a plan or a trace file.
+//! The target of `replay`, `trace` and similar commands: a seed, capsule, plan or trace
+//! file.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -12,10 +13,10 @@ use steadfast_sim::{Capsule, CapsuleError, Plan, Scenario};
 use super::failures::current_build;
 use crate::cli::{CommandError, Subjects};
 
-/// How every trace file begins.
+/// The prefix of every trace file.
 const TRACE_FILE_START: &[u8] = b"{\"header\":";
 
-/// What is named on the command line.
+/// The run or file that is named on the command line.
 pub(super) enum Target {
     /// A seed of a scenario.
     Seed {
@@ -26,7 +27,7 @@ pub(super) enum Target {
     Capsule {
         scenario: Arc<dyn Scenario>,
         capsule: Box<Capsule>,
-        /// Whether this build wrote it, so that its digest must come again.
+        /// Whether this build wrote the capsule, in which case the digest must match.
         ours: bool,
     },
     /// A plan without a capsule.
@@ -34,12 +35,12 @@ pub(super) enum Target {
         scenario: Arc<dyn Scenario>,
         plan: Box<Plan>,
     },
-    /// A trace file, which needs no run.
+    /// A trace file, which is read instead of run.
     TraceFile,
 }
 
 impl Target {
-    /// Finds out what is named.
+    /// Resolves a command-line argument to a target.
     pub(super) fn resolve(
         subjects: &Subjects,
         name: &str,
@@ -97,8 +98,8 @@ impl Target {
     }
 }
 
-/// Reads a capsule, and answers whether this build wrote it. If another one did, that is
-/// told, unless any build will do.
+/// Reads a capsule and returns whether this build wrote it. Prints a note if another build
+/// did, unless `any_build` is set.
 fn read_capsule(path: &Path, any_build: bool) -> Result<(Capsule, bool), CommandError> {
     let unusable = |error: CapsuleError| CommandError::usage(error.to_string(), error.remedy());
     if any_build {
@@ -115,7 +116,7 @@ fn read_capsule(path: &Path, any_build: bool) -> Result<(Capsule, bool), Command
             error.remedy(),
         )
     })?;
-    // If nobody listens, the run has to do.
+    // Ignore write errors: the note is optional.
     drop(writeln!(
         io::stderr(),
         "note: {foreign}. Its plan is run with this build: the digest may differ, and the \
@@ -125,7 +126,7 @@ fn read_capsule(path: &Path, any_build: bool) -> Result<(Capsule, bool), Command
     Ok((capsule, false))
 }
 
-/// What is to be run, if anything is.
+/// Returns the scenario and plan source to run, or `None` for a trace file.
 pub(super) fn source(target: &Target) -> Option<(&dyn Scenario, Source<'_>)> {
     match target {
         Target::Seed { scenario, seed } => Some((&**scenario, Source::Seed(*seed))),
@@ -137,9 +138,9 @@ pub(super) fn source(target: &Target) -> Option<(&dyn Scenario, Source<'_>)> {
     }
 }
 
-/// How the text of a file begins.
+/// Returns the first bytes of a file's decoded text.
 fn start(path: &Path) -> Vec<u8> {
-    // A file that cannot be read is told of when it is read as a capsule.
+    // Read errors are reported later, when the file is read as a capsule.
     let start = File::open(path)
         .and_then(DecodedText::new)
         .and_then(|mut text| Ok(text.peek(TRACE_FILE_START.len())?.to_vec()));

@@ -1,4 +1,4 @@
-//! `steadfast trace`: what happened.
+//! `steadfast trace`: prints or exports the events of a run.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, IsTerminal, Write};
@@ -33,7 +33,7 @@ pub(super) fn trace(
         output.write(|mut stream| shown.write(&mut stream))?;
         return Ok(ExitCode::Passed);
     };
-    // Before anything is run, so that a name that is taken costs nothing.
+    // Create the file first, so that a name collision fails before the run.
     let created = File::create_new(path).map_err(|error| CommandError::unwritable(path, &error))?;
     let written = obtain(&target, arguments)
         .and_then(|trace| Shown::new(trace, arguments))
@@ -43,13 +43,13 @@ pub(super) fn trace(
             written.map_err(|error| CommandError::unwritable(path, &error))
         });
     if written.is_err() {
-        // What is there is not what was asked for; if it stays, the error says enough.
+        // Remove the incomplete file. If that fails, the original error is enough.
         drop(fs::remove_file(path));
     }
     written.map(|()| ExitCode::Passed)
 }
 
-/// What cannot be had together.
+/// Rejects incompatible arguments.
 fn check(arguments: &TraceArguments) -> Result<(), CommandError> {
     let format = arguments.format;
     if format == TraceFormat::Json && arguments.filter().is_some() {
@@ -77,7 +77,7 @@ fn check(arguments: &TraceArguments) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// Reads the trace, or runs what it is the trace of.
+/// Reads the trace from a file, or runs the target to record it.
 fn obtain(target: &Target, arguments: &TraceArguments) -> Result<TraceFile, CommandError> {
     let Some((scenario, source)) = source(target) else {
         return read(Path::new(&arguments.target));
@@ -112,11 +112,11 @@ fn into_trace(planned: PlannedRun) -> Result<TraceFile, CommandError> {
     })
 }
 
-/// A trace, and what of it is wanted.
+/// A trace and the selection of records to show.
 struct Shown<'a> {
     trace: TraceFile,
     arguments: &'a TraceArguments,
-    /// The places of the records that are wanted; `None` if all are.
+    /// Indices of the selected records, or `None` for all records.
     places: Option<Vec<usize>>,
 }
 
@@ -153,7 +153,7 @@ impl<'a> Shown<'a> {
             TraceFormat::Perfetto => picture.perfetto(out),
             TraceFormat::Shiviz => {
                 let hint = format!("note: ShiViz reads it by the expression {SHIVIZ_EXPRESSION}");
-                // If nobody listens, the file is written all the same.
+                // Ignore write errors: the note is optional.
                 drop(writeln!(io::stderr(), "{hint}"));
                 let all = || (0..records.len()).collect();
                 let places = self.places.clone().unwrap_or_else(all);
@@ -191,7 +191,7 @@ impl<'a> Shown<'a> {
     }
 }
 
-/// How a run ended that did not pass.
+/// Describes the outcome of a failed run. Returns `None` if it passed.
 fn ending(outcome: &Outcome) -> Option<String> {
     match outcome {
         Outcome::Passed => None,

@@ -1,4 +1,4 @@
-//! What can be said to `certificates`.
+//! Arguments of `certificates`.
 
 use std::path::PathBuf;
 
@@ -6,21 +6,22 @@ use clap::Args;
 
 #[derive(Debug, Args)]
 pub(crate) struct CertificatesArguments {
-    /// The name of the cluster, as its nodes have it.
+    /// Cluster name, as configured on the nodes.
     #[arg(long, value_name = "NAME", default_value = "steadfast", value_parser = parse_cluster)]
     pub(crate) cluster: String,
-    /// The numbers of the nodes, such as 1,2,3.
+    /// Node numbers, such as 1,2,3.
     #[arg(long, value_name = "NUMBERS", required = true, value_delimiter = ',')]
     pub(crate) nodes: Vec<u32>,
-    /// Where the files go. If an authority is there already, it signs.
+    /// Output directory. If it already contains a certificate authority (CA), that CA signs
+    /// the new certificates.
     #[arg(long, value_name = "DIRECTORY", default_value = "certificates")]
     pub(crate) out: PathBuf,
-    /// For how many days the certificates are valid.
+    /// Validity period of the certificates, in days.
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) days: u16,
 }
 
-/// A name that can be part of the name of a host.
+/// Parses a cluster name, which must be valid as part of a host name.
 fn parse_cluster(text: &str) -> Result<String, String> {
     let known = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
     let is_label = |label: &str| !label.is_empty() && label.bytes().all(known);

@@ -1,4 +1,4 @@
-//! What can be said to `check`.
+//! Arguments of `check`.
 
 use std::path::PathBuf;
 
@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 
 use super::Format;
 
-/// What histories look like.
+/// Long help text that describes the history formats and models.
 pub(super) const HELP: &str = "\
 A history is a list of events in the order of real time. Its formats:
 
@@ -58,54 +58,54 @@ Exit codes:
 
 #[derive(Debug, Args)]
 pub(crate) struct CheckArguments {
-    /// The file of the history; - is standard input.
+    /// History file, or - for standard input.
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
-    /// What the history is of.
+    /// Model to check the history against.
     #[arg(long, value_enum, value_name = "register|counter|kv|lock")]
     pub(crate) model: ModelName,
-    /// What each object holds before anybody has written: a value as in JSON [default:
-    /// null, 0 for counters, nothing under the keys of kv].
+    /// Initial value of each object, as JSON [default: null; 0 for counters; missing keys
+    /// for kv].
     #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
     pub(crate) initial: Option<String>,
-    /// With kv: a get that answers an empty text says that the key is missing or empty,
-    /// even where the history has another word for missing.
+    /// With kv: treat a get that returns an empty string as "missing or empty", even if the
+    /// history has a separate value for a missing key.
     #[arg(long)]
     pub(crate) empty_is_missing: bool,
-    /// How the history is written [default: what its first line looks like].
+    /// Format of the history [default: detected from the first line].
     #[arg(long, value_enum, value_name = "FORMAT")]
     pub(crate) input: Option<InputFormat>,
-    /// How the result is written.
+    /// Output format.
     #[arg(long, value_enum, default_value_t = Format::Text)]
     pub(crate) format: Format,
-    /// How many MiB may be remembered for one key.
+    /// Memory limit per key, in MiB.
     #[arg(long, value_name = "MIB", default_value_t = 256, value_parser = clap::value_parser!(u64).range(1..=1_048_576))]
     pub(crate) memory: u64,
-    /// How many placements may be tried for one key.
+    /// Maximum number of search steps per key.
     #[arg(long, value_name = "N", default_value_t = 100_000_000, value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) steps: u64,
 }
 
-/// What a history is of.
+/// The model that a history is checked against.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ModelName {
     /// A register: read, write, cas.
     Register,
     /// A counter: read, add, write, cas.
     Counter,
-    /// Texts under keys: get, put, append, delete, cas.
+    /// A key-value store of strings: get, put, append, delete, cas.
     Kv,
     /// A lock: acquire, release.
     Lock,
 }
 
-/// How a history is written.
+/// The format of a history file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum InputFormat {
-    /// Lines of Jepsen's log.
+    /// Jepsen log lines.
     Jepsen,
-    /// Maps of EDN.
+    /// EDN maps.
     Edn,
-    /// Objects of JSON.
+    /// JSON objects.
     Json,
 }

@@ -1,18 +1,18 @@
-//! What can be said to `completions` and `man`.
+//! Arguments of `completions` and `man`.
 
 use clap::Args;
 use clap_complete::Shell;
 
 #[derive(Debug, Args)]
 pub(crate) struct CompletionsArguments {
-    /// The shell.
+    /// Shell to generate the script for.
     #[arg(value_enum)]
     pub(crate) shell: Shell,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct ManArguments {
-    /// The command that the page is about, such as run [default: all of steadfast].
+    /// Subcommand to document, such as run [default: the top-level command].
     #[arg(value_name = "COMMAND")]
     pub(crate) command: Option<String>,
 }

@@ -1,11 +1,11 @@
-//! Seeds of a day: every date has a range of its own.
+//! Maps each date to its own range of seeds.
 
 use std::str::FromStr;
 
 use steadfast_sim::sweep::{Seeds, SeedsError};
 use toml::value::Datetime;
 
-/// A date, which decides with which seed a sweep begins.
+/// A date that determines the first seed of a sweep.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Date {
     /// `20261220` for the 20th of December 2026.
@@ -13,15 +13,16 @@ pub(crate) struct Date {
 }
 
 impl Date {
-    /// How many seeds a day has.
+    /// Number of seeds per date.
     pub(crate) const SEEDS: u64 = 100_000_000;
 
-    /// The last year whose seeds are exact in every JSON reader, which may take them for
-    /// floating-point numbers.
+    /// The last year whose seeds are exact in JSON parsers that read numbers as floating
+    /// point.
     const YEAR_MAX: u16 = 8999;
 
-    /// The seeds of this day that `seeds` counts from 0: the date in digits, then eight
-    /// digits for the seed. `2026-12-20` and `0..100` give `2026122000000000..2026122000000100`.
+    /// Offsets `seeds` into this date's range: the digits of the date, followed by eight
+    /// digits for the seed. `2026-12-20` and `0..100` give
+    /// `2026122000000000..2026122000000100`.
     pub(crate) fn seeds(self, seeds: &Seeds) -> Result<Seeds, String> {
         let range = seeds.range();
         if range.end > Self::SEEDS {
@@ -77,7 +78,7 @@ mod tests {
             seeds("2026-12-20", "5..100").as_deref(),
             Ok("2026122000000005..2026122000000100")
         );
-        // The last seed of a day lies before the first one of the next.
+        // The last seed of a day precedes the first seed of the next day.
         assert_eq!(
             seeds("2026-12-20", "99999999").as_deref(),
             Ok("2026122099999999..2026122100000000")

@@ -1,4 +1,4 @@
-//! What can be said to `diff`.
+//! Arguments of `diff`.
 
 use clap::Args;
 
@@ -6,18 +6,18 @@ use super::WatchdogArguments;
 
 #[derive(Debug, Args)]
 pub(crate) struct DiffArguments {
-    /// A scenario (with --seed), or the file of a capsule, a plan or a trace.
+    /// A scenario (with --seed), or a capsule, plan or trace file.
     #[arg(value_name = "SCENARIO|FILE")]
     pub(crate) left: String,
-    /// What it is compared with, as a file. Without it, and with one seed, a failing run is
-    /// compared with the run most like it that passes: without one of its faults or
-    /// operations, or with other decisions from some time on.
+    /// File to compare with. If it is omitted and at most one seed is given, the failing
+    /// run is compared with the most similar passing run: one with a fault or operation
+    /// removed, or with different random decisions after some point in time.
     #[arg(value_name = "FILE")]
     pub(crate) right: Option<String>,
-    /// The seed of the scenario; given twice, its two runs are compared.
+    /// Seed of the scenario. Pass it twice to compare two seeds.
     #[arg(long = "seed", value_name = "N")]
     pub(crate) seeds: Vec<u64>,
-    /// Run the plans of capsules, whichever build wrote them.
+    /// Run a capsule's plan even if another build wrote the capsule.
     #[arg(long)]
     pub(crate) any_build: bool,
     #[command(flatten)]

@@ -1,8 +1,8 @@
-//! Spans of time on the command line.
+//! Parsers for durations on the command line.
 
 use std::time::Duration;
 
-/// Reads `10s`, `500ms`, `10m`, `1h 30m` or `0`.
+/// Parses a duration such as `10s`, `500ms`, `10m`, `1h 30m` or `0`.
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     if text.trim() == "0" {
         return Ok(Duration::ZERO);
@@ -11,7 +11,7 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
         .map_err(|error| format!("{error}; write it like 10s, 10m or 1h 30m"))
 }
 
-/// Reads a time of a run as traces have it, such as `+1.250000000s`, or a span.
+/// Parses a trace timestamp, such as `+1.250000000s`, or a duration.
 pub(crate) fn parse_moment(text: &str) -> Result<Duration, String> {
     let seconds = text.trim().trim_start_matches('+').strip_suffix('s');
     let seconds = seconds.and_then(|seconds| seconds.parse().ok());

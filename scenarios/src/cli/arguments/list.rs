@@ -1,4 +1,4 @@
-//! What can be said to `list`.
+//! Arguments of `list`.
 
 use clap::Args;
 
@@ -6,7 +6,7 @@ use super::Format;
 
 #[derive(Debug, Args)]
 pub(crate) struct ListArguments {
-    /// How the list is written.
+    /// Output format.
     #[arg(long, value_enum, default_value_t = Format::Text)]
     pub(crate) format: Format,
 }

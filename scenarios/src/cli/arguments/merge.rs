@@ -1,4 +1,4 @@
-//! What can be said to `merge`.
+//! Arguments of `merge`.
 
 use std::path::PathBuf;
 
@@ -8,13 +8,13 @@ use super::Format;
 
 #[derive(Debug, Args)]
 pub(crate) struct MergeArguments {
-    /// The journals of all parts of one sweep, which `run --journal` has written.
+    /// Journals of all parts of one sweep, as written by `run --journal`.
     #[arg(value_name = "FILE", required = true)]
     pub(crate) files: Vec<PathBuf>,
-    /// How the result is written.
+    /// Output format.
     #[arg(long, value_enum, default_value_t = Format::Text)]
     pub(crate) format: Format,
-    /// Also write the result into this file, as JUnit XML.
+    /// Also write the results to this file as JUnit XML.
     #[arg(long, value_name = "FILE")]
     pub(crate) junit: Option<PathBuf>,
 }

@@ -1,4 +1,4 @@
-//! What can be said on the command line.
+//! Command-line arguments. Their doc comments are the `--help` texts.
 
 mod certificates;
 mod check;
@@ -40,7 +40,8 @@ pub(crate) use trace::{TraceArguments, TraceFormat};
 pub(crate) use watchdog::{WATCHDOG_RANGE, WatchdogArguments};
 pub(crate) use world::{World, WorldArguments};
 
-/// Runs seeded fault scenarios in a deterministic simulation, and replays what fails.
+/// Runs seeded fault-injection scenarios in a deterministic simulation and replays
+/// failures.
 #[derive(Debug, Parser)]
 #[command(name = "steadfast", version, after_help = ExitCode::HELP, propagate_version = true)]
 pub(crate) struct Arguments {
@@ -50,56 +51,56 @@ pub(crate) struct Arguments {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// List scenarios, specimens and faults.
+    /// List scenarios, specimens (known-bad scenarios) and faults.
     List(ListArguments),
-    /// Run scenarios over a range of seeds: the main job.
+    /// Run scenarios over a range of seeds (a sweep).
     #[command(after_help = ExitCode::HELP)]
     Run(RunArguments),
-    /// Put the parts of one sweep together, from their journals.
+    /// Merge the journals of a sweep that was run in parts.
     #[command(after_help = ExitCode::HELP)]
     Merge(MergeArguments),
-    /// Run a seed or a capsule again and compare the digests.
+    /// Rerun a seed or a capsule (replay file) and compare the digests.
     #[command(after_help = ExitCode::HELP)]
     Replay(ReplayArguments),
-    /// Make a failure small: a capsule and a test with as few faults as it takes.
+    /// Shrink a failing run and write a minimized capsule and a regression test.
     #[command(after_help = ExitCode::HELP)]
     Shrink(ShrinkArguments),
-    /// Run seeds in two processes and name the first event that differs.
+    /// Check determinism: run seeds in two processes and report the first difference.
     #[command(after_help = ExitCode::HELP)]
     Selftest(SelftestArguments),
-    /// Show what happened in a seed, a capsule or a trace file.
+    /// Show the events of a seed, a capsule or a trace file.
     Trace(TraceArguments),
-    /// Find the first event in which two runs differ, or a failing run and one that passes.
+    /// Find the first event that differs between two runs, or a failing and a passing run.
     ///
-    /// Ends with exit code 0 if they are the same, and with 10 if they differ.
+    /// Exits with code 0 if the runs are identical and with 10 if they differ.
     #[command(after_help = ExitCode::HELP)]
     Diff(DiffArguments),
-    /// Tell which faults struck which phases of the protocols, and what never happened.
+    /// Report which faults hit which protocol phases, and which events never occurred.
     #[command(after_help = ExitCode::HELP)]
     Coverage(CoverageArguments),
     /// Check whether a recorded history is linearizable.
     #[command(after_help = ExitCode::HELP, after_long_help = check::HELP)]
     Check(CheckArguments),
-    /// Make an authority and certificates for the nodes of a cluster, for development.
+    /// Generate a development CA and TLS certificates for the nodes of a cluster.
     Certificates(CertificatesArguments),
-    /// Write the script that makes a shell complete commands, options and scenarios.
+    /// Generate a shell completion script for commands, options and scenarios.
     Completions(CompletionsArguments),
-    /// Write a manual page: steadfast man | man -l -
+    /// Generate a manual page: steadfast man | man -l -
     Man(ManArguments),
-    /// One node of `run --world real`, which starts it and tells it what to do.
+    /// Run a single node. Started and controlled by `run --world real`.
     #[command(name = NODE, hide = true)]
     Node,
 }
 
-/// The name of the command by which `run --world real` starts a node.
+/// Name of the subcommand that `run --world real` uses to start a node.
 pub(crate) const NODE: &str = "real-node";
 
-/// How a result is written.
+/// The output format of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// For people.
+    /// Human-readable text.
     Text,
-    /// For programs.
+    /// Machine-readable JSON.
     Json,
 }
 

@@ -1,4 +1,4 @@
-//! What can be said to `run`.
+//! Arguments of `run`.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,86 +9,89 @@ use steadfast_sim::sweep::{Seeds, Sweep};
 use super::{Date, Format, Shard, WatchdogArguments, World, WorldArguments, parse_duration};
 use crate::cli::{CommandError, Config};
 
-/// Where capsules go unless it is said.
+/// Default directory for capsules.
 const OUT: &str = "capsules";
 
-/// How long each kind of failure is shrunk unless it is said.
+/// Default time limit for shrinking each distinct failure.
 const SHRINK: Duration = Duration::from_secs(10);
 
-/// Headings of the help.
+/// Section headings in the help text.
 pub(super) const RUNS: &str = "Which runs";
 const RESULTS: &str = "Where results go";
 
 #[derive(Debug, Clone, Args)]
 pub(crate) struct RunArguments {
-    /// Which scenarios; all of them if none is named.
+    /// Scenarios to run [default: all].
     #[arg(value_name = "SCENARIO")]
     pub(crate) scenarios: Vec<String>,
-    /// Which seeds: A..B, which leaves out B; A..=B; or one number [default: 0..100]. With
-    /// --specimens: how far from its first seed a hunt may go [default: 0..1000].
+    /// Seeds to run: A..B (excluding B), A..=B, or a single number [default: 0..100]. With
+    /// --specimens: the seeds that each search may try, relative to its starting seed
+    /// [default: 0..1000].
     #[arg(help_heading = RUNS, long, value_name = "A..B")]
     pub(crate) seeds: Option<Seeds>,
-    /// Take the seeds of this date, which no other date has: --seeds then counts from the
-    /// first of them.
+    /// Use the seed range that is unique to this date. --seeds is then relative to the
+    /// start of that range.
     #[arg(help_heading = RUNS, long, value_name = "YYYY-MM-DD", conflicts_with = "specimens")]
     date: Option<Date>,
-    /// Go on with new seeds until the time is up, such as 10m or 8h. The seed that was begun
-    /// is finished with all scenarios. With --world real: how long each run goes on.
+    /// Keep running new seeds for this long, such as 10m or 8h. The seed in progress is
+    /// completed for all scenarios. With --world real: the duration of each run.
     #[arg(help_heading = RUNS, long = "for", value_name = "TIME", value_parser = parse_time, conflicts_with = "specimens")]
     pub(crate) time: Option<Duration>,
-    /// Do only the I-th of N equal parts; `merge` puts their journals together.
+    /// Run only shard I of N equal shards. Use `merge` to combine their journals.
     #[arg(help_heading = RUNS, long, value_name = "I/N", default_value_t = Shard::WHOLE, hide_default_value = true, conflicts_with = "specimens")]
     pub(crate) shard: Shard,
-    /// How many runs go on at a time [default: the number of processors].
+    /// Number of parallel runs [default: the number of CPUs].
     #[arg(long, value_name = "N", value_parser = parse_jobs)]
     pub(crate) jobs: Option<usize>,
-    /// End with the first run that fails.
+    /// Stop at the first failing run.
     #[arg(long, conflicts_with = "specimens")]
     pub(crate) fail_fast: bool,
-    /// How long each kind of failure is made smaller after the sweep; 0 for not at all
-    /// [default: 10s]. With --specimens: also make a run of each smaller, and tell how large
-    /// its plan was and is.
+    /// Time limit for shrinking each distinct failure after the sweep; 0 disables shrinking
+    /// [default: 10s]. With --specimens: also shrink one run of each specimen and report
+    /// its plan size before and after.
     #[arg(long, value_name = "TIME", value_parser = parse_duration)]
     shrink: Option<Duration>,
-    /// Write all results into this file as they come. If it has some of the same sweep, go
-    /// on from there.
+    /// Append results to this file as they arrive. If it already has results of the same
+    /// sweep, resume that sweep.
     #[arg(help_heading = RESULTS, long, value_name = "FILE", conflicts_with = "specimens")]
     pub(crate) journal: Option<PathBuf>,
-    /// Run the specimens instead, each until it is caught, from several first seeds.
+    /// Run the specimens (known-bad scenarios) instead, each from several starting seeds
+    /// until it is caught.
     #[arg(help_heading = RUNS, long)]
     pub(crate) specimens: bool,
-    /// With --specimens: also compare with plans without mixtures (uniform) and with guided
-    /// ones, by the seeds that each way takes.
+    /// With --specimens: also search with uniform plans (no swarm testing) and with
+    /// coverage-guided plans, and compare the number of runs that each strategy needs.
     #[arg(help_heading = RUNS, long, requires = "specimens")]
     pub(crate) compare: bool,
-    /// Prefer plans near those that did something new. --seeds then says how many runs each
-    /// scenario gets, and where they begin.
+    /// Use coverage-guided search: prefer mutations of plans that reached new coverage.
+    /// --seeds then sets the first seed and the number of runs per scenario.
     #[arg(help_heading = RUNS, long, conflicts_with_all = ["specimens", "journal", "shard", "time"])]
     pub(crate) guided: bool,
-    /// End a scenario when so many of its runs in a row did nothing new [default: 200].
+    /// Stop a scenario after this many consecutive runs without new coverage [default:
+    /// 200].
     #[arg(help_heading = RUNS, long, value_name = "RUNS", num_args = 0..=1, require_equals = true, default_missing_value = "200", value_parser = clap::value_parser!(u64).range(1..), conflicts_with_all = ["specimens", "journal", "shard", "time"])]
     pub(crate) until_stable: Option<u64>,
-    /// How the result is written.
+    /// Output format.
     #[arg(help_heading = RESULTS, long, value_enum, default_value_t = Format::Text)]
     pub(crate) format: Format,
-    /// Also write the result into this file, as JUnit XML.
+    /// Also write the results to this file as JUnit XML.
     #[arg(help_heading = RESULTS, long, value_name = "FILE", conflicts_with = "specimens")]
     pub(crate) junit: Option<PathBuf>,
-    /// The folder for the capsules of failed seeds; made when it is missing [default:
-    /// capsules].
+    /// Directory for the capsules (replay files) of failing seeds; created if missing
+    /// [default: capsules].
     #[arg(help_heading = RESULTS, long, value_name = "DIR", conflicts_with = "specimens")]
     out: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) world: WorldArguments,
     #[command(flatten)]
     pub(crate) watchdog: WatchdogArguments,
-    /// Pass over steadfast.toml.
+    /// Ignore steadfast.toml.
     #[arg(long)]
     no_config: bool,
 }
 
 impl RunArguments {
-    /// With what `steadfast.toml` says about all that no argument does.
+    /// Returns these arguments with unset options filled in from `steadfast.toml`.
     pub(crate) fn with_config(&self) -> Result<Self, CommandError> {
         if self.no_config {
             return Ok(self.clone());
@@ -99,7 +102,7 @@ impl RunArguments {
     fn with(mut self, config: Config) -> Self {
         self.jobs = self.jobs.or(config.jobs);
         self.watchdog = self.watchdog.or(config.watchdog);
-        // Specimens are others, and their seeds mean something else.
+        // These settings do not apply to specimens, whose names and seed ranges differ.
         if !self.specimens {
             if self.scenarios.is_empty() {
                 self.scenarios = config.scenarios.unwrap_or_default();
@@ -113,9 +116,9 @@ impl RunArguments {
         self
     }
 
-    /// The seeds of a sweep, `count` of them unless it is said.
+    /// Returns the seeds of the sweep, by default the first `count`.
     pub(crate) fn range(&self, count: u64) -> Result<Seeds, CommandError> {
-        // There are as many as a date has where the time decides.
+        // A time-limited sweep defaults to as many seeds as a date has.
         let count = self.time.map_or(count, |_| Date::SEEDS);
         let seeds = self.seeds.unwrap_or_else(|| {
             Seeds::new(0..count).expect("a default range begins at 0 and is not empty")
@@ -126,17 +129,17 @@ impl RunArguments {
         })
     }
 
-    /// Where capsules go.
+    /// Returns the directory for capsules.
     pub(crate) fn out(&self) -> &Path {
         self.out.as_deref().unwrap_or_else(|| Path::new(OUT))
     }
 
-    /// How long a run of each specimen is shrunk, if that is asked for.
+    /// Returns the time limit for shrinking one run of each specimen, if requested.
     pub(crate) fn shrink_specimens(&self) -> Option<Duration> {
         self.shrink.filter(|time| self.specimens && !time.is_zero())
     }
 
-    /// How long each kind of failure is shrunk.
+    /// Returns the time limit for shrinking each distinct failure.
     pub(crate) fn shrink(&self) -> Duration {
         self.shrink.unwrap_or(SHRINK)
     }

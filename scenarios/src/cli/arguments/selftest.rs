@@ -1,4 +1,4 @@
-//! What can be said to `selftest`.
+//! Arguments of `selftest`.
 
 use clap::Args;
 use steadfast_sim::sweep::Seeds;
@@ -7,15 +7,15 @@ use super::WatchdogArguments;
 
 #[derive(Debug, Args)]
 pub(crate) struct SelftestArguments {
-    /// Which scenarios; all of them if none is named.
+    /// Scenarios to run [default: all].
     #[arg(value_name = "SCENARIO")]
     pub(crate) scenarios: Vec<String>,
-    /// Which seeds: A..B, which leaves out B; A..=B; or one number.
+    /// Seeds to run: A..B (excluding B), A..=B, or a single number.
     #[arg(long, value_name = "A..B", default_value = "0..10")]
     pub(crate) seeds: Seeds,
     #[command(flatten)]
     pub(crate) watchdog: WatchdogArguments,
-    /// Print what each seed came to, for the process that compares.
+    /// Print the outcome and digest of each seed, for the parent process to compare.
     #[arg(long, hide = true)]
     pub(crate) digests: bool,
 }

@@ -1,11 +1,11 @@
-//! One of several equal parts of a sweep.
+//! A shard: one of several equal parts of a sweep.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// The part `number` of `count` equal ones, counted from 1; `1/1` is the whole.
+/// Shard `number` of `count`, numbered from 1. `1/1` is the whole sweep.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub(crate) struct Shard {
@@ -14,21 +14,21 @@ pub(crate) struct Shard {
 }
 
 impl Shard {
-    /// Into how many parts a sweep can be divided.
+    /// Maximum number of shards.
     const COUNT_MAX: u64 = 1_000_000;
 
-    /// The only part of a sweep that is not divided.
+    /// The single shard of an undivided sweep.
     pub(crate) const WHOLE: Self = Self {
         count: 1,
         number: 1,
     };
 
-    /// Which part, counted from 1.
+    /// Returns the number of this shard, starting at 1.
     pub(crate) const fn number(self) -> u64 {
         self.number
     }
 
-    /// How many parts there are.
+    /// Returns the total number of shards.
     pub(crate) const fn count(self) -> u64 {
         self.count
     }

@@ -1,4 +1,4 @@
-//! What can be said to `trace`.
+//! Arguments of `trace`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,83 +12,84 @@ use super::WatchdogArguments;
 
 #[derive(Debug, Args)]
 pub(crate) struct TraceArguments {
-    /// A scenario (with --seed), or the file of a capsule, a plan or a trace.
+    /// A scenario (with --seed), or a capsule, plan or trace file.
     #[arg(value_name = "SCENARIO|FILE")]
     pub(crate) target: String,
-    /// The seed of the scenario.
+    /// Seed of the scenario.
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<u64>,
-    /// Run the plan of a capsule, whichever build wrote it, and compare nothing with what
-    /// the capsule holds.
+    /// Run a capsule's plan even if another build wrote the capsule, and skip the
+    /// comparison with its recorded result.
     #[arg(long, conflicts_with = "seed")]
     pub(crate) any_build: bool,
-    /// How the trace is written.
+    /// Output format.
     #[arg(long, value_enum, default_value_t = TraceFormat::Text)]
     pub(crate) format: TraceFormat,
-    /// Leave out raw tasks, messages and files.
+    /// Omit low-level task, message and file events.
     #[arg(long)]
     pub(crate) story: bool,
-    /// Begin each line with the number of its record, as failures name it.
+    /// Prefix each line with its record number, as used in failure reports.
     #[arg(long)]
     pub(crate) numbers: bool,
-    /// Write into this new file instead of to standard output.
+    /// Write to this file, which must not exist, instead of standard output.
     #[arg(long, short, value_name = "FILE")]
     pub(crate) output: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) watchdog: WatchdogArguments,
-    // Last, since its heading is also that of what follows.
+    // Must be last, because its help heading also applies to any arguments that follow.
     #[command(flatten)]
     filter: FilterArguments,
 }
 
-/// How a trace is written.
+/// The output format of a trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum TraceFormat {
-    /// A line an event.
+    /// One line per event.
     Text,
-    /// Lines of JSON, which is the format of trace files.
+    /// JSON Lines, the format of trace files.
     Json,
-    /// A page for a browser, with a diagram that can be searched and zoomed.
+    /// A web page with a searchable, zoomable diagram.
     Html,
-    /// A sequence diagram of the most important events, for issues and pull requests.
+    /// A sequence diagram of the main events, for issues and pull requests.
     Mermaid,
-    /// For Perfetto: open the file at ui.perfetto.dev.
+    /// A Perfetto trace; open the file at ui.perfetto.dev.
     Perfetto,
-    /// For the viewer ShiViz.
+    /// A log for the ShiViz viewer.
     Shiviz,
 }
 
-/// Which events are shown. All that is said must hold.
+/// Event filters. An event is shown only if it matches all of them.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Filters")]
 struct FilterArguments {
-    /// Events on these nodes, such as n1,n2; "world" is what happens outside of them.
+    /// Show events on these nodes, such as n1,n2; "world" selects events outside any node.
     #[arg(long = "node", value_name = "NODE,…", value_delimiter = ',', value_parser = node)]
     nodes: Vec<Place>,
-    /// Events from one time to another, such as 1.2s..3s, 900ms.. or ..2s.
+    /// Show events in this time range, such as 1.2s..3s, 900ms.. or ..2s.
     #[arg(long, value_name = "FROM..TO", value_parser = time)]
     time: Option<(Duration, Duration)>,
-    /// Events of these domains, such as registry,disk.
+    /// Show events in these domains, such as registry,disk.
     #[arg(long = "domain", value_name = "DOMAIN,…", value_delimiter = ',', value_parser = domain)]
     domains: Vec<Domain>,
-    /// Events about a process, service, lock, election, name, key or file. A part of a path
-    /// will do. Can be said several times.
+    /// Show events about this process, service, lock, election, name, key or file. Part of
+    /// a path also matches. Can be repeated.
     #[arg(long = "subject", value_name = "NAME")]
     subjects: Vec<String>,
-    /// The record of this number, as failures name it, with others before and after it.
+    /// Show the record with this number, as used in failure reports, and the records around
+    /// it.
     #[arg(long, value_name = "RECORD")]
     around: Option<u64>,
-    /// How many before and how many after it.
+    /// Number of records to show before and after the --around record.
     #[arg(long, value_name = "N", default_value_t = 20, requires = "around")]
     context: usize,
 }
 
-/// A node, or the world.
+/// A node, or `None` for events outside any node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Place(Option<NodeId>);
 
 impl TraceArguments {
-    /// Which events are wanted; `None` if all are.
+    /// Returns the event filter, or `None` if all events are selected.
     pub(crate) fn filter(&self) -> Option<Filter> {
         let FilterArguments {
             nodes,
@@ -162,7 +163,7 @@ fn time(text: &str) -> Result<(Duration, Duration), String> {
     Ok((from, to))
 }
 
-/// A duration as traces and reports write it: `+1.200000000s`, `900ms`.
+/// Parses a duration as printed in traces and reports: `+1.200000000s`, `900ms`.
 fn duration(text: &str, none: Duration) -> Result<Duration, String> {
     let text = text.trim();
     if text.is_empty() {

@@ -1,4 +1,4 @@
-//! How long a run may take.
+//! The wall-clock timeout of a run.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -7,12 +7,12 @@ use clap::Args;
 
 const WATCHDOG_SECONDS: u64 = 60;
 
-/// What can be said.
+/// Allowed range of the timeout, in seconds.
 pub(crate) const WATCHDOG_RANGE: RangeInclusive<u64> = 1..=86_400;
 
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct WatchdogArguments {
-    /// How many seconds of wall-clock time a run may take before it counts as stalled
+    /// Wall-clock timeout per run, in seconds; a run that exceeds it counts as stalled
     /// [default: 60].
     #[arg(long = "watchdog", value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(WATCHDOG_RANGE))]
     seconds: Option<u64>,
@@ -27,7 +27,7 @@ impl WatchdogArguments {
         Duration::from_secs(self.seconds.unwrap_or(WATCHDOG_SECONDS))
     }
 
-    /// The same, or so many seconds if nothing was said.
+    /// Falls back to `seconds` if `--watchdog` was not given.
     pub(crate) fn or(self, seconds: Option<u64>) -> Self {
         Self {
             seconds: self.seconds.or(seconds),
