@@ -1,4 +1,4 @@
-//! Which executable a run belongs to.
+//! Identification of the executable that produced a run.
 
 use std::fmt;
 use std::fs::File;
@@ -12,15 +12,15 @@ use crate::trace::Digest;
 
 /// The identity of an executable.
 ///
-/// A run is a function of its plan and of every byte of code that takes part in it:
-/// this workspace, its dependencies, the compiler and its flags. The hash of the
-/// executable covers them all; the other fields are there for a reader.
+/// A run depends on its plan and on all code that takes part in it: this workspace, its
+/// dependencies, the compiler and its flags. The hash of the executable covers all of
+/// these; the other fields are informational.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Build {
     /// The version of this package.
     pub version: String,
-    /// The machine that it was built for, such as `x86_64-linux`.
+    /// The target platform, such as `x86_64-linux`.
     pub target: String,
     /// `debug` or `release`.
     pub profile: String,
@@ -29,11 +29,11 @@ pub struct Build {
 }
 
 impl Build {
-    /// The build of the running executable. Reads the whole file once.
+    /// Returns the build of the running executable. Reads the whole file once.
     ///
     /// # Errors
     ///
-    /// If the file cannot be read.
+    /// Returns an error if the executable cannot be read.
     pub fn current() -> io::Result<Self> {
         let profile = if cfg!(debug_assertions) {
             "debug"
@@ -48,11 +48,11 @@ impl Build {
         })
     }
 
-    /// The file that runs, even if a newer one has taken its place since.
+    /// Returns a path to the running executable, even if the file has since been replaced.
     ///
     /// # Errors
     ///
-    /// If the operating system does not tell.
+    /// Returns an error if the operating system does not provide the path.
     pub fn executable_file() -> io::Result<PathBuf> {
         let running = PathBuf::from("/proc/self/exe");
         if running.exists() {

@@ -1,47 +1,47 @@
-//! How a run ended.
+//! The outcome of a run.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// How a run ended. Every run ends as exactly one of these.
+/// The outcome of a run. Every run has exactly one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// Every check held.
+    /// All checks passed.
     Passed,
     /// A safety check failed.
     Violated(Violation),
-    /// The run did not get to its end: nothing could run any more, the healed core
-    /// did not converge, or a bound of time was hit.
+    /// The run did not finish: no task could make progress, the healed quorum did not
+    /// converge, or a time bound was exceeded.
     Stalled {
-        /// Which bound was hit, or that nothing can run.
+        /// The bound that was exceeded, or a note that no task can make progress.
         bound: String,
         /// The live tasks, one line each, at most [`Outcome::TASKS_MAX`].
         live: Vec<String>,
     },
-    /// The same plan gave two different traces.
+    /// The same plan produced two different traces.
     Diverged {
-        /// The first event that differed, counted from 0.
+        /// The zero-based index of the first event that differed.
         index: u64,
-        /// What was expected there.
+        /// The expected event.
         expected: String,
-        /// What came instead.
+        /// The actual event.
         found: String,
     },
-    /// Code under test panicked outside of any process, or the simulator did.
+    /// The simulator panicked, or code under test panicked outside of any process.
     Panicked {
-        /// The text of the panic.
+        /// The panic message.
         text: String,
-        /// Where, as `file:line:column`, if known.
+        /// The source location as `file:line:column`, if known.
         place: Option<String>,
     },
 }
 
 impl Outcome {
-    /// How many live tasks a stalled outcome lists.
+    /// The maximum number of live tasks listed in a stalled outcome.
     pub const TASKS_MAX: usize = 20;
 
-    /// One word for tables.
+    /// Returns a one-word name for use in tables.
     #[must_use]
     pub const fn word(&self) -> &'static str {
         match self {
@@ -53,7 +53,8 @@ impl Outcome {
         }
     }
 
-    /// Two failures with the same key are the same failure: what shrinking keeps.
+    /// Returns a key that identifies the kind of failure. Failures with equal keys count as
+    /// the same failure, and shrinking preserves the key.
     #[must_use]
     pub fn key(&self) -> String {
         match self {
@@ -71,18 +72,18 @@ impl Outcome {
     }
 }
 
-/// A check that failed.
+/// A failed check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violation {
-    /// The checker.
+    /// The name of the checker.
     pub checker: String,
-    /// Which of its invariants.
+    /// The invariant that was violated.
     pub invariant: String,
-    /// What was seen, in logical names.
+    /// A description of what was observed, using logical names.
     pub detail: String,
-    /// The trace record that showed it, counted from 0.
+    /// The zero-based index of the trace record that exposed the violation.
     pub index: u64,
-    /// When, in nanoseconds of simulated time.
+    /// The simulated time of the violation, in nanoseconds.
     pub time: u64,
 }
 

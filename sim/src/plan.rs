@@ -1,4 +1,4 @@
-//! The data that a run is a function of.
+//! Plans: the complete input of a run.
 
 use std::time::Duration;
 
@@ -9,43 +9,44 @@ use steadfast::runtime::NodeId;
 use crate::fault::{Episode, Fault, Start};
 use crate::trace::EventKind;
 
-/// Everything that decides a run. Printed, stored, edited and shrunk as data.
+/// The complete input of a run. A plan is plain data that can be printed, stored, edited
+/// and shrunk.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Plan {
     /// The scenario's name.
     pub scenario: Label,
-    /// The seed of every decision about messages, writes and workload.
+    /// The seed for all decisions about messages, writes and the workload.
     pub seed: u64,
-    /// The seed of the scheduler, apart from all else.
+    /// The seed of the task scheduler, independent of `seed`.
     pub scheduler_seed: u64,
-    /// The nodes and the healthy network between them.
+    /// The nodes and the fault-free network between them.
     pub topology: Topology,
-    /// What the workload does, in ascending order of time.
+    /// The operations of the workload, in ascending order of time.
     pub operations: Vec<Operation>,
-    /// What goes wrong.
+    /// The faults to inject.
     pub episodes: Vec<Episode>,
-    /// The bounds.
+    /// The time and size limits of the run.
     pub limits: Limits,
 }
 
-/// The nodes of a run and the network between them when nothing is wrong.
+/// The nodes of a run and the behavior of the network in the absence of faults.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Topology {
-    /// How many nodes: `n1` to `nN`. At most [`Topology::NODES_MAX`].
+    /// The number of nodes, named `n1` to `nN`. At most [`Topology::NODES_MAX`].
     pub nodes: u32,
-    /// The shortest delay of a message.
+    /// The minimum message delay.
     pub delay_min: Duration,
-    /// The longest delay of a message; delays are uniform between the two.
+    /// The maximum message delay. Delays are uniformly distributed between the two bounds.
     pub delay_max: Duration,
 }
 
 impl Topology {
-    /// The largest cluster that a run simulates.
+    /// The maximum number of nodes in a run.
     pub const NODES_MAX: u32 = 1_000;
 
-    /// `nodes` nodes with delays between 0.5 and 2 milliseconds.
+    /// Creates a topology of `nodes` nodes with message delays of 0.5 to 2 milliseconds.
     #[must_use]
     pub const fn new(nodes: u32) -> Self {
         Self {
@@ -55,37 +56,37 @@ impl Topology {
         }
     }
 
-    /// The ids of all nodes, ascending.
+    /// Returns the ids of all nodes in ascending order.
     pub fn ids(&self) -> impl Iterator<Item = NodeId> + use<> {
         (1..=self.nodes).map(NodeId)
     }
 }
 
-/// One step of a scenario's workload. What the action means is the scenario's.
+/// One step of a scenario's workload. The scenario defines the meaning of the action.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Operation {
-    /// When, since the start of the run.
+    /// The time since the start of the run.
     pub at: Duration,
-    /// The node that it happens on.
+    /// The node on which the operation runs.
     pub node: NodeId,
-    /// What is done, in the scenario's words.
+    /// The scenario-defined action.
     pub action: Label,
-    /// An argument, in the scenario's meaning.
+    /// A scenario-defined argument.
     pub value: u64,
 }
 
-/// The bounds of a run. It ends by finishing or by naming the bound it hit.
+/// The limits of a run. A run either finishes or reports the limit that it exceeded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Limits {
-    /// How long faults and workload go on, in simulated time.
+    /// The duration of the safety phase (faults and workload), in simulated time.
     pub safety: Duration,
-    /// How long the healed core may take to converge, in simulated time.
+    /// The time allowed for the healed quorum to converge, in simulated time.
     pub liveness: Duration,
-    /// How long the final graceful stop of a node may take, in simulated time.
+    /// The time allowed for the final graceful stop of a node, in simulated time.
     pub stop: Duration,
-    /// How many trace records a run may produce.
+    /// The maximum number of trace records.
     pub records_max: u64,
 }
 
@@ -100,51 +101,51 @@ impl Default for Limits {
     }
 }
 
-/// A plan that cannot be run. No effect; correct the plan.
+/// An error for an invalid plan. Nothing was run; correct the plan.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PlanError {
     /// The cluster is empty or too large.
     #[error("a plan needs 1 to {} nodes, not {nodes}", Topology::NODES_MAX)]
     Nodes {
-        /// How many were asked for.
+        /// The requested number of nodes.
         nodes: u32,
     },
-    /// A number is out of its range.
+    /// A value is out of range.
     #[error("{what} is {value}, but must be {range}")]
     OutOfRange {
-        /// Which number.
+        /// The name of the value.
         what: String,
-        /// Its value.
+        /// The actual value.
         value: String,
-        /// What it must be.
+        /// The allowed range.
         range: &'static str,
     },
-    /// An episode begins or ends with an event that does not exist.
+    /// An episode is started or ended by an unknown event.
     #[error(
         "episode {episode} waits for the event {name:?}, which does not exist{}",
         alike(name)
     )]
     UnknownEvent {
-        /// The episode.
+        /// The index of the episode.
         episode: usize,
-        /// What it waits for.
+        /// The event name.
         name: String,
     },
-    /// An operation or an episode names a node that the topology does not have.
+    /// An operation or episode refers to a node that is not in the topology.
     #[error("{what} names {node}, but the plan has n1 to n{nodes}")]
     UnknownNode {
-        /// What names it.
+        /// The operation or episode.
         what: String,
         /// The node.
         node: NodeId,
-        /// How many nodes there are.
+        /// The number of nodes in the topology.
         nodes: u32,
     },
 }
 
 impl Plan {
-    /// A plan without operations and faults.
+    /// Creates a plan with no operations and no faults.
     #[must_use]
     pub fn new(scenario: impl Into<Label>, seed: u64, nodes: u32) -> Self {
         Self {
@@ -162,7 +163,7 @@ impl Plan {
     ///
     /// # Errors
     ///
-    /// The first thing that is wrong; see [`PlanError`].
+    /// Returns the first [`PlanError`] found.
     pub fn validate(&self) -> Result<(), PlanError> {
         let nodes = self.topology.nodes;
         if nodes == 0 || nodes > Topology::NODES_MAX {
@@ -227,7 +228,8 @@ impl Plan {
     }
 }
 
-/// The events of the domain that a name begins with, to be told; or else the domains.
+/// Returns a hint that lists the events in the domain of `name`, or all domains if that
+/// domain is unknown.
 fn alike(name: &str) -> String {
     let domain = |name: &'static str| name.split('.').next().unwrap_or(name);
     let wanted = name.split('.').next().unwrap_or(name);

@@ -1,4 +1,4 @@
-//! What a run leaves: its outcome, its digest, its figures and what it captured.
+//! The result of a run: outcome, digest, statistics and captured trace.
 
 use std::time::Duration;
 
@@ -7,44 +7,44 @@ use serde::{Deserialize, Serialize};
 use crate::outcome::{Outcome, Violation};
 use crate::trace::{Digest, Record};
 
-/// One run: the report, and of its trace what was captured.
+/// A finished run: its report and the captured part of its trace.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Run {
-    /// How it ended, and its figures.
+    /// The outcome and statistics.
     pub report: RunReport,
-    /// The captured records, in order; all, the last ones, or none.
+    /// The captured records in order: all of them, the last few, or none.
     pub trace: Vec<Record>,
     /// The digests of the first 256, 512, … records.
     pub prefix_digests: Vec<Digest>,
 }
 
-/// How a run ended, and its figures.
+/// The outcome and statistics of a run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RunReport {
-    /// How it ended.
+    /// The outcome.
     pub outcome: Outcome,
-    /// The digest of its whole trace.
+    /// The digest of the whole trace.
     pub digest: Digest,
-    /// How many records the trace has.
+    /// The number of trace records.
     pub records: u64,
-    /// How much simulated time passed.
+    /// The elapsed simulated time.
     pub simulated: Duration,
-    /// How many messages were delivered.
+    /// The number of messages delivered.
     pub messages: u64,
-    /// How many tasks were started.
+    /// The number of tasks spawned.
     pub tasks: u64,
-    /// What became of the plan's episodes, in the plan's order.
+    /// The status of each episode, in plan order.
     pub episodes: Vec<EpisodeReport>,
-    /// Everything that the checkers reported, oldest first.
+    /// All violations reported by the checkers, oldest first.
     pub violations: Vec<Violation>,
-    /// What led to a failure, as far as records were captured: their lines, oldest first. See
-    /// [`explain()`](crate::explain()).
+    /// The rendered events that led to a failure, oldest first, limited to the captured
+    /// records. See [`explain()`](crate::explain()).
     pub tail: Vec<String>,
 }
 
 impl RunReport {
-    /// The report of a run of which nothing but its end is known: its process was
-    /// killed or crashed.
+    /// Creates a report that holds only an outcome, for a run whose process was killed or
+    /// crashed.
     #[must_use]
     pub const fn lost(outcome: Outcome) -> Self {
         Self {
@@ -60,24 +60,24 @@ impl RunReport {
         }
     }
 
-    /// The digest, if the run came to an end of its own.
+    /// Returns the digest, or `None` if the run's process was killed or crashed.
     #[must_use]
     pub fn known_digest(&self) -> Option<Digest> {
         (self.records > 0).then_some(self.digest)
     }
 }
 
-/// What became of one fault episode.
+/// The status of one fault episode at the end of a run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EpisodeReport {
-    /// The fault in one word.
+    /// The one-word name of the fault.
     pub fault: String,
-    /// Whether it waited for its start.
+    /// Whether the episode was armed, that is, waiting for its start.
     pub armed: bool,
-    /// Whether it began.
+    /// Whether the episode started.
     pub fired: bool,
-    /// Whether it changed something.
+    /// Whether the episode had an effect.
     pub effective: bool,
-    /// Whether it ended before the run did.
+    /// Whether the episode ended before the run did.
     pub healed: bool,
 }

@@ -1,4 +1,4 @@
-//! What a scenario is, and one that is made of functions.
+//! The `Scenario` trait and a builder that implements it from closures.
 
 use std::error::Error;
 use std::future::{Future, ready};
@@ -15,94 +15,99 @@ use crate::world::World;
 /// A boxed future that can be sent between threads.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// A workload with its faults and its checks.
+/// A workload together with its faults and checkers.
 ///
-/// A run goes through four phases: *boot* (every node starts), *safety* (faults and
-/// [`drive`](Self::drive)), *liveness* (a quorum-sized core is healed and
-/// [`settle`](Self::settle) waits for it to converge) and *stop* (every node that is
-/// up stops in an orderly way).
+/// A run has four phases: *boot* (every node starts), *safety* (faults are injected while
+/// [`drive`](Self::drive) runs), *liveness* (a quorum of nodes is healed and
+/// [`settle`](Self::settle) waits for it to converge) and *stop* (every running node stops
+/// gracefully).
 pub trait Scenario: Send + Sync + 'static {
-    /// Its name, as on the command line.
+    /// Returns the name used on the command line.
     fn name(&self) -> &'static str;
 
-    /// One line for people.
+    /// Returns a one-line description.
     fn story(&self) -> &'static str;
 
-    /// The plan that belongs to a seed: everything is drawn from it.
+    /// Generates the plan for a seed. All randomness must derive from the seed.
     fn plan(&self, seed: u64) -> Plan;
 
-    /// Builds the process tree of a node. Called at every start of every node, restarts
-    /// included, and runs as a task of that node: a crash drops it. What is local to a
-    /// node lives in its processes. An error ends the run as a violation, unless the simulated
-    /// node was paused or its disk stalled during this boot: then the node starts again as soon
-    /// as its disk answers.
+    /// Builds the process tree of a node.
+    ///
+    /// Called on every start of every node, including restarts. The future runs as a task
+    /// of that node, so a crash drops it. Node-local state belongs in the node's processes.
+    ///
+    /// An error ends the run with a violation, unless the simulated node was paused or its
+    /// disk stalled during this boot. In that case the node restarts as soon as its disk
+    /// responds.
     fn boot(
         &self,
         node: Node<SimRuntime>,
         plan: Arc<Plan>,
     ) -> BoxFuture<'static, Result<(), String>>;
 
-    /// Performs the operations of the plan, from outside the nodes. The safety phase
-    /// lasts as long as the plan says, whether this ends early or not; what has not
-    /// ended by then is dropped, unless it [must end](Self::drive_must_end). An error
-    /// ends the run as a violation.
+    /// Performs the operations of the plan from outside the nodes.
+    ///
+    /// The safety phase lasts as long as the plan specifies, even if the future completes
+    /// early. If it is still pending at the end of the phase it is dropped, unless it [must
+    /// complete](Self::drive_must_end). An error ends the run with a violation.
     fn drive(&self, world: World) -> BoxFuture<'static, Result<(), String>>;
 
-    /// Whether [`drive`](Self::drive) must have ended when the safety phase does. Not to
-    /// have is then the outcome "stalled", with the bound `safety`; a drive that is at its
-    /// last steps has a few simulated seconds more.
+    /// Returns whether [`drive`](Self::drive) must complete within the safety phase. If it
+    /// does not, after a grace period of a few simulated seconds, the outcome is "stalled"
+    /// with the bound `safety`.
     fn drive_must_end(&self) -> bool {
         false
     }
 
-    /// Whether the safety phase is over as soon as [`drive`](Self::drive) has ended, instead
-    /// of going on for as long as the plan says.
+    /// Returns whether the safety phase ends as soon as [`drive`](Self::drive) completes,
+    /// instead of lasting as long as the plan specifies.
     fn ends_with_drive(&self) -> bool {
         false
     }
 
-    /// Whether the run goes on when a task panics and nobody can learn of it.
+    /// Returns whether the run continues after a task panic that no other task can observe.
     fn ignores_lost_panics(&self) -> bool {
         false
     }
 
-    /// The fewest nodes with which its promises make sense. A failure is not made smaller
-    /// than that.
+    /// Returns the minimum number of nodes for which the scenario's invariants hold.
+    /// Shrinking does not go below it.
     fn nodes_min(&self) -> u32 {
         1
     }
 
-    /// Why it can be played in a simulation only, if that is so. On
-    /// [processes](crate::real) each node sees nothing of the others but their messages:
-    /// [`drive`](Self::drive) performs the operations of its own node, and
-    /// [`settle`](Self::settle) is asked on each node by itself.
+    /// Returns the reason why the scenario can only run in simulation, if there is one. On
+    /// [real processes](crate::real), nodes share nothing but messages:
+    /// [`drive`](Self::drive) performs only the operations of its own node, and
+    /// [`settle`](Self::settle) is called on each node separately.
     fn simulated_only(&self) -> Option<&'static str> {
         None
     }
 
-    /// Whether on [processes](crate::real) all tasks of a node run on one thread, because some
-    /// of its code compares what it sees at one instant. Otherwise there are several.
+    /// Returns whether, on [real processes](crate::real), all tasks of a node must run on
+    /// one thread because the scenario compares state at a single instant. Otherwise a node
+    /// is multi-threaded.
     fn single_threaded(&self) -> bool {
         false
     }
 
-    /// Whether it can be played with another number of nodes than its plan has, because
-    /// [`boot`](Self::boot) reads the number from the plan.
+    /// Returns whether the scenario supports a node count other than that of its plan,
+    /// which requires [`boot`](Self::boot) to read the count from the plan.
     fn takes_any_nodes(&self) -> bool {
         false
     }
 
-    /// Completes once the healed core ([`World::core`]) has converged. Not to complete
-    /// within the plan's limit is the outcome "stalled", an error is a violation.
+    /// Completes once the healed quorum ([`World::core`]) has converged. Exceeding the
+    /// plan's liveness limit gives the outcome "stalled"; an error is a violation.
     fn settle(&self, world: World) -> BoxFuture<'static, Result<(), String>>;
 
-    /// What watches the run; a fresh set for every run.
+    /// Returns a fresh set of checkers for a run.
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
         standard()
     }
 }
 
-/// Why a function of a scenario or of a test failed: any error, or a text.
+/// The error type of scenario and test closures: any error or message.
 pub type TestError = Box<dyn Error + Send + Sync>;
 
 type Answer<E> = BoxFuture<'static, Result<(), E>>;
@@ -110,7 +115,7 @@ type BootFn = Box<dyn Fn(Node<SimRuntime>, Arc<Plan>) -> Answer<TestError> + Sen
 type WorldFn = Box<dyn Fn(World) -> Answer<TestError> + Send + Sync>;
 type CheckersFn = Box<dyn Fn() -> Vec<Box<dyn Checker>> + Send + Sync>;
 
-/// Makes a [`Scenario`] of functions.
+/// Builds a [`Scenario`] from closures.
 ///
 /// ```no_run
 /// use std::time::Duration;
@@ -133,7 +138,7 @@ type CheckersFn = Box<dyn Fn() -> Vec<Box<dyn Checker>> + Send + Sync>;
 #[must_use = "a scenario is made by `build`"]
 pub struct ScenarioBuilder(pub(crate) Functions);
 
-/// A scenario made of functions.
+/// A scenario implemented by closures.
 pub(crate) struct Functions {
     name: &'static str,
     story: &'static str,
@@ -153,8 +158,8 @@ pub(crate) struct Functions {
 }
 
 impl ScenarioBuilder {
-    /// A scenario with 3 nodes that do nothing, without faults, under the standard checkers.
-    /// The name is that on the command line; the story is one line for people.
+    /// Creates a scenario with 3 idle nodes, no faults and the standard checkers. `name` is
+    /// used on the command line, and `story` is a one-line description.
     pub fn new(name: &'static str, story: &'static str) -> Self {
         Self(Functions {
             name,
@@ -175,8 +180,8 @@ impl ScenarioBuilder {
         })
     }
 
-    /// Completes the plan of a seed: nodes, operations, faults, limits. Everything is drawn
-    /// from the seed that the plan has.
+    /// Sets the function that fills in the plan for a seed: nodes, operations, faults and
+    /// limits. All randomness must derive from the plan's seed.
     pub fn plan(mut self, complete: impl Fn(&mut Plan) + Send + Sync + 'static) -> Self {
         self.0.plan = Box::new(complete);
         self
@@ -221,8 +226,8 @@ impl ScenarioBuilder {
         self
     }
 
-    /// Prepares something on every node as it starts, and does it once the node has
-    /// [booted](Self::boot).
+    /// Calls `prepare` on each node start, and runs the closure that it returns once the
+    /// node has [booted](Self::boot).
     pub(crate) fn after_boot<F: FnOnce() + Send + 'static>(
         mut self,
         prepare: impl Fn(&SimRuntime) -> F + Send + Sync + 'static,
@@ -273,7 +278,7 @@ impl ScenarioBuilder {
         self
     }
 
-    /// Adds a checker; each run has a new one.
+    /// Adds a checker. `new` is called once per run.
     pub fn checker<C: Checker + 'static>(
         mut self,
         new: impl Fn() -> C + Send + Sync + 'static,
@@ -291,7 +296,7 @@ impl ScenarioBuilder {
         self
     }
 
-    /// The scenario.
+    /// Builds the scenario.
     #[must_use]
     pub fn build(self) -> Arc<dyn Scenario> {
         Arc::new(self.0)
@@ -360,7 +365,7 @@ impl Scenario for Functions {
     }
 }
 
-/// The same future, with its error as a text that has all causes.
+/// Maps the future's error to a string that includes its chain of causes.
 fn with_text(future: Answer<TestError>) -> Answer<String> {
     Box::pin(async move {
         future.await.map_err(|error| {

@@ -1,4 +1,4 @@
-//! A run as its workload sees it, from outside the nodes.
+//! The workload's view of a run, from outside the nodes.
 
 use std::fmt;
 use std::future::Future;
@@ -15,12 +15,12 @@ use crate::plan::Plan;
 use crate::runtime::{Shared, SimRuntime, WorldSleep, nanoseconds};
 use crate::trace::{RunEvent, TraceEvent};
 
-/// A simulated world. Cheap to clone.
+/// A handle to the simulated world. Cheap to clone.
 #[derive(Clone)]
 pub struct World(Arc<Shared>);
 
 impl World {
-    /// How often [`until`](Self::until) looks, in simulated time.
+    /// The polling interval of [`until`](Self::until), in simulated time.
     pub const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
     pub(crate) const fn new(shared: Arc<Shared>) -> Self {
@@ -31,48 +31,49 @@ impl World {
         Arc::clone(&self.0)
     }
 
-    /// The run's value of type `T`, shared by the workload and the code on all nodes;
-    /// see [`SimRuntime::board`].
+    /// Returns the run's value of type `T`, which is shared by the workload and all nodes.
+    /// See [`SimRuntime::board`].
     #[must_use]
     pub fn board<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
         self.0.board.get()
     }
 
-    /// The plan of the run.
+    /// Returns the plan of the run.
     #[must_use]
     pub fn plan(&self) -> &Arc<Plan> {
         &self.0.plan
     }
 
-    /// Simulated time since the start of the run. No node can see it.
+    /// Returns the simulated time since the start of the run. Nodes cannot observe this
+    /// clock.
     #[must_use]
     pub fn time(&self) -> Duration {
         Duration::from_nanos(self.0.now())
     }
 
-    /// Waits, in simulated time.
+    /// Waits for `duration` of simulated time.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future withdraws the timer.
+    /// Dropping the future cancels the timer.
     pub fn sleep(&self, duration: Duration) -> impl Future<Output = ()> + Send + use<> {
         self.sleep_until(self.time().saturating_add(duration))
     }
 
-    /// Waits for a simulated time, measured from the start of the run; at once if it
-    /// has passed.
+    /// Waits until `time`, measured in simulated time from the start of the run. Completes
+    /// immediately if that time has passed.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future withdraws the timer.
+    /// Dropping the future cancels the timer.
     pub fn sleep_until(&self, time: Duration) -> impl Future<Output = ()> + Send + use<> {
         let deadline = nanoseconds(time);
         WorldSleep::new(self.0.clone(), deadline)
     }
 
-    /// Waits until `condition` holds, for at most `limit` of simulated time; answers
-    /// whether it does. It is asked at once, then every
-    /// [`POLL_INTERVAL`](Self::POLL_INTERVAL), and once more at the limit.
+    /// Waits until `condition` holds, for at most `limit` of simulated time, and returns
+    /// whether it held. The condition is evaluated immediately, then every
+    /// [`POLL_INTERVAL`](Self::POLL_INTERVAL), and once more at the deadline.
     ///
     /// # Cancel safety
     ///
@@ -92,10 +93,11 @@ impl World {
         }
     }
 
-    /// What a call answers within `limit` of simulated time, if it does.
+    /// Awaits `call` with a timeout of `limit` in simulated time. Returns `None` on
+    /// timeout.
     ///
-    /// Whatever is asked of a node from outside needs this: a node that has crashed never
-    /// answers, and a limit that is measured by its clock never passes.
+    /// Use this for every call into a node from outside: a crashed node never responds, and
+    /// timeouts on its own clock never fire.
     ///
     /// # Cancel safety
     ///
@@ -109,37 +111,38 @@ impl World {
         .await
     }
 
-    /// The processes of a node's present incarnation, if it is up. They may be gone by
-    /// the time they are used: a node can crash at any instant, and what is then done
-    /// to its incarnation has no effect.
+    /// Returns the process tree of the node's current incarnation, or `None` if the node is
+    /// down. The node can crash at any time, after which operations on the returned handle
+    /// have no effect.
     #[must_use]
     pub fn node(&self, node: NodeId) -> Option<Node<SimRuntime>> {
         self.0.lock().find(node)?.processes.clone()
     }
 
-    /// The last incarnation of a node that was started; `None` before its first start
-    /// and for a node that does not exist.
+    /// Returns the node's most recently started incarnation, or `None` if the node has
+    /// never started or does not exist.
     #[must_use]
     pub fn incarnation(&self, node: NodeId) -> Option<Incarnation> {
         let last = self.0.lock().find(node)?.incarnation;
         (last > 0).then_some(Incarnation(last))
     }
 
-    /// Whether the node is running; it may stand still all the same.
+    /// Returns whether the node is up. A paused node counts as up.
     #[must_use]
     pub fn is_up(&self, node: NodeId) -> bool {
         let state = self.0.lock();
         state.find(node).is_some_and(|node| node.instance.is_some())
     }
 
-    /// The nodes that were healed for the liveness phase, ascending; empty before it.
+    /// Returns the quorum that was healed for the liveness phase, in ascending order. Empty
+    /// before that phase.
     #[must_use]
     pub fn core(&self) -> Vec<NodeId> {
         self.0.lock().injector.core()
     }
 
-    /// Writes a line into the trace. Scenarios' own checkers read it, and faults can
-    /// wait for it.
+    /// Records a note in the trace. Scenario checkers can read notes, and faults can be
+    /// triggered by them.
     pub fn note(&self, text: impl Into<Label>) {
         let text = text.into();
         let now = self.0.now();

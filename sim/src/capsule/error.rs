@@ -1,4 +1,4 @@
-//! Why a capsule cannot be read or written.
+//! Errors from reading and writing capsules.
 
 use std::io;
 use std::path::PathBuf;
@@ -6,59 +6,59 @@ use std::path::PathBuf;
 use super::file::Capsule;
 use crate::plan::PlanError;
 
-/// A capsule cannot be replayed. Reading has no effect, and a retry cannot help
-/// unless the file changes; each message names the file and the field.
+/// An error from reading a capsule. Reading has no side effects, and a retry can only
+/// succeed if the file changes. Each message names the file and the field.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CapsuleError {
     /// The file cannot be read.
     #[error("capsule {}: {source}", path.display())]
     Read {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
-    /// The file is not JSON, or not text, or cut off.
+    /// The file is not valid JSON, is not text, or is truncated.
     #[error("capsule {}: line {line}, column {column}: {reason}", path.display())]
     Syntax {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: usize,
-        /// The column, from 1.
+        /// The column number, starting at 1.
         column: usize,
-        /// What is wrong there.
+        /// The parser's error message.
         reason: String,
     },
-    /// A field is missing, unknown or of the wrong kind.
+    /// A field is missing, unknown or of the wrong type.
     #[error("capsule {}: {field}: {reason}", path.display())]
     Field {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
         /// The path of the field, such as `plan.episodes[2].target`.
         field: String,
-        /// What is wrong with it.
+        /// The reason why the field is invalid.
         reason: String,
     },
-    /// The file has the layout of another version.
+    /// The file has an unsupported format version.
     #[error(
         "capsule {}: format_version is {found}, and this build reads {}",
         path.display(), Capsule::FORMAT_VERSION
     )]
     Format {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
         /// The version in the file.
         found: String,
     },
-    /// The run belongs to another executable, so it would not be the same run.
+    /// The capsule was written by a different executable, so the run may not be reproduced.
     #[error(
         "capsule {}: build.{field} is {found}, and this build's is {running}",
         path.display()
     )]
     OtherBuild {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
         /// The first field of the build that differs.
         field: &'static str,
@@ -67,18 +67,18 @@ pub enum CapsuleError {
         /// Its value in the running executable.
         running: String,
     },
-    /// The plan is complete but cannot be run.
+    /// The plan was parsed but is invalid.
     #[error("capsule {}: plan: {source}", path.display())]
     Plan {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The validation error.
         source: PlanError,
     },
 }
 
 impl CapsuleError {
-    /// What can be done about it.
+    /// Returns a suggested remedy.
     #[must_use]
     pub const fn remedy(&self) -> &'static str {
         match self {
@@ -97,35 +97,34 @@ impl CapsuleError {
     }
 }
 
-/// A capsule cannot be written. Nothing was overwritten.
+/// An error from writing a capsule. No file was overwritten.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum CapsuleWriteError {
-    /// The folder cannot be made, or nothing can be written into it. A retry helps
-    /// once that has changed.
+    /// The directory cannot be created or is not writable. Retry after fixing the cause.
     #[error("capsules cannot be written into {}: {source}", path.display())]
     Folder {
-        /// The folder.
+        /// The path of the directory.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
-    /// A capsule cannot be written. A retry helps once that has changed.
+    /// The file cannot be written. Retry after fixing the cause.
     #[error("capsule {} cannot be written: {source}", path.display())]
     File {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// Why.
+        /// The underlying error.
         source: io::Error,
     },
-    /// There are that many other capsules of this scenario and seed already. A retry
-    /// helps once some are gone.
+    /// All file names for this scenario and seed are taken by other capsules. Retry after
+    /// deleting some.
     #[error(
         "{} and {} more of that name hold other capsules, and none is overwritten",
         path.display(), Capsule::SAME_NAME_MAX - 1
     )]
     Taken {
-        /// The first of them.
+        /// The path of the first of these capsules.
         path: PathBuf,
     },
 }

@@ -1,4 +1,4 @@
-//! What a capsule holds, and how it is read.
+//! The capsule format and its parser.
 
 use std::fs::File;
 use std::io::Read;
@@ -14,43 +14,43 @@ use crate::run_report::Run;
 use crate::trace::Digest;
 use crate::trace::file::DecodedText;
 
-/// All that is needed to run one run again and to know whether it is the same.
+/// A replay file: everything needed to repeat a run and verify that it is identical.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Capsule {
-    /// The layout of the file; [`Capsule::FORMAT_VERSION`].
+    /// The format version; see [`Capsule::FORMAT_VERSION`].
     pub format_version: u32,
-    /// The executable that wrote it.
+    /// The executable that wrote the capsule.
     pub build: Build,
     /// The key of the outcome; see [`Outcome::key`](crate::Outcome::key).
     pub outcome: String,
-    /// The digest of the trace; `None` of a run whose process was killed or crashed.
+    /// The digest of the trace, or `None` if the run's process was killed or crashed.
     pub digest: Option<Digest>,
-    /// How many records the trace has.
+    /// The number of trace records.
     pub records: u64,
     /// The plan.
     pub plan: Plan,
-    /// The digests of the first 256, 512, … records, to find the first difference.
+    /// The digests of the first 256, 512, … records, used to locate a divergence.
     pub prefix_digests: Vec<Digest>,
 }
 
-/// The part that says whether the rest can be understood.
+/// The part of a capsule that is checked before the rest is decoded.
 #[derive(Deserialize)]
 struct Envelope {
     build: Build,
 }
 
 impl Capsule {
-    /// The layout that this build writes and reads.
+    /// The format version that this build reads and writes.
     pub const FORMAT_VERSION: u32 = 1;
 
-    /// How many capsules of one scenario and seed a folder holds.
+    /// The maximum number of capsules per scenario and seed in a directory.
     pub const SAME_NAME_MAX: usize = 100;
 
-    /// The longest file that is read, in bytes.
+    /// The maximum size of a capsule file, in bytes.
     pub const BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-    /// The capsule of a run.
+    /// Creates the capsule of a run.
     #[must_use]
     pub fn new(build: Build, plan: Plan, run: &Run) -> Self {
         Self {
@@ -64,11 +64,11 @@ impl Capsule {
         }
     }
 
-    /// Reads a capsule. With a `build`, one of another build is refused.
+    /// Reads a capsule. If `build` is given, rejects a capsule from any other build.
     ///
     /// # Errors
     ///
-    /// The first thing that is wrong; see [`CapsuleError`].
+    /// Returns the first [`CapsuleError`] found.
     pub fn read(path: &Path, build: Option<&Build>) -> Result<Self, CapsuleError> {
         let value = parse(path, &read_bounded(path)?)?;
         check_format(path, &value)?;
@@ -81,12 +81,12 @@ impl Capsule {
         Ok(capsule)
     }
 
-    /// Reads a plan that stands in a file by itself, without a capsule around it; `None`
-    /// if the file holds something else.
+    /// Reads a file that contains only a plan. Returns `None` if it contains something
+    /// else, such as a capsule.
     ///
     /// # Errors
     ///
-    /// The first thing that is wrong; see [`CapsuleError`].
+    /// Returns the first [`CapsuleError`] found.
     pub fn read_bare_plan(path: &Path) -> Result<Option<Plan>, CapsuleError> {
         let value = parse(path, &read_bounded(path)?)?;
         let is_plan = value.get("format_version").is_none() && value.get("scenario").is_some();
@@ -98,11 +98,11 @@ impl Capsule {
         Ok(Some(plan))
     }
 
-    /// The text of the file. The same capsule gives the same text.
+    /// Serializes the capsule. Equal capsules produce the same text.
     ///
     /// # Panics
     ///
-    /// Does not: every part has a JSON form.
+    /// Never panics in practice: every field can be represented in JSON.
     #[must_use]
     pub fn to_text(&self) -> String {
         let mut text = serde_json::to_string_pretty(self)
@@ -119,7 +119,7 @@ fn check_plan(path: &Path, plan: &Plan) -> Result<(), CapsuleError> {
     })
 }
 
-/// The text of the file, which may be saved in any way that [`DecodedText`] knows.
+/// Reads the file, which may use any encoding that [`DecodedText`] supports.
 fn read_bounded(path: &Path) -> Result<Vec<u8>, CapsuleError> {
     let failed = |source| CapsuleError::Read {
         path: path.to_owned(),
@@ -150,7 +150,8 @@ fn parse(path: &Path, bytes: &[u8]) -> Result<Value, CapsuleError> {
     })
 }
 
-/// Before all else, for another layout may differ in everything else.
+/// Checks the format version. This comes first, because another version may differ in every
+/// other field.
 fn check_format(path: &Path, value: &Value) -> Result<(), CapsuleError> {
     match value.get("format_version") {
         Some(Value::Number(number))
@@ -170,7 +171,8 @@ fn check_format(path: &Path, value: &Value) -> Result<(), CapsuleError> {
     }
 }
 
-/// Before the plan, for the vocabulary of another build may differ.
+/// Checks the build. This precedes decoding the plan, because another build may use
+/// different names in it.
 fn check_build(path: &Path, found: &Build, running: &Build) -> Result<(), CapsuleError> {
     let fields = [
         ("version", &found.version, &running.version),
@@ -212,7 +214,7 @@ fn decode<'de, T: Deserialize<'de>>(path: &Path, value: &'de Value) -> Result<T,
     })
 }
 
-/// What a JSON error says, without the place that is told apart from it.
+/// Returns the message of a JSON error without its position, which is reported separately.
 fn without_place(error: &serde_json::Error) -> String {
     let text = error.to_string();
     match text.split_once(" at line ") {

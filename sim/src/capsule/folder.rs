@@ -1,4 +1,4 @@
-//! Where capsules are written.
+//! The directory that capsules are written to.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use super::error::CapsuleWriteError;
 use super::file::Capsule;
 
-/// How often a folder is made that disappears again.
+/// The maximum number of attempts to create a directory that is concurrently removed.
 const CREATE_TRIES_MAX: usize = 10;
 
-/// A folder that takes capsules and never loses one: a file that holds another
-/// capsule is left as it is, and the next free name is taken.
+/// A directory of capsules. Files are never overwritten: if a name is taken by a different
+/// capsule, the next free name is used.
 #[derive(Debug)]
 pub struct CapsuleFolder {
     path: PathBuf,
@@ -19,11 +19,12 @@ pub struct CapsuleFolder {
 }
 
 impl CapsuleFolder {
-    /// Makes the folder if it is missing, and finds out whether it takes files.
+    /// Creates the directory if it is missing and checks that it is writable.
     ///
     /// # Errors
     ///
-    /// [`CapsuleWriteError::Folder`].
+    /// Returns [`CapsuleWriteError::Folder`] if the directory cannot be created or written
+    /// to.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self, CapsuleWriteError> {
         let path = path.into();
         let failed = |source| CapsuleWriteError::Folder {
@@ -38,22 +39,22 @@ impl CapsuleFolder {
         Ok(Self { path, made })
     }
 
-    /// Writes a capsule and answers its file; one that is there already is not
-    /// written again.
+    /// Writes a capsule and returns its path. If an identical capsule exists, returns that
+    /// file's path.
     ///
     /// # Errors
     ///
-    /// See [`CapsuleWriteError`].
+    /// Returns a [`CapsuleWriteError`] if the file cannot be written or no name is free.
     pub fn write(&self, capsule: &Capsule) -> Result<PathBuf, CapsuleWriteError> {
         self.write_as(capsule, "")
     }
 
-    /// Writes the capsule of a run that was shrunk, beside that of the original run: as
-    /// `SCENARIO-SEED-small.json`. Otherwise as [`CapsuleFolder::write`].
+    /// Writes the capsule of a shrunk run next to the original, as
+    /// `SCENARIO-SEED-small.json`. Otherwise behaves like [`CapsuleFolder::write`].
     ///
     /// # Errors
     ///
-    /// See [`CapsuleWriteError`].
+    /// Returns a [`CapsuleWriteError`] if the file cannot be written or no name is free.
     pub fn write_small(&self, capsule: &Capsule) -> Result<PathBuf, CapsuleWriteError> {
         self.write_as(capsule, "-small")
     }
@@ -82,7 +83,7 @@ impl CapsuleFolder {
 impl Drop for CapsuleFolder {
     fn drop(&mut self) {
         if self.made {
-            // Fails, as it should, if a capsule was written.
+            // Removes only an empty directory, so written capsules are kept.
             drop(fs::remove_dir(&self.path));
         }
     }
@@ -94,8 +95,8 @@ enum Taken {
     ByAnother,
 }
 
-/// Creates a file that must not exist yet, and its folder if it is missing. Another process
-/// that has made the folder may remove it at any time, as long as it is empty.
+/// Creates a new file, and its directory if that is missing. Retries, because another
+/// process that created the directory may remove it while it is empty.
 fn create_file(path: &Path) -> io::Result<File> {
     for _ in 0..CREATE_TRIES_MAX {
         if let Some(folder) = path.parent() {
@@ -109,13 +110,14 @@ fn create_file(path: &Path) -> io::Result<File> {
     File::create_new(path)
 }
 
-/// Writes a file that must not exist yet; if it does, tells whether it is the same.
+/// Writes a new file. If the file exists, returns whether its contents are identical.
 fn write_new(path: &Path, text: &str) -> io::Result<Taken> {
     match create_file(path) {
         Ok(mut file) => match file.write_all(text.as_bytes()) {
             Ok(()) => Ok(Taken::ByTheSame),
             Err(error) => {
-                // Half a capsule is none. If it stays, the error says enough.
+                // Remove the partial file. If that fails too, the write error is
+                // sufficient.
                 drop(fs::remove_file(path));
                 Err(error)
             }

@@ -1,4 +1,4 @@
-//! Files that replay one run.
+//! Capsules: files that replay one run.
 
 mod error;
 mod file;

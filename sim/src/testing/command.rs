@@ -1,4 +1,4 @@
-//! What a test is called, and the command that runs it alone.
+//! The name of a test and the command that reruns it.
 
 use std::env;
 use std::panic::Location;
@@ -7,18 +7,18 @@ use std::path::Path;
 use super::test::{CAPSULE_VARIABLE, SEED_VARIABLE};
 use crate::isolation::test_name;
 
-/// The names that belong to a test.
+/// The names that identify a test.
 pub(super) struct Names {
     /// The package, if cargo runs the test.
     package: Option<String>,
-    /// The test function with its modules, if a harness runs it.
+    /// The path of the test function, if a harness runs it.
     test: Option<String>,
-    /// The source file, as the compiler knows it.
+    /// The source file, as reported by the compiler.
     source: &'static str,
 }
 
 impl Names {
-    /// Those of the calling test, which is in this place.
+    /// Returns the names of the calling test, which is defined at `place`.
     pub(super) fn of(place: &'static Location<'static>) -> Self {
         Self {
             package: variable("CARGO_PKG_NAME"),
@@ -27,8 +27,8 @@ impl Names {
         }
     }
 
-    /// The command that runs the test, with one seed if one is named, or with the capsule that
-    /// it runs now.
+    /// Returns the command that reruns the test with the given seed or, without one, with
+    /// the capsule that is being replayed.
     pub(super) fn command(&self, seed: Option<u64>) -> String {
         let mut command = match (seed, variable(CAPSULE_VARIABLE)) {
             (Some(seed), _) => format!("{SEED_VARIABLE}={seed} "),
@@ -48,13 +48,13 @@ impl Names {
         command
     }
 
-    /// The test function, fit for a file name.
+    /// Returns the name of the test function, sanitized for use in a file name.
     pub(super) fn file_stem(&self) -> String {
         let test = self.test.as_deref().unwrap_or("main");
         plain(test.rsplit("::").next().unwrap_or(test))
     }
 
-    /// The folder of the source file.
+    /// Returns the directory of the source file.
     pub(super) fn source_folder(&self) -> String {
         let folder = Path::new(self.source).parent();
         let folder = folder.map(|folder| folder.display().to_string());
@@ -64,7 +64,7 @@ impl Names {
     }
 }
 
-/// A name in characters that every file name may have.
+/// Sanitizes `name` for use in a file name.
 pub(super) fn plain(name: &str) -> String {
     let plain = |c: char| {
         if c.is_alphanumeric() || "_-.".contains(c) {

@@ -1,4 +1,4 @@
-//! Whether a seed does the same in another process.
+//! Checks that a seed produces the same trace in two processes.
 
 use std::sync::Arc;
 
@@ -11,17 +11,17 @@ use crate::scenario::Scenario;
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, compare, run_isolated};
 use crate::trace::render::{Options, Renderer};
 
-/// How often a seed whose runs differed is run twice again to see where.
+/// The maximum number of traced reruns used to locate a divergence.
 const ATTEMPTS_MAX: usize = 3;
 
-/// How many lines that both runs have in common are shown before the first that differs.
+/// The number of common lines shown before the first difference.
 const COMMON_LINES: usize = 5;
 
-/// What the runs of one process came to, seed by seed.
+/// The runs of one process, in seed order.
 #[derive(Serialize, Deserialize)]
 struct Pass(Vec<PlannedRun>);
 
-/// Runs every seed in two processes; answers what is told of the first that differs.
+/// Runs every seed in two processes and returns a report of the first divergence, if any.
 pub(super) fn first_difference(runs: &Runs, asked: u128) -> Result<Option<String>, String> {
     let pass = || -> Result<Pass, String> {
         let pass = relay_asked(asked, |separation| runs.each(separation).map(Pass));
@@ -37,7 +37,7 @@ pub(super) fn first_difference(runs: &Runs, asked: u128) -> Result<Option<String
     Ok(None)
 }
 
-/// Names the first event that differs. It may be another one each time, or none.
+/// Describes the first event that differs. A rerun may diverge elsewhere or not at all.
 fn describe(
     (runs, asked, seed): (&Runs, u128, u64),
     mut difference: Outcome,
@@ -83,7 +83,7 @@ fn describe(
     Ok(lines.join("\n"))
 }
 
-/// One seed in a process of its own, with its trace.
+/// Runs one seed in its own process and captures its trace.
 fn traced(runs: &Runs, asked: u128, seed: u64) -> Result<PlannedRun, String> {
     let scenario: Arc<dyn Scenario> = runs.scenario.clone();
     let limit = runs.limit;

@@ -1,4 +1,4 @@
-//! What is told of a run that failed, and written down for later.
+//! The report and the files produced for a failed run.
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 use crate::trace::render::{Options, Renderer};
 use crate::view::html;
 
-/// A run that failed, and what is known of its test.
+/// A failed run and the context of its test.
 pub(super) struct Failure<'a> {
     pub(super) scenario: &'a dyn Scenario,
     pub(super) planned: PlannedRun,
@@ -27,12 +27,12 @@ pub(super) struct Failure<'a> {
     pub(super) watchdog: Watchdog,
 }
 
-/// Makes the run smaller, writes its files, and answers the text of the failure. The last
-/// line is the command that runs it again.
+/// Shrinks the run, writes its files and returns the failure report. The last line is the
+/// command that reproduces the failure.
 pub(super) fn describe(failure: &Failure<'_>) -> String {
     let mut planned = failure.planned.clone();
     let mut more: Vec<_> = failure.machines.into_iter().map(str::to_owned).collect();
-    // A property makes its cases smaller itself, and fails many times until then.
+    // A property test does its own shrinking and fails many times in the process.
     if failure.watchdog.separation == Separation::Process {
         if !failure.shrink.is_zero() {
             let limits = ShrinkLimits::default().time(failure.shrink);
@@ -56,7 +56,7 @@ pub(super) fn describe(failure: &Failure<'_>) -> String {
     failure_text(&planned, &more, &failure.command)
 }
 
-/// The report with these lines before the command.
+/// Returns the failure report with `more` inserted before the command.
 pub(super) fn failure_text(planned: &PlannedRun, more: &[String], command: &str) -> String {
     let report = FailureReport {
         planned,
@@ -67,7 +67,8 @@ pub(super) fn failure_text(planned: &PlannedRun, more: &[String], command: &str)
     report.text_with(more)
 }
 
-/// Writes the capsule, the trace and the page of a run, and answers the lines that name them.
+/// Writes the capsule, trace and HTML page of a run, and returns report lines with their
+/// paths.
 fn write_files(failure: &Failure<'_>, planned: &PlannedRun) -> Vec<String> {
     let written = FailureFolder::open(failure.names).and_then(|folder| {
         let build = Build::current()?;
@@ -101,7 +102,7 @@ fn write_files(failure: &Failure<'_>, planned: &PlannedRun) -> Vec<String> {
     written.unwrap_or_else(|error| vec![format!("no files were written: {error}")])
 }
 
-/// What a panic means that comes from below the code under test.
+/// Returns a hint for a panic that originates below the code under test.
 fn hint(outcome: &Outcome) -> Option<&'static str> {
     match outcome {
         Outcome::Panicked {
@@ -118,7 +119,7 @@ fn hint(outcome: &Outcome) -> Option<&'static str> {
     }
 }
 
-/// One line a record, with its number.
+/// Writes one line per record, prefixed with its index.
 fn write_trace(out: &mut dyn Write, planned: &PlannedRun) -> io::Result<()> {
     let mut renderer = Renderer::new(Options::FULL);
     for record in &planned.run.trace {

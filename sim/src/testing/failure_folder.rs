@@ -1,4 +1,4 @@
-//! Where files of failed tests are written: below the target directory of cargo.
+//! The directory for the files of failed tests, inside cargo's target directory.
 
 use std::env;
 use std::fs::{self, File};
@@ -8,35 +8,35 @@ use std::process;
 
 use super::command::Names;
 
-/// The folder in the target directory.
+/// The name of the directory inside the target directory.
 const FOLDER: &str = "steadfast-failures";
 
-/// What shows that the folder is ours.
+/// The marker file that identifies the directory as the simulator's.
 const MARK: &str = "README.txt";
 const MARK_TEXT: &str = "Simulated tests that failed have written these files: capsules, traces \
                          and pages. The newest of each test are kept. All may be deleted.\n";
 
-/// How many tests have files at the same time, and how many files one has.
+/// The maximum number of tests with files, and of files per test.
 const TESTS_MAX: usize = 100;
 const FILES_MAX: usize = 30;
 
-/// How many files a failure has.
+/// The number of files per failure.
 const FILES_OF_ONE: usize = 3;
 
-/// The longest file, in bytes.
+/// The maximum file size, in bytes.
 const BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// The folder of one test.
+/// The failure directory of one test.
 pub(super) struct FailureFolder(PathBuf);
 
 impl FailureFolder {
-    /// Makes the folder of a test, and lets go of the oldest files if there are many.
+    /// Creates the test's directory and deletes the oldest files if there are too many.
     pub(super) fn open(names: &Names) -> io::Result<Self> {
         let executable = env::current_exe()?;
         let target = target_directory(&executable)
             .ok_or_else(|| io::Error::other("this program is not in a target directory"))?;
         let executable = executable.file_stem().unwrap_or_default().to_string_lossy();
-        // Cargo puts a hash after the name, which changes with each build.
+        // Strip cargo's hash suffix, which changes between builds.
         let program = executable
             .rsplit_once('-')
             .map_or(&*executable, |(name, _)| name);
@@ -46,7 +46,7 @@ impl FailureFolder {
     pub(super) fn below(target: &Path, test: &str) -> io::Result<Self> {
         let root = target.join(FOLDER);
         if !root.exists() {
-            // Whole or not at all, as other tests fail at the same time.
+            // Create it atomically, because other tests may fail concurrently.
             let new = target.join(format!("{FOLDER}-{}", process::id()));
             fs::create_dir_all(&new)?;
             fs::write(new.join(MARK), MARK_TEXT)?;
@@ -61,7 +61,7 @@ impl FailureFolder {
         }
         let folder = root.join(test);
         fs::create_dir_all(&folder)?;
-        // What another test has removed by now, or what is not a file of ours, stays as it is.
+        // Ignore entries that another test has already removed or that are not our files.
         for old in oldest(&root, TESTS_MAX)?
             .iter()
             .filter(|old| **old != folder)
@@ -76,8 +76,8 @@ impl FailureFolder {
         Ok(Self(folder))
     }
 
-    /// The files of one failure: its capsule, which is written now, and others beside it. A
-    /// capsule that is there already and was changed since is left as it is.
+    /// Writes the capsule and returns the file set of the failure. An existing capsule with
+    /// different contents is not overwritten.
     pub(super) fn files(&self, stem: &str, capsule: &str) -> io::Result<FailureFiles> {
         for number in 1..=FILES_MAX {
             let stem = match number {
@@ -106,7 +106,7 @@ impl FailureFolder {
     }
 }
 
-/// The files of one failure, which differ in their endings.
+/// The files of one failure, which differ only in their extension.
 pub(super) struct FailureFiles(PathBuf);
 
 impl FailureFiles {
@@ -142,7 +142,7 @@ impl FailureFiles {
     }
 }
 
-/// A file that does not grow for ever.
+/// A file writer with a size limit.
 struct Limited {
     file: BufWriter<File>,
     left: u64,
@@ -163,8 +163,9 @@ impl Write for Limited {
     }
 }
 
-/// The target directory that an executable lies in: cargo marks it. One that cargo has not made
-/// itself, such as a mounted volume, has only the second mark.
+/// Returns the target directory that contains `executable`, identified by cargo's marker
+/// files. A directory that cargo did not create, such as a mounted volume, has only the
+/// second marker.
 pub(super) fn target_directory(executable: &Path) -> Option<PathBuf> {
     let mut folders = executable.ancestors().skip(1);
     let marks = ["CACHEDIR.TAG", ".rustc_info.json"];
@@ -172,7 +173,7 @@ pub(super) fn target_directory(executable: &Path) -> Option<PathBuf> {
     marked.map(Path::to_owned)
 }
 
-/// What is in a folder, without the newest `kept` and without the mark.
+/// Returns the entries of a directory, excluding the newest `kept` and the marker file.
 fn oldest(folder: &Path, kept: usize) -> io::Result<Vec<PathBuf>> {
     let mut entries = Vec::new();
     for entry in fs::read_dir(folder)? {

@@ -1,4 +1,4 @@
-//! Plain programs in a simulated test: hosts that serve, and clients that ask.
+//! Plain tokio programs in a simulated test: server hosts and their clients.
 
 use std::fmt::Display;
 use std::future::Future;
@@ -16,9 +16,10 @@ use crate::runtime::{SimRuntime, run_program};
 use crate::scenario::{BoxFuture, TestError};
 use crate::sockets::name_host;
 
-/// What a program answers in the end: nothing, or a result.
+/// The return type of a program: `()` or a `Result`.
 pub trait ProgramEnd: 'static {
-    /// The error as a text, with all causes that it shows.
+    /// Returns the error, if any, as a string with all causes that its alternate format
+    /// shows.
     fn into_error(self) -> Option<String>;
 }
 
@@ -67,12 +68,13 @@ pub(super) struct Programs {
 }
 
 impl Programs {
-    /// How many nodes they need.
+    /// Returns the number of nodes that the hosts need.
     pub(super) fn nodes(&self) -> u32 {
         self.hosts.len() as u32
     }
 
-    /// Which of the names in a report are which programs; `None` if there are none.
+    /// Returns a report line that maps node names to programs, or `None` if there are no
+    /// programs.
     pub(super) fn machines(&self) -> Option<String> {
         let hosts = (1..).zip(&self.hosts);
         let hosts = hosts.map(|(node, host)| format!("n{node} is {}", host.name));
@@ -83,7 +85,8 @@ impl Programs {
         (!machines.is_empty()).then(|| format!("machines: {}", machines.join("; ")))
     }
 
-    /// Names a node by its program, if it has one, and answers what runs the program.
+    /// Returns a function that names a node after its program, if it has one, and returns a
+    /// closure that starts the program.
     pub(super) fn starter(
         &self,
     ) -> impl Fn(&SimRuntime) -> Box<dyn FnOnce() + Send> + Send + Sync + use<> {
@@ -99,7 +102,8 @@ impl Programs {
         }
     }
 
-    /// Runs all clients once, beside each other; `None` without clients.
+    /// Returns a function that runs all clients once, concurrently, or `None` if there are
+    /// no clients.
     pub(super) fn clients(
         &self,
     ) -> Option<impl Fn() -> BoxFuture<'static, Result<(), TestError>> + Send + Sync + use<>> {
@@ -138,7 +142,7 @@ fn run_client(client: Program) -> BoxFuture<'static, Result<(), TestError>> {
     })
 }
 
-/// A client that ends at the latest when nobody waits for it.
+/// A guard that aborts the client task on drop.
 struct Running(AbortHandle);
 
 impl Drop for Running {
@@ -148,9 +152,9 @@ impl Drop for Running {
 }
 
 impl Test {
-    /// A program that one node runs, at each of its starts: the first host is `n1`, the next
-    /// `n2`. It is plain tokio code, built with `tokio = { package = "steadfast-tokio" }`, and
-    /// other programs reach it by its name.
+    /// Adds a program that one node runs on each start. The first host is `n1`, the next
+    /// `n2`, and so on. The program is plain tokio code, built with
+    /// `tokio = { package = "steadfast-tokio" }`, and other programs reach it by `name`.
     ///
     /// ```
     /// async fn server() -> std::io::Result<()> {
@@ -167,15 +171,16 @@ impl Test {
     ///     .run_programs();
     /// ```
     ///
-    /// # How a program ends
+    /// # Program exit
     ///
-    /// When its future is over, the program is: its node goes down with all tasks and
-    /// connections, and keeps its files. It starts again after the next crash of the node. An
-    /// error is in the trace; in a test without faults it fails the run. At the end of a run
-    /// programs are asked to end, as by a service manager: `tokio::signal` tells them.
+    /// When the future completes, the program exits: its node goes down with all tasks and
+    /// connections, but keeps its files. It restarts after the node's next crash. An error
+    /// is recorded in the trace, and fails the run if the test has no faults. At the end of
+    /// a run, programs receive a termination signal through `tokio::signal`, as they would
+    /// from a service manager.
     ///
-    /// A panic fails the run, in the program itself and in tasks whose handles were dropped; see
-    /// [`ignore_lost_panics`](Self::ignore_lost_panics).
+    /// A panic fails the run, whether in the program itself or in a task whose handle was
+    /// dropped; see [`ignore_lost_panics`](Self::ignore_lost_panics).
     pub fn host<F>(
         mut self,
         name: &'static str,
@@ -188,11 +193,12 @@ impl Test {
         self
     }
 
-    /// A program that asks the [hosts](Self::host). It runs once, on a host that no fault
-    /// reaches, though faults reach its connections. An error or a panic fails the run.
+    /// Adds a program that acts as a client of the [hosts](Self::host). It runs once, on a
+    /// host that is exempt from faults, although faults do affect its connections. An error
+    /// or a panic fails the run.
     ///
-    /// The test is over when all its clients have ended, and the closure of [`run`](Self::run)
-    /// as well. They must have by [`duration`](Self::duration).
+    /// The test ends when all clients and the closure of [`run`](Self::run) have completed.
+    /// They must complete within [`duration`](Self::duration).
     pub fn client<F>(
         mut self,
         name: &'static str,
@@ -205,12 +211,12 @@ impl Test {
         self
     }
 
-    /// Runs every seed with its [hosts](Self::host) and [clients](Self::client), and nothing
-    /// else done from outside the nodes.
+    /// Runs every seed with the [hosts](Self::host) and [clients](Self::client) as the only
+    /// workload.
     ///
     /// # Panics
     ///
-    /// As [`run`](Self::run).
+    /// Panics under the same conditions as [`run`](Self::run).
     #[track_caller]
     pub fn run_programs(self) {
         self.run(|_world| async { Ok(()) });

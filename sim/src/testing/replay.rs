@@ -1,4 +1,4 @@
-//! Plans of scenarios as tests.
+//! Tests that run a given plan of a scenario.
 
 use std::panic::{Location, resume_unwind};
 use std::time::Duration;
@@ -15,14 +15,14 @@ use crate::plan::Plan;
 use crate::scenario::Scenario;
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
 
-/// How long a run may take in wall-clock time.
+/// The wall-clock timeout of a run.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// How many lines explain a failure.
+/// The number of trace lines in a failure report.
 const TAIL_LINES: usize = 24;
 
-/// A test that a stored run of a scenario passes now. The text is that of a capsule, which
-/// `steadfast shrink` writes, or of a plan.
+/// Replays a stored run of a scenario and asserts that it passes. `capsule` is the text of
+/// a capsule, as written by `steadfast shrink`, or of a plan.
 ///
 /// ```no_run
 /// # use steadfast_sim::ScenarioBuilder;
@@ -34,12 +34,13 @@ const TAIL_LINES: usize = 24;
 /// # }
 /// ```
 ///
-/// A test that [`test()`](crate::test()) builds has [`Test::replay`](crate::Test::replay).
+/// For a test built with [`test()`](crate::test()), use
+/// [`Test::replay`](crate::Test::replay).
 ///
 /// # Panics
 ///
-/// If the run fails, as [`Test::run`](crate::Test::run); if the text cannot be read, or is
-/// of another scenario.
+/// Panics if the run fails, as [`Test::run`](crate::Test::run) does, or if the text cannot
+/// be parsed or belongs to another scenario.
 #[track_caller]
 pub fn replay(scenario: &dyn Scenario, capsule: &str) {
     let name = scenario.name();
@@ -55,12 +56,12 @@ pub fn replay(scenario: &dyn Scenario, capsule: &str) {
     });
 }
 
-/// A test that a scenario passes with this plan. It can be called many times in one test,
-/// with plans that are drawn at random: see the module `strategy`.
+/// Asserts that a scenario passes with the given plan. It can be called many times in one
+/// test with randomly generated plans; see the `strategy` module.
 ///
 /// # Panics
 ///
-/// If the run fails, as [`Test::run`](crate::Test::run).
+/// Panics if the run fails, as [`Test::run`](crate::Test::run) does.
 #[track_caller]
 pub fn assert_passes(scenario: &dyn Scenario, plan: &Plan) {
     assert_run_passes(plan, |watchdog| run(scenario, plan, watchdog));
@@ -84,13 +85,14 @@ fn assert_run_passes(plan: &Plan, run: impl Fn(Watchdog) -> Result<PlannedRun, S
     }
     let text = failure_text(&planned, &[], &names.command(None));
     if is_property {
-        // A property fails many times until its case is small, and prints the last text.
+        // A property test fails many times while shrinking, and prints only the last
+        // message.
         resume_unwind(Box::new(text));
     }
     panic!("\n{text}\n");
 }
 
-/// A run; one that fails is explained.
+/// Runs the plan, and reruns it to capture an explanation if it fails.
 fn run(scenario: &dyn Scenario, plan: &Plan, watchdog: Watchdog) -> Result<PlannedRun, String> {
     let run = |keep| {
         run_isolated(scenario, Source::Plan(plan), keep, watchdog)

@@ -1,4 +1,4 @@
-//! The runs of one test: stored plans, then seeds, up to the first that fails.
+//! The runs of one test: stored plans, then seeds, up to the first failure.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -17,38 +17,38 @@ use crate::run::{Quiet, catch};
 use crate::scenario::Scenario;
 use crate::sweep::{Keep, PlannedRun, Seeds, Source, Sweep, Watchdog, run_isolated, run_seed};
 
-/// How many lines of its story a failed run brings along.
+/// The number of trace lines in a failure report.
 const TAIL_LINES: usize = 24;
 
-/// What is to be run, and how.
+/// The runs of a test and their settings.
 pub(super) struct Runs {
     pub(super) scenario: Arc<dyn Scenario>,
     /// Plans that are run before any seed.
     pub(super) stored: Vec<Plan>,
     pub(super) seeds: Option<Seeds>,
-    /// How many seeds are run at the same time.
+    /// The number of parallel runs.
     pub(super) jobs: usize,
-    /// How long a run may take in wall-clock time.
+    /// The wall-clock timeout of a run.
     pub(super) limit: Duration,
-    /// How long a failed run may be made smaller.
+    /// The time limit for shrinking a failed run.
     pub(super) shrink: Duration,
     pub(super) tally: Option<Arc<Tally>>,
     pub(super) names: super::command::Names,
-    /// A line about the machines, for reports.
+    /// A report line that maps node names to programs.
     pub(super) machines: Option<String>,
 }
 
-/// What the runs came to.
+/// The result of a test's runs.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Ended {
-    /// All passed.
+    /// All runs passed.
     Passed(Summary),
-    /// One did not; this is what is told of it.
+    /// A run failed. Holds the failure report.
     Failed(String),
 }
 
 impl Runs {
-    /// A digest of what the first seed is run with.
+    /// Returns a digest of the first seed's plan.
     pub(super) fn digest(&self) -> u128 {
         let first = self.seeds.map_or(0, |seeds| seeds.range().start);
         digest(&*self.scenario, first)
@@ -80,7 +80,7 @@ impl Runs {
         Ok(Ended::Passed(summary))
     }
 
-    /// Every seed, failed or not.
+    /// Runs every seed, continuing after failures.
     pub(super) fn each(&self, separation: Separation) -> Result<Vec<PlannedRun>, String> {
         let watchdog = Watchdog::new(self.limit).with(separation);
         let mut all = Vec::new();
@@ -93,7 +93,7 @@ impl Runs {
         Ok(all)
     }
 
-    /// The first seed that fails, whatever the number of jobs.
+    /// Returns the run of the lowest failing seed, regardless of the number of jobs.
     fn first_failure(
         &self,
         seeds: Seeds,
@@ -112,7 +112,7 @@ impl Runs {
         Ok(failed)
     }
 
-    /// Hands over the runs in the order of the seeds.
+    /// Runs the seeds and passes each run to `take` in seed order.
     fn run_seeds(
         &self,
         seeds: Seeds,
@@ -120,7 +120,7 @@ impl Runs {
         mut take: impl FnMut(PlannedRun) -> ControlFlow<()>,
     ) -> Result<(), String> {
         let count = usize::try_from(seeds.count()).unwrap_or(usize::MAX);
-        // Threads of one process would share what runs must not share.
+        // Parallel runs need separate processes: threads would share process-wide state.
         if self.jobs.min(count) > 1 && watchdog.separation == Separation::Process {
             return Sweep::new(vec![self.scenario.clone()], self.jobs.min(count), watchdog)
                 .run(seeds, |_| (), |result| take(result.planned))
@@ -148,8 +148,8 @@ impl Runs {
     }
 }
 
-/// Runs a stored plan. Its time was cut to what its failure took, so a run that does not fail so
-/// any more, and does not end in that time either, is given the time that the scenario has.
+/// Runs a stored plan. Shrinking cut its duration to what the failure needed, so if the run
+/// stalls on that limit, it is repeated with the scenario's full duration.
 pub(super) fn run_stored(
     scenario: &dyn Scenario,
     plan: &Plan,
@@ -169,10 +169,10 @@ pub(super) fn run_stored(
     run(&longer)
 }
 
-/// A digest of what a seed is run with, as far as that is data.
+/// Returns a digest of the seed's plan.
 pub(super) fn digest(scenario: &dyn Scenario, seed: u64) -> u128 {
     let _quiet = Quiet::new();
-    // A plan that cannot be drawn is for the run to tell.
+    // A panic during plan generation is reported by the run itself.
     let plan = catch(|| scenario.plan(seed)).ok();
     postcard::to_stdvec(&plan).map_or(0, |bytes| xxh3_128(&bytes))
 }

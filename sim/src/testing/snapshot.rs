@@ -1,14 +1,13 @@
-//! One line that compares a trace with the one that is kept in the repository.
+//! Snapshot testing of traces.
 
-/// Compares the story of a trace with the snapshot that is kept beside the test, and
-/// fails if they differ.
+/// Asserts that the event log of a run matches the snapshot stored next to the test.
 ///
-/// A trace is a function of its test and its seed, so a snapshot of it is exact: a
-/// change of one event, its time or its order is a difference.
+/// A trace depends only on its test and seed, so the comparison is exact: any change to an
+/// event, its time or its order is a mismatch.
 ///
-/// Takes a [`Test`](crate::Test) and the seed to run, or the text that
-/// [`Test::trace`](crate::Test::trace) answers; and before it a name, if the test keeps
-/// several or its own is not to be used.
+/// Takes a [`Test`](crate::Test) and the seed to run, or the text returned by
+/// [`Test::trace`](crate::Test::trace). An optional first argument names the snapshot, for
+/// tests that have several or should not use their own name.
 ///
 /// ```no_run
 /// # use steadfast::process::Node;
@@ -20,7 +19,7 @@
 /// # }
 /// ```
 ///
-/// A text after `@` is compared instead of a file:
+/// A string literal after `@` is an inline snapshot, used instead of a file:
 ///
 /// ```no_run
 /// # use steadfast_sim::{assert_trace_snapshot, test};
@@ -29,15 +28,15 @@
 /// # }
 /// ```
 ///
-/// Snapshots are files of [insta](https://insta.rs) in the folder `snapshots` beside the
-/// file of the test. One that is missing or differs is written next to it as
-/// `.snap.new`: look at it, and accept it with `cargo insta review` or by renaming it.
-/// With `INSTA_UPDATE=no` nothing is written.
+/// Snapshots are [insta](https://insta.rs) files in the `snapshots` directory next to the
+/// test's source file. A missing or mismatched snapshot is written as `.snap.new`; review
+/// it and accept it with `cargo insta review` or by renaming it. With `INSTA_UPDATE=no`,
+/// nothing is written.
 ///
 /// # Panics
 ///
-/// If the trace differs from the snapshot, or there is none; if the run does not pass,
-/// or cannot be had (as [`Test::run`](crate::Test::run)).
+/// Panics if the snapshot is missing or differs from the trace, or if the run fails or
+/// cannot be started (see [`Test::run`](crate::Test::run)).
 #[macro_export]
 macro_rules! assert_trace_snapshot {
     ($test:expr, seed = $seed:expr, @$snapshot:literal $(,)?) => {

@@ -1,4 +1,4 @@
-//! Plans that are run instead of seeds, or before them.
+//! Stored plans that run before or instead of a test's seeds.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -12,7 +12,7 @@ use super::test::CAPSULE_VARIABLE;
 use crate::capsule::Capsule;
 use crate::plan::Plan;
 
-/// The plan of a capsule, or one that stands by itself.
+/// Parses the plan from a capsule or from a bare plan.
 pub(super) fn parse(text: &str) -> Result<Plan, String> {
     let value: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
     let plan = match value.get("format_version") {
@@ -34,14 +34,15 @@ fn decode<'de, T: Deserialize<'de>>(value: &'de Value) -> Result<T, String> {
         .map_err(|error| format!("{}: {}", error.path(), error.inner()))
 }
 
-/// The plan of the capsule that the environment names, if it is one of this test.
+/// Returns the plan of the capsule named in the environment, if it belongs to this test.
 ///
 /// # Panics
 ///
-/// If there is no such capsule.
+/// Panics if the capsule cannot be read.
 pub(super) fn named(test: &str) -> Option<Plan> {
     let name = variable(CAPSULE_VARIABLE)?;
-    // Cargo runs tests in the folder of their package; whoever types a path is elsewhere.
+    // Cargo runs tests in the package directory, but the path may be relative to the user's
+    // shell.
     let typed = variable("PWD").map(|folder| PathBuf::from(folder).join(&name));
     let path = typed
         .filter(|path| path.is_file())
@@ -53,7 +54,7 @@ pub(super) fn named(test: &str) -> Option<Plan> {
     if plan.scenario == test {
         return Some(plan);
     }
-    // Without a reader, the test does what it always does.
+    // A failed write does not affect the test.
     drop(writeln!(
         io::stderr(),
         "note: {CAPSULE_VARIABLE} names a run of {:?}, so {test:?} runs its seeds",

@@ -1,4 +1,4 @@
-//! What a test that passed has seen, and whether that was anything.
+//! The summary of a passing test, with warnings if it exercised nothing.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,17 +10,17 @@ use super::clients::Answered;
 use crate::isolation::Separation;
 use crate::run_report::RunReport;
 
-/// The sums over all runs of a test that passed.
+/// Totals over all runs of a passing test.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Summary {
     name: String,
     runs: u64,
     messages: u64,
-    /// How many fault episodes the plans had.
+    /// The number of fault episodes in the plans.
     planned: u64,
-    /// How many of them changed something, by the word for the fault.
+    /// The number of effective episodes, by fault name.
     effective: BTreeMap<String, u64>,
-    /// Whether the runs are all that the test has, so that it can be judged by them.
+    /// Whether these are all of the test's runs, so that warnings are meaningful.
     whole: bool,
     pub(super) answered: Answered,
 }
@@ -29,7 +29,7 @@ impl Summary {
     pub(super) fn new(name: &str, separation: Separation) -> Self {
         Self {
             name: name.to_owned(),
-            // A property has other cases.
+            // A property test has further cases.
             whole: separation == Separation::Process,
             ..Self::default()
         }
@@ -44,24 +44,24 @@ impl Summary {
         }
     }
 
-    /// Prints the summary where the harness captures it; and, of a test that is judged by all
-    /// its runs, what is doubtful where people see it.
+    /// Prints the summary to stdout, which the harness captures. If `judged` is set, also
+    /// prints warnings directly to stderr.
     #[expect(
         clippy::print_stdout,
         reason = "the output of a test belongs to its harness"
     )]
     pub(super) fn tell(&self, judged: bool) {
-        // A property would print it for each of its cases.
+        // A property test would print it once per case.
         if self.whole {
             println!("{self}");
         }
         for doubt in self.doubts().iter().filter(|_| judged) {
-            // If nobody listens, the test passes all the same.
+            // A failed write does not fail the test.
             drop(writeln!(io::stderr(), "warning: {doubt}"));
         }
     }
 
-    /// What makes it doubtful that the test has tested anything.
+    /// Returns warnings that suggest the test exercised nothing.
     pub(super) fn doubts(&self) -> Vec<String> {
         let (name, planned) = (&self.name, self.planned);
         let mut doubts = Vec::new();

@@ -1,4 +1,4 @@
-//! Whole nodes in a simulated test, set up as in production.
+//! Complete systems in a simulated test, configured as in production.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,16 +13,16 @@ use crate::runtime::SimRuntime;
 use crate::scenario::TestError;
 use crate::world::World;
 
-/// After how long a node whose start failed is started again.
+/// The delay before a failed start is retried.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 
 pub(super) type Service = dyn Fn(SystemBuilder) -> SystemBuilder + Send + Sync;
 
-/// The systems of one run, as their nodes were started last.
+/// The most recently started system of each node in a run.
 #[derive(Default)]
 struct Systems(Mutex<BTreeMap<NodeId, (Incarnation, System)>>);
 
-/// Starts the system of a node, as [`Test::system`](super::Test::system) says.
+/// Starts a node's system as described in [`Test::system`](super::Test::system).
 pub(super) async fn start(
     node: Node<SimRuntime>,
     plan: Arc<Plan>,
@@ -52,11 +52,11 @@ pub(super) async fn start(
 }
 
 impl World {
-    /// The system of a node that [`Test::system`](crate::Test::system) starts. Waits until
-    /// the node is up and its system has started.
+    /// Waits until the node is up and its system has started, and returns the system.
+    /// Requires [`Test::system`](crate::Test::system).
     ///
-    /// The node may crash at any time; then calls to its system may never be answered, and
-    /// need [`within`](Self::within).
+    /// The node may crash at any time, after which calls to its system may never return.
+    /// Wrap them in [`within`](Self::within).
     ///
     /// # Cancel safety
     ///

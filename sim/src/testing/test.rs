@@ -1,4 +1,4 @@
-//! The builder of a simulated test.
+//! The builder for simulated tests.
 
 use std::backtrace::Backtrace;
 use std::ops::Range;
@@ -30,16 +30,17 @@ use crate::trace::Digest;
 use crate::trace::render::{Domain, Options, render};
 use crate::world::World;
 
-/// Set to a seed, it makes every simulated test run that seed alone.
+/// The environment variable that makes every simulated test run only the given seed.
 pub const SEED_VARIABLE: &str = "STEADFAST_SEED";
 
-/// Set to the path of a capsule, it makes the simulated test that wrote it run that alone.
+/// The environment variable that holds the path of a capsule. The test that wrote the
+/// capsule replays it instead of running its seeds.
 pub const CAPSULE_VARIABLE: &str = "STEADFAST_CAPSULE";
 
-/// How many nodes there are unless a test says otherwise.
+/// The default number of nodes.
 const NODES: u32 = 3;
 
-/// How long a seed may take in wall-clock time unless a test says otherwise.
+/// The default wall-clock timeout of a seed.
 const WATCHDOG: Duration = Duration::from_secs(60);
 
 type FaultsFn = dyn Fn(u64) -> Vec<Episode> + Send + Sync;
@@ -48,17 +49,18 @@ type ClientsFn = dyn FnOnce(u32) -> Declared;
 
 type ChangeFn = Box<dyn Fn(&mut Plan) + Send + Sync>;
 
-/// How long a failed run is made smaller unless a test says otherwise.
+/// The default time limit for shrinking.
 const SHRINK: Duration = Duration::from_secs(5);
 
-/// A simulated test: made by [`test()`], ended by [`Test::run`] or [`Test::trace`].
+/// A simulated test. Created by [`test()`] and executed by [`Test::run`] or
+/// [`Test::trace`].
 #[must_use = "a test runs when `run` or `trace` is called"]
 pub struct Test {
     name: &'static str,
-    /// Where the test is written.
+    /// The source location of the test.
     place: &'static Location<'static>,
     scenario: ScenarioBuilder,
-    /// `None` for three, or as many as there are hosts.
+    /// `None` means three nodes, or one per host if there are hosts.
     nodes: Option<u32>,
     pub(super) programs: Programs,
     duration: Option<Duration>,
@@ -77,7 +79,8 @@ pub struct Test {
     shown: Options,
 }
 
-/// Begins a simulated test: 3 nodes, seeds 0 to 99, no faults, standard checkers.
+/// Creates a simulated test with 3 nodes, seeds 0 to 99, no faults and the standard
+/// checkers.
 ///
 /// ```no_run
 /// # fn in_a_test() {
@@ -95,21 +98,22 @@ pub struct Test {
 /// # }
 /// ```
 ///
-/// # How it runs
+/// # Process isolation
 ///
-/// Every seed runs in a forked process of its own, so that it does the same alone and
-/// as the hundredth, is killed when it hangs, and takes nothing along when it crashes
-/// (see [`isolation`](crate::isolation)). Test harnesses give every test a thread,
-/// and a process with several threads cannot fork; so the test executable is run once
-/// more for exactly this test, and what is before `run` in the test happens twice.
+/// Every seed runs in its own forked process (see [`isolation`](crate::isolation)). It
+/// therefore behaves the same regardless of the seeds before it, can be killed if it hangs,
+/// and does not affect other seeds if it crashes. Test harnesses run each test on a thread,
+/// and a multi-threaded process cannot fork safely, so the test executable is re-executed
+/// for this test alone. As a result, the code before `run` executes twice.
 ///
-/// Two kinds of callers cannot be run once more: code outside of a test, which has no
-/// name to run by, and a test whose cases are drawn at random, by
-/// [proptest](https://docs.rs/proptest) or by itself, which would draw others. Then each
-/// seed has a fresh thread of this process, without a watchdog, and code that depends on
-/// process-wide state may behave differently from seed to seed. Random cases are noticed
-/// by the names of the libraries that draw them, and by plans that are not the same twice;
-/// a test that draws by itself what only its closures use must draw it from a fixed seed.
+/// Two kinds of caller cannot be re-executed: code outside of a test, which has no test
+/// name to select, and a test that generates random cases, with
+/// [proptest](https://docs.rs/proptest) or by itself, which would generate different ones.
+/// For these, each seed runs on a fresh thread of the current process, without a watchdog,
+/// and code that depends on process-wide state may behave differently from seed to seed.
+/// Random cases are detected by the names of the libraries that generate them, and by plans
+/// that differ between the two executions. Random values that only the test's closures use
+/// cannot be detected, and must come from a fixed seed.
 #[track_caller]
 pub fn test(name: &'static str) -> Test {
     Test {
@@ -136,49 +140,49 @@ pub fn test(name: &'static str) -> Test {
 }
 
 impl Test {
-    /// How many nodes there are: `n1` to `nN`.
+    /// Sets the number of nodes, named `n1` to `nN`.
     pub fn nodes(mut self, nodes: u32) -> Self {
         self.nodes = Some(nodes);
         self
     }
 
-    /// As many as were asked for, and at least one for each host.
+    /// Returns the configured number of nodes, but at least one per host.
     fn node_count(&self) -> u32 {
         let hosts = self.programs.nodes();
         let unsaid = if hosts == 0 { NODES } else { hosts };
         self.nodes.unwrap_or(unsaid).max(hosts)
     }
 
-    /// How long the test goes on, in simulated time; 10 seconds unless it is said. The
-    /// closure of [`run`](Self::run) must have ended by then. Faults go on until then, even
-    /// if it ends early.
+    /// Sets the duration of the test in simulated time. Defaults to 10 seconds. The closure
+    /// of [`run`](Self::run) must complete within it. Faults continue for the whole
+    /// duration, even if the closure completes early.
     pub fn duration(mut self, duration: Duration) -> Self {
         self.duration = Some(duration);
         self
     }
 
-    /// Lets the closure of [`run`](Self::run) go on until the test is over, for example
-    /// because it only keeps the nodes busy. What has not ended by then is dropped, and a
-    /// claim that comes later is not looked at.
+    /// Allows the closure of [`run`](Self::run) to keep running until the test ends, for
+    /// example because it only generates load. The future is then dropped, so assertions
+    /// that it has not reached are not checked.
     pub fn endless(mut self) -> Self {
         self.scenario = self.scenario.drive_must_end(false);
         self
     }
 
-    /// Which seeds are run.
+    /// Sets the seeds to run.
     pub fn seeds(mut self, seeds: Range<u64>) -> Self {
         self.seeds = seeds;
         self
     }
 
-    /// What goes wrong with a seed. Everything should be drawn from it, for example
-    /// by a [`Key`](crate::Key).
+    /// Sets the function that generates the fault episodes for a seed. All randomness
+    /// should derive from the seed, for example through a [`Key`](crate::Key).
     pub fn faults(mut self, draw: impl Fn(u64) -> Vec<Episode> + Send + Sync + 'static) -> Self {
         self.faults = Some(Box::new(draw));
         self
     }
 
-    /// Adds random faults, other ones for each seed.
+    /// Adds random faults that differ from seed to seed.
     ///
     /// ```
     /// use steadfast_sim::fault::{FaultKind, Swarm};
@@ -191,33 +195,32 @@ impl Test {
         self
     }
 
-    /// Lets clients do random operations while the test runs, and checks what they are told:
-    /// see [`Clients`].
+    /// Adds clients that perform random operations during the test, and checks their
+    /// history. See [`Clients`].
     pub fn clients<S: Send + Sync + 'static>(mut self, clients: Clients<S>) -> Self {
         self.clients = Some(Box::new(|nodes| clients.declared(nodes)));
         self
     }
 
-    /// Runs every seed, with these [clients](Self::clients) and nothing else done from outside
-    /// the nodes.
+    /// Runs every seed with these [clients](Self::clients) as the only workload.
     ///
     /// # Panics
     ///
-    /// As [`run`](Self::run).
+    /// Panics under the same conditions as [`run`](Self::run).
     #[track_caller]
     pub fn run_clients<S: Send + Sync + 'static>(self, clients: Clients<S>) {
         self.clients(clients).run(|_world| async { Ok(()) });
     }
 
-    /// Changes the plan of each seed after all else is drawn: limits, delays,
-    /// operations.
+    /// Sets a function that modifies each seed's plan after it has been generated, for
+    /// example its limits, delays or operations.
     pub fn plan(mut self, change: impl Fn(&mut Plan) + Send + Sync + 'static) -> Self {
         self.change = Some(Box::new(change));
         self
     }
 
-    /// What every node does at each of its starts: build its process tree. A function that
-    /// is written for every runtime is given to [`app`](Self::app).
+    /// Sets the function that builds a node's process tree on each start. For a function
+    /// that is independent of the runtime, use [`app`](Self::app).
     pub fn boot<F>(mut self, boot: impl Fn(Node<SimRuntime>) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<(), TestError>> + Send + 'static,
@@ -226,8 +229,8 @@ impl Test {
         self
     }
 
-    /// The application under test: a function that every node runs at each of its starts,
-    /// as it is in production, without a word about the simulator.
+    /// Sets the application under test: a function that every node runs on each start. It
+    /// is the production code and does not refer to the simulator.
     ///
     /// ```
     /// use std::time::Duration;
@@ -262,9 +265,9 @@ impl Test {
         })
     }
 
-    /// The service under test: a function that sets up a whole node, as it is in production.
-    /// Every node is set up by it at each of its starts, as one of the nodes of the
-    /// [test](Self::nodes). [`World::system`] reaches the systems of the nodes.
+    /// Sets the service under test: a function that configures a complete node, as in
+    /// production. It is called on each start of each of the test's [nodes](Self::nodes).
+    /// Use [`World::system`] to access a node's system.
     ///
     /// ```
     /// use std::time::Duration;
@@ -294,12 +297,12 @@ impl Test {
     ///     });
     /// ```
     ///
-    /// # Nodes that do not start
+    /// # Failed starts
     ///
-    /// Faults may keep a node from starting in time, for example because a majority is
-    /// away. It is then started again a second later, as a service manager does it, and the
-    /// trace has a note with the error. Without faults in the [plan](Self::plan), or with a
-    /// wrong setting, a failed start fails the test.
+    /// Faults can prevent a node from starting in time, for example when a majority is
+    /// unreachable. The start is then retried after one second, as a service manager would
+    /// do, and the error is recorded as a note in the trace. A failed start fails the test
+    /// if the [plan](Self::plan) has no faults or the configuration is invalid.
     pub fn system(
         mut self,
         service: impl Fn(SystemBuilder) -> SystemBuilder + Send + Sync + 'static,
@@ -310,7 +313,7 @@ impl Test {
         self
     }
 
-    /// Adds a checker; each run has a new one.
+    /// Adds a checker. `new` is called once per run.
     pub fn checker<C: Checker + 'static>(
         mut self,
         new: impl Fn() -> C + Send + Sync + 'static,
@@ -328,8 +331,8 @@ impl Test {
         self
     }
 
-    /// What must complete once a core of nodes is healed, within `limits.liveness` of the
-    /// [plan](Self::plan).
+    /// Sets the liveness check: a future that must complete after a quorum of nodes is
+    /// healed, within `limits.liveness` of the [plan](Self::plan).
     pub fn settle<F>(mut self, settle: impl Fn(World) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<(), TestError>> + Send + 'static,
@@ -338,30 +341,32 @@ impl Test {
         self
     }
 
-    /// Lets a test pass in which a task panics and nobody can learn of it, because its handle
-    /// was dropped or is never awaited. In production such a panic is a line in the log.
+    /// Allows the test to pass despite a task panic that is never observed because the
+    /// task's handle was dropped or is never awaited. In production, such a panic is only
+    /// logged.
     pub fn ignore_lost_panics(mut self) -> Self {
         self.scenario = self.scenario.ignores_lost_panics(true);
         self
     }
 
-    /// How many seeds are run at the same time: as many as there are processors, unless it is
-    /// said. The result is the same with any number.
+    /// Sets the number of parallel runs. Defaults to the number of CPUs. The result does
+    /// not depend on it.
     pub fn jobs(mut self, jobs: usize) -> Self {
         self.jobs = jobs.max(1);
         self
     }
 
-    /// How long a seed that fails is made smaller, in wall-clock time: fewer faults and
-    /// operations that fail the same way. 5 seconds unless it is said; zero for not at all.
+    /// Sets the wall-clock time limit for shrinking a failing seed to fewer faults and
+    /// operations that fail the same way. Defaults to 5 seconds; zero disables shrinking.
     pub fn shrink(mut self, limit: Duration) -> Self {
         self.shrink = limit;
         self
     }
 
-    /// Runs each seed twice, in two processes, before it is judged, and fails if they did
-    /// different things: then the code depends on something that no seed decides, and a
-    /// failure of it may not come again. The report names the first event that differs.
+    /// Checks determinism: first runs each seed in two processes and fails if the traces
+    /// differ. A difference means that the code depends on something that the seed does not
+    /// control, so its failures may not be reproducible. The report shows the first event
+    /// that differs.
     ///
     /// ```
     /// # use steadfast_sim::SimRuntime;
@@ -373,8 +378,8 @@ impl Test {
         self
     }
 
-    /// Runs a stored run before the seeds. The text is that of a capsule, which a test writes
-    /// when it fails:
+    /// Adds a stored run to replay before the seeds. `capsule` is the text of a capsule,
+    /// which a test writes when it fails:
     ///
     /// ```no_run
     /// # const LOST_WRITE: &str = "";
@@ -386,7 +391,7 @@ impl Test {
     ///
     /// # Panics
     ///
-    /// If the text is neither a capsule nor a plan.
+    /// Panics if the text is neither a capsule nor a plan.
     #[track_caller]
     pub fn replay(mut self, capsule: &str) -> Self {
         match stored_plan::parse(capsule) {
@@ -396,31 +401,31 @@ impl Test {
         self
     }
 
-    /// How long a seed may take in wall-clock time; 60 seconds unless it is said.
+    /// Sets the wall-clock timeout of a seed. Defaults to 60 seconds.
     pub fn watchdog(mut self, limit: Duration) -> Self {
         self.limit = limit;
         self
     }
 
-    /// Which domains [`trace`](Self::trace) shows; what people tell each other, unless it
-    /// is said.
+    /// Sets the event domains that [`trace`](Self::trace) shows. Defaults to the high-level
+    /// events of the event log.
     pub fn shows(mut self, domains: impl IntoIterator<Item = Domain>) -> Self {
         self.shown = self.shown.only(domains.into_iter().collect());
         self
     }
 
-    /// Runs every seed up to the first that fails. `drive` is the test itself, seen
-    /// from outside the nodes: it fails if it answers an error, if it panics, if it has not
-    /// ended when the test is over (see [`duration`](Self::duration) and
-    /// [`endless`](Self::endless)), or if one of the standard checkers finds something.
+    /// Runs the seeds until one fails. `drive` is the test body, and runs outside the
+    /// nodes. A seed fails if `drive` returns an error, panics or is still running when the
+    /// test ends (see [`duration`](Self::duration) and [`endless`](Self::endless)), or if a
+    /// standard checker reports a violation.
     ///
-    /// With [`SEED_VARIABLE`] set, runs that seed alone.
+    /// If [`SEED_VARIABLE`] is set, runs only that seed.
     ///
     /// # Panics
     ///
-    /// If a seed fails, with a text of at most 40 lines whose last is the command
-    /// that runs this seed alone; if the range of seeds is empty; or if no process
-    /// can be had to run in.
+    /// Panics if a seed fails, with a report of at most 40 lines whose last line is the
+    /// command that reruns the seed. Also panics if the seed range is empty or a process
+    /// cannot be spawned.
     #[track_caller]
     pub fn run<F>(self, drive: impl Fn(World) -> F + Send + Sync + 'static)
     where
@@ -429,7 +434,7 @@ impl Test {
         self.driven(drive).run_seeds();
     }
 
-    /// With what is done from outside the nodes.
+    /// Installs the workload that runs outside the nodes.
     fn driven<F>(mut self, drive: impl Fn(World) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<(), TestError>> + Send + 'static,
@@ -480,8 +485,8 @@ impl Test {
         }
         match relay_asked(asked, |separation| runs.perform(separation)) {
             Ok(Ok(Ended::Passed(summary))) => summary.tell(!one),
-            // Whoever runs a property shows the text of its smallest case, and nobody wants to
-            // read that of all others before.
+            // Skip the panic hook: proptest prints the message of the minimal case, and the
+            // intermediate ones are noise.
             Ok(Ok(Ended::Failed(text))) if is_in_property() => {
                 resume_unwind(Box::new(format!("\n{text}\n")))
             }
@@ -505,12 +510,12 @@ impl Test {
         }
     }
 
-    /// Runs every seed, failed or not, and answers the digests of their traces, in the order
-    /// of the seeds. Two builds with the same digests did the same.
+    /// Runs every seed, continuing after failures, and returns the trace digests in seed
+    /// order. Two builds with equal digests behaved identically.
     ///
     /// # Panics
     ///
-    /// If the range of seeds is empty, or if no process can be had to run in.
+    /// Panics if the seed range is empty or a process cannot be spawned.
     #[track_caller]
     pub fn digests<F>(self, drive: impl Fn(World) -> F + Send + Sync + 'static) -> Vec<Digest>
     where
@@ -530,25 +535,24 @@ impl Test {
         }
     }
 
-    /// Runs one seed, with nothing done from outside the nodes, and answers the story
-    /// of its trace, one line an event. [`assert_trace_snapshot!`](crate::assert_trace_snapshot)
-    /// compares it with a file.
+    /// Runs one seed without a workload and returns its event log, one line per event.
+    /// [`assert_trace_snapshot!`](crate::assert_trace_snapshot) compares it with a file.
     ///
     /// # Panics
     ///
-    /// As [`Test::run`].
+    /// Panics under the same conditions as [`Test::run`].
     #[must_use]
     #[track_caller]
     pub fn story(self, seed: u64) -> String {
         self.trace(seed, |_world| async { Ok(()) })
     }
 
-    /// Runs one seed and answers the story of its trace, one line an event, for
+    /// Runs one seed and returns its event log, one line per event, for use with
     /// [`assert_trace_snapshot!`](crate::assert_trace_snapshot).
     ///
     /// # Panics
     ///
-    /// As [`Test::run`].
+    /// Panics under the same conditions as [`Test::run`].
     #[track_caller]
     pub fn trace<F>(self, seed: u64, drive: impl Fn(World) -> F + Send + Sync + 'static) -> String
     where
@@ -608,13 +612,14 @@ impl Test {
     }
 }
 
-/// Whether proptest calls this test, again and again, until its smallest case is found.
+/// Returns whether the test is called by proptest, which calls it repeatedly while
+/// shrinking.
 fn is_in_property() -> bool {
     let callers = Backtrace::force_capture().to_string();
     callers.contains("proptest::test_runner")
 }
 
-/// Cargo runs as many tests at the same time as there are processors.
+/// Returns the number of CPUs, which is also cargo's default number of parallel tests.
 fn jobs_default() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
 }

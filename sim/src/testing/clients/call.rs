@@ -1,4 +1,4 @@
-//! What the functions of a client are given.
+//! The arguments passed to client closures.
 
 use steadfast::process::Node;
 use steadfast::runtime::NodeId;
@@ -7,7 +7,7 @@ use steadfast::{Label, System};
 use crate::history::Value;
 use crate::world::World;
 
-/// One client, connected to one node.
+/// A client connected to one node.
 #[derive(Debug, Clone)]
 pub struct Client {
     pub(super) name: Label,
@@ -18,26 +18,28 @@ pub struct Client {
 }
 
 impl Client {
-    /// Its name in the history: `c1`, `c2`, …
+    /// Returns the client's name in the history: `c1`, `c2`, …
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Its number, from 1. No other client has it, so it is fit for a port of its own.
+    /// Returns the client's number, starting at 1. It is unique, so it can be used to
+    /// derive a port.
     #[must_use]
     pub const fn number(&self) -> u16 {
         self.number
     }
 
-    /// The node that it is connected to. What it does there, it does as code of that node.
+    /// Returns the node that the client is connected to. Work started through it runs as
+    /// code of that node.
     #[must_use]
     pub const fn node(&self) -> &Node {
         &self.node
     }
 
-    /// The system of its node, if [`Test::system`](crate::Test::system) starts one; waits
-    /// until it has started.
+    /// Waits until the node's system has started and returns it. Requires
+    /// [`Test::system`](crate::Test::system).
     ///
     /// # Cancel safety
     ///
@@ -46,14 +48,14 @@ impl Client {
         self.world.system(self.id).await
     }
 
-    /// The run, seen from outside the nodes.
+    /// Returns the simulated world.
     #[must_use]
     pub const fn world(&self) -> &World {
         &self.world
     }
 }
 
-/// One operation that a client is to do.
+/// An operation for a client to perform.
 #[derive(Debug, Clone)]
 pub struct ClientCall {
     pub(super) key: Option<Label>,
@@ -63,34 +65,35 @@ pub struct ClientCall {
 }
 
 impl ClientCall {
-    /// The key that it is about; empty if the model has a single object.
+    /// Returns the key of the operation, or an empty string if the model has a single
+    /// object.
     #[must_use]
     pub fn key(&self) -> &str {
         self.key.as_deref().unwrap_or_default()
     }
 
-    /// What is to be written or added: a number that no other operation of the run has.
+    /// Returns the value to write or add. It is unique among the operations of the run.
     #[must_use]
     pub const fn number(&self) -> i64 {
         self.number
     }
 
-    /// The same as a text.
+    /// Returns the value to write or add as a string.
     #[must_use]
     pub fn text(&self) -> &str {
         &self.text
     }
 
-    /// What a `cas` expects to find: what this client saw there last. `None` if there was
-    /// nothing.
+    /// Returns the expected value of a `cas`: the last value that this client observed for
+    /// the key, or `None` if there was none.
     #[must_use]
     pub const fn old(&self) -> Option<i64> {
         self.old
     }
 }
 
-/// An error of an operation that certainly had no effect, and never will. Any other error
-/// of a client leaves that open.
+/// An error for an operation that definitely had no effect and never will. Any other client
+/// error makes the operation indeterminate.
 ///
 /// ```
 /// # use steadfast_sim::{NotDone, TestError};
@@ -106,7 +109,7 @@ pub struct NotDone {
 }
 
 impl NotDone {
-    /// With this reason, for people.
+    /// Creates the error with a human-readable reason.
     #[must_use]
     pub fn new(reason: impl Into<String>) -> Self {
         Self {
@@ -115,7 +118,7 @@ impl NotDone {
     }
 }
 
-/// A whole number, however it is written.
+/// Returns the value as an integer if it is one, or is the canonical text of one.
 pub(super) fn number_of(value: &Value) -> Option<i64> {
     match value {
         Value::Int(number) => Some(*number),
@@ -127,7 +130,7 @@ pub(super) fn number_of(value: &Value) -> Option<i64> {
     }
 }
 
-/// What an operation with this number puts at the end of a text.
+/// Returns the text that an `append` with this number adds.
 pub(super) fn appended(number: i64) -> Label {
     format!("{number} ").into()
 }

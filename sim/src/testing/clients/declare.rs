@@ -1,4 +1,4 @@
-//! How clients are declared.
+//! The builder for test clients.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -17,10 +17,10 @@ use crate::history::{Said, Value};
 use crate::scenario::{BoxFuture, ScenarioBuilder, TestError};
 use crate::world::World;
 
-/// How long a client waits for an answer unless it is said.
+/// The default timeout of an operation.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// How many operations a run has unless it is said.
+/// The default number of operations per run.
 const OPERATIONS: u32 = 200;
 
 pub(super) type Connect<S> =
@@ -30,9 +30,9 @@ pub(super) type Perform<S> =
 type Check = Box<dyn FnOnce(ScenarioBuilder) -> ScenarioBuilder>;
 pub(super) type Means = dyn Fn(&str, Option<&Label>, &Value) -> Result<(), String> + Send + Sync;
 
-/// Clients that ask a system under test for random operations. What they are told is
-/// recorded, and must fit together: there is an order in which the [model](Model) alone
-/// would have given the same answers (*linearizability*).
+/// A workload of clients that send random operations to the system under test. The history
+/// is recorded and checked for *linearizability* against a [model](Model): some sequential
+/// order of the operations must produce the same results.
 ///
 /// ```
 /// use std::collections::BTreeMap;
@@ -54,18 +54,20 @@ pub(super) type Means = dyn Fn(&str, Option<&Label>, &Value) -> Result<(), Strin
 /// test("one_map").seeds(0..3).run_clients(clients);
 /// ```
 ///
-/// # What a client does
+/// # Client behavior
 ///
-/// The operations of a run are drawn from its seed and stand in its [plan](crate::Plan), so that a
-/// failing run can be made smaller by leaving some of them out. They come in bursts, on few
-/// keys, so that many overlap. A client does one at a time. An operation has the outcome
+/// The operations of a run are generated from its seed and stored in its
+/// [plan](crate::Plan), so a failing run can be shrunk by removing operations. They come in
+/// bursts on a few keys, so that many overlap. Each client performs one operation at a
+/// time. The outcome of an operation is:
 ///
-/// - **ok** if its function answers `Ok`;
-/// - **unknown** if it answers an error, if it has no answer [in time](Self::patience), or if
-///   the node of the client has crashed by then: it may take effect later, or never;
-/// - **failed** if the error is a [`NotDone`](crate::NotDone), or if there was no connection to ask by.
+/// - **ok** if its closure returns `Ok`;
+/// - **unknown** if it returns an error, [times out](Self::patience), or the client's node
+///   crashes first: the operation may take effect later or never;
+/// - **failed** if the error is a [`NotDone`](crate::NotDone), or if the client could not
+///   connect.
 ///
-/// After a crash of its node a client connects again.
+/// A client reconnects after its node crashes.
 #[must_use = "clients are given to `Test::run_clients` or `Test::clients`"]
 pub struct Clients<S> {
     means: Arc<Means>,
@@ -79,8 +81,8 @@ pub struct Clients<S> {
 }
 
 impl<S: Send + Sync + 'static> Clients<S> {
-    /// Clients of a system that does what `model` says. `connect` makes what a client asks
-    /// by: a connection, a handle, anything.
+    /// Creates clients for a system that is specified by `model`. `connect` creates the
+    /// state that a client uses for its operations, such as a connection or a handle.
     pub fn new<M, F>(model: M, connect: impl Fn(Client) -> F + Send + Sync + 'static) -> Self
     where
         M: Model<Call: Send, Answer: Send> + Clone + Send + Sync + 'static,
@@ -113,12 +115,12 @@ impl<S: Send + Sync + 'static> Clients<S> {
         }
     }
 
-    /// An operation that clients ask for, by its name in the model, such as `get`. The
-    /// function does it and answers what the system has said; see the table of the model.
+    /// Adds an operation under its name in the model, such as `get`. `perform` executes it
+    /// and returns the system's response; see the model's table of operations.
     ///
     /// # Panics
     ///
-    /// If the model does not know the operation.
+    /// Panics if the model does not support the operation.
     #[track_caller]
     pub fn operation<F, A>(
         mut self,
@@ -141,33 +143,33 @@ impl<S: Send + Sync + 'static> Clients<S> {
         self
     }
 
-    /// The keys that operations are about. Unless it is said, they are `x` and `y` for a
-    /// model whose operations need a key, and none for others, which then have one object.
+    /// Sets the keys that operations use. Defaults to `x` and `y` if the model's operations
+    /// need a key, and otherwise to no keys, meaning a single object.
     pub fn keys<K: Into<Label>>(mut self, keys: impl IntoIterator<Item = K>) -> Self {
         self.keys = Some(keys.into_iter().map(Into::into).collect());
         self
     }
 
-    /// How many clients there are: one for each node, and at least three, unless it is said.
-    /// The first is connected to `n1`, the second to `n2`, and so on in turn.
+    /// Sets the number of clients. Defaults to one per node, and at least three. Clients
+    /// are assigned to nodes round-robin, starting with `n1`.
     pub const fn count(mut self, clients: u16) -> Self {
         self.clients = Some(clients);
         self
     }
 
-    /// How many operations a run has, of all clients together; 200 unless it is said.
+    /// Sets the total number of operations per run, across all clients. Defaults to 200.
     pub const fn operations(mut self, operations: u32) -> Self {
         self.count = operations;
         self
     }
 
-    /// How long a client waits for an answer, in simulated time; a second unless it is said.
+    /// Sets the timeout of an operation, in simulated time. Defaults to one second.
     pub const fn patience(mut self, limit: Duration) -> Self {
         self.patience = limit;
         self
     }
 
-    /// The same without the type of its connections.
+    /// Erases the connection type.
     #[track_caller]
     pub(in crate::testing) fn declared(self, nodes: u32) -> Declared {
         assert!(
@@ -208,18 +210,18 @@ impl<S: Send + Sync + 'static> Clients<S> {
     }
 }
 
-/// Clients as a test needs them.
+/// Type-erased clients, as used by a test.
 pub(in crate::testing) struct Declared {
     pub(in crate::testing) mix: Mix,
-    /// Adds the checker of their history.
+    /// Adds the checker for the clients' history.
     pub(in crate::testing) check: Check,
     pub(in crate::testing) perform:
         Box<dyn Fn(World) -> BoxFuture<'static, Result<(), TestError>> + Send + Sync>,
     pub(in crate::testing) tally: Option<Arc<Tally>>,
 }
 
-/// What is said of an operation when it is asked for: the first that means something to the
-/// model of the number, an old and a new value, and nothing.
+/// Returns the argument to record for an invocation: the first candidate that the model
+/// accepts out of the number, an (old, new) pair, and null.
 pub(super) fn argument(
     means: &Means,
     op: &str,
@@ -228,7 +230,7 @@ pub(super) fn argument(
     seen: &Value,
 ) -> Result<Value, String> {
     let new = match op {
-        // Or nobody could say where one text ends and the next one begins.
+        // The separator keeps the appended values distinguishable.
         "append" => Value::Text(call::appended(number)),
         _ => Value::Int(number),
     };

@@ -1,4 +1,4 @@
-//! Which operations the clients of a run do, and when.
+//! Generation of the clients' operations and their timing.
 
 use std::time::Duration;
 
@@ -8,13 +8,13 @@ use steadfast::runtime::NodeId;
 use crate::keyed::Key;
 use crate::plan::{Operation, Plan};
 
-/// The longest time between the first operation of a burst and the last one.
+/// The maximum time between the first and last operation of a burst.
 const BURST_MAX: Duration = Duration::from_millis(20);
 
-/// How many operations of a burst a client has, on average.
+/// The average number of operations per client in a burst.
 const BURST_SIZE: u32 = 2;
 
-/// What is drawn from.
+/// The parameters from which operations are generated.
 pub(in crate::testing) struct Mix {
     pub(super) operations: Vec<&'static str>,
     /// Empty for a single object without a key.
@@ -23,22 +23,24 @@ pub(in crate::testing) struct Mix {
     pub(super) count: u32,
 }
 
-/// The node that a client is connected to. Clients count from 0.
+/// Returns the node that a client is connected to. `client` is zero-based.
 const fn node_of(client: u32, nodes: u32) -> NodeId {
     NodeId(client % nodes + 1)
 }
 
-/// Who does the operation with this number. Each client counts its own.
+/// Returns the client that performs the operation with this number. Each client numbers its
+/// own operations.
 pub(super) const fn client_of(number: u64, clients: u16) -> u16 {
     (number % clients as u64) as u16
 }
 
 impl Mix {
-    /// The operations of a plan with its seed, nodes and limits, in ascending order of time. Operations that do not overlap
-    /// tell little, so they come in bursts, most of them on one key.
+    /// Generates the operations for the plan's seed, nodes and limits, in ascending order
+    /// of time. Operations that do not overlap expose few bugs, so they come in bursts,
+    /// mostly on one key.
     pub(in crate::testing) fn draw(&self, plan: &Plan) -> Vec<Operation> {
         let (key, nodes) = (Key::new(plan.seed, "clients"), plan.topology.nodes);
-        // A client needs time for the last of them.
+        // Leave time for the last operations to complete.
         let window = plan.limits.safety.mul_f64(0.8);
         let mut done = vec![0_u64; self.clients as usize];
         let mut operations: Vec<_> = (0..self.count)
@@ -51,7 +53,7 @@ impl Mix {
                 done[client as usize] += 1;
                 let number = done[client as usize] * u64::from(self.clients) + u64::from(client);
                 let start = window.mul_f64(burst.unit());
-                // Most are close together, some are not.
+                // Squaring keeps most operations close to the start of the burst.
                 let late = BURST_MAX.mul_f64(one.with_text("late").unit().powi(2));
                 Operation {
                     at: start + late,
@@ -66,7 +68,7 @@ impl Mix {
     }
 
     fn action(&self, key: Key, burst: Key, one: Key) -> Label {
-        // In one run there is more of this, in another one more of that.
+        // Vary the operation mix from run to run.
         let weight = |name: &str| 1 + key.with_text("weight").with_text(name).below(4);
         let total = self.operations.iter().map(|name| weight(name)).sum();
         let mut left = one.with_text("name").below(total);

@@ -1,4 +1,4 @@
-//! Clients of a system under test: random operations, and a history of the answers.
+//! Clients that perform random operations on the system under test and record a history.
 
 mod call;
 mod declare;
@@ -15,5 +15,5 @@ pub(super) use draw::Mix;
 pub(super) use perform::both;
 pub(super) use tally::{Answered, Tally};
 
-/// The name of the history that clients record, and of the checker that judges it.
+/// The name of the clients' history and of its checker.
 const HISTORY: &str = "clients";

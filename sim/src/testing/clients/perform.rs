@@ -1,4 +1,4 @@
-//! Clients at work.
+//! Execution of client operations.
 
 use std::collections::BTreeMap;
 use std::future::{Future, poll_fn};
@@ -19,10 +19,10 @@ use crate::plan::Operation;
 use crate::scenario::{BoxFuture, TestError};
 use crate::world::World;
 
-/// How long after the end of the faults a client may still wait for its last answer.
+/// The maximum time that a client waits for its last response after the safety phase.
 const LAST_ANSWER_MAX: Duration = Duration::from_secs(4);
 
-/// What the clients of all runs have in common.
+/// The state shared by the clients of all runs.
 pub(super) struct Driver<S> {
     pub(super) means: Arc<Means>,
     pub(super) connect: Connect<S>,
@@ -32,7 +32,7 @@ pub(super) struct Driver<S> {
     pub(super) tally: Option<Arc<Tally>>,
 }
 
-/// Does the operations of the plan that are the clients'.
+/// Performs the plan's client operations.
 pub(super) async fn perform<S: Send + Sync + 'static>(
     driver: Arc<Driver<S>>,
     world: World,
@@ -60,16 +60,16 @@ pub(super) async fn perform<S: Send + Sync + 'static>(
     Ok(())
 }
 
-/// One client.
+/// The state of one client.
 struct Session<S> {
     driver: Arc<Driver<S>>,
     world: World,
     history: HistoryRecorder,
     name: Label,
     number: u16,
-    /// By what it asks, and since which start of which node.
+    /// The connection, with the node and incarnation that it belongs to.
     connected: Option<(NodeId, Option<Incarnation>, Arc<S>)>,
-    /// What it saw last under each key.
+    /// The last value observed for each key.
     seen: BTreeMap<Label, Value>,
     answered: Answered,
 }
@@ -85,7 +85,7 @@ impl<S: Send + Sync + 'static> Session<S> {
         });
         for operation in ours {
             self.world.sleep_until(operation.at).await;
-            // Who has waited long for answers leaves out what it has no time for.
+            // A client that has fallen behind skips its remaining operations.
             if self.world.time() >= plan.limits.safety {
                 break;
             }
@@ -139,7 +139,7 @@ impl<S: Send + Sync + 'static> Session<S> {
         }
     }
 
-    /// By what it asks a node, which is connected to again after each of its starts.
+    /// Returns the connection to a node, reconnecting if the node has restarted.
     async fn session(&mut self, id: NodeId) -> Result<Arc<S>, TestError> {
         if !self.is_connected(id) {
             self.connected = None;
@@ -190,7 +190,7 @@ impl<S: Send + Sync + 'static> Session<S> {
     }
 }
 
-/// The name and the key of an operation.
+/// Splits an operation's action into its name and key.
 fn words(operation: &Operation) -> (&str, Option<&str>) {
     match operation.action.split_once(' ') {
         Some((op, key)) => (op, Some(key)),
@@ -198,10 +198,10 @@ fn words(operation: &Operation) -> (&str, Option<&str>) {
     }
 }
 
-/// What is there after an operation, as far as its client can tell.
+/// Returns the value after an operation, as far as its client can infer it.
 fn found(asked: &Value, answer: &Value) -> Option<Value> {
     match (asked, answer) {
-        // Not swapped, or a lock that somebody else holds.
+        // A failed swap, or a lock held by another client.
         (_, Value::Bool(false)) => None,
         (Value::List(_), _) => asked.pair().map(|(_, new)| new.clone()),
         (Value::Null, answer) => Some(answer.clone()),
@@ -210,7 +210,7 @@ fn found(asked: &Value, answer: &Value) -> Option<Value> {
     }
 }
 
-/// Waits for all of them, in one task. Answers come in the order of the futures.
+/// Awaits all futures concurrently in one task and returns their outputs in order.
 pub(in crate::testing) async fn all<T>(futures: Vec<impl Future<Output = T> + Send>) -> Vec<T> {
     enum Slot<F, T> {
         Running(F),
@@ -244,7 +244,7 @@ pub(in crate::testing) async fn all<T>(futures: Vec<impl Future<Output = T> + Se
     ended.collect()
 }
 
-/// Both at once, until both have ended or one has failed.
+/// Awaits both futures concurrently until both complete or one fails.
 pub(in crate::testing) async fn both(
     mut first: BoxFuture<'static, Result<(), TestError>>,
     mut second: BoxFuture<'static, Result<(), TestError>>,

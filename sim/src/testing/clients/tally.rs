@@ -1,7 +1,7 @@
-//! How many operations were answered, over all runs of a test.
+//! Counts of client operations across all runs of a test.
 //!
-//! Runs have processes of their own and answer with a report, which has no place for this.
-//! So each writes a line into a file that all of them have open, and that has no name.
+//! Each run has its own process and returns only a report, which has no field for these
+//! counts. Each run therefore appends a line to a shared, unlinked file.
 
 use std::env::temp_dir;
 use std::fs::{self, File};
@@ -11,17 +11,17 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde::{Deserialize, Serialize};
 
-/// The longest error that is kept, in characters.
+/// The maximum length of a stored error, in characters.
 const ERROR_MAX: usize = 200;
 
-/// What clients were told.
+/// Counts of client operations and their results.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::testing) struct Answered {
-    /// How many operations they asked for.
+    /// The number of operations invoked.
     pub(in crate::testing) asked: u64,
-    /// How many of them were ok.
+    /// The number of operations that succeeded.
     pub(in crate::testing) ok: u64,
-    /// The last error of one.
+    /// The most recent error.
     pub(in crate::testing) error: Option<String>,
 }
 
@@ -33,11 +33,11 @@ impl Answered {
     }
 }
 
-/// The sums over runs in several processes.
+/// Totals accumulated across processes.
 pub(in crate::testing) struct Tally(File);
 
 impl Tally {
-    /// Nothing yet; `None` if there is no file to be had.
+    /// Creates an empty tally, or returns `None` if the file cannot be created.
     pub(super) fn new() -> Option<Self> {
         static NUMBER: AtomicU64 = AtomicU64::new(0);
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
@@ -49,17 +49,17 @@ impl Tally {
         Some(Self(file))
     }
 
-    /// Adds what the clients of a run were told.
+    /// Adds the counts of one run.
     pub(super) fn add(&self, answered: &Answered) {
         let error = answered.error.as_deref().unwrap_or_default();
         let clean = |c: char| if c.is_control() { ' ' } else { c };
         let error: String = error.chars().map(clean).take(ERROR_MAX).collect();
         let line = format!("{} {} {error}\n", answered.asked, answered.ok);
-        // Without it there is a line less to be told.
+        // A failed write only makes the summary incomplete.
         drop((&self.0).write_all(line.as_bytes()));
     }
 
-    /// The sums until now.
+    /// Returns the totals so far.
     pub(in crate::testing) fn sums(&self) -> Answered {
         let mut text = String::new();
         let mut file = &self.0;
