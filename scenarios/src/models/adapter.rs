@@ -1,4 +1,5 @@
-//! What core offers to adapters of runtimes, in ways that the simulator does not use it.
+//! The building blocks that core provides to runtime adapters, used in ways that the
+//! simulator does not cover.
 
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -75,7 +76,7 @@ fn inbox(draw: &mut Draw) -> Checked {
     )
 }
 
-/// A task is aborted, or dropped by its executor.
+/// Checks a task that is aborted, or dropped by its executor.
 fn task(draw: &mut Draw) -> Checked {
     let (task, handle) = supervised_task(pending());
     let (mut task, is_seen) = (Polled::start(task), handle.end_is_seen());
@@ -118,7 +119,7 @@ fn file_name(draw: &mut Draw) -> Checked {
     )
 }
 
-/// Every order comes up.
+/// Checks that shuffling produces every permutation.
 fn shuffle(draw: &mut Draw) -> Checked {
     let mut stream = EntropyStream::from_seed([draw.between(0, 255) as u8; 32]);
     let orders = (0..200).map(|_| {

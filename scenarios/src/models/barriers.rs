@@ -1,4 +1,5 @@
-//! Barriers, counters and agreements over a store that loses answers and applies requests late.
+//! Barriers, counters and consensus over a store that loses responses and applies requests
+//! late.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ use super::polled::Polled;
 use crate::draw::Draw;
 
 const NAME: &str = "resource";
-/// By then everything has happened that a call causes, retries included.
+/// Time within which all effects of a call are complete, including retries.
 const SETTLED: Duration = ms(500);
 
 const WORKLOAD: Workload = Workload {
@@ -61,7 +62,7 @@ impl Model {
         expect_counts(&self.world, "coordination.barrier", counts);
     }
 
-    /// The results of those calls that end soon.
+    /// Returns the results of the calls that complete within [`SETTLED`].
     async fn settle<T>(&self, calls: &mut [Polled<'_, T>]) -> Checked<Vec<T>> {
         let mut ended = Vec::new();
         for _ in 0..10 {
@@ -72,7 +73,8 @@ impl Model {
         Ok(ended)
     }
 
-    /// Starts one call after the other: none ends before the last has begun, and then all do.
+    /// Starts the calls in sequence. Checks that none completes before the last one starts,
+    /// and that all complete afterwards.
     async fn together<T>(
         &self,
         calls: Vec<impl Future<Output = Result<T, BarrierError>> + Send>,
@@ -154,7 +156,7 @@ impl Model {
         Ok(())
     }
 
-    /// A double barrier at which not all arrive.
+    /// Checks a double barrier that too few participants reach.
     async fn incomplete(&self, draw: &mut Draw) -> Checked {
         let barrier =
             |client: usize, count| DoubleBarrier::new(&self.sessions[client], NAME, count);
@@ -247,7 +249,7 @@ impl Model {
         )
     }
 
-    /// A session is opened in spite of a lost answer, and closed when it is dropped.
+    /// Checks that a session opens despite a lost response, and closes when it is dropped.
     async fn session(&self) -> Checked {
         if self
             .coordinator
@@ -255,7 +257,8 @@ impl Model {
             .await
             .is_err()
         {
-            // Only an outage is a reason, and then the lease cannot be given back either.
+            // Only an outage may cause this failure, and then the lease cannot be revoked
+            // either.
             expect_matches!(
                 "the store",
                 self.coordinator.store().get(NAME).await,

@@ -1,4 +1,4 @@
-//! Boots of random graphs of services: order, restarts, health and status.
+//! Boots random service graphs and checks start order, restarts, health and status.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -49,13 +49,14 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
 }
 
 struct Graph {
-    /// The dependencies of each service, all with lower numbers.
+    /// The dependencies of each service. They all have lower indices than the service.
     needs: Vec<Vec<usize>>,
-    /// The services in the order of their declaration.
+    /// The services in declaration order.
     declared: Vec<usize>,
     /// The first service of the second phase.
     late: usize,
-    /// The service whose starts and checks fail, if there is one with this number.
+    /// Index of the service whose starts and health checks fail. Out of range if there is
+    /// none.
     broken: Arc<AtomicUsize>,
 }
 
@@ -80,7 +81,8 @@ impl Graph {
         service == on || self.needs[service].iter().any(|it| self.depends(*it, on))
     }
 
-    /// By phase, and in it the first declared service whose dependencies have started.
+    /// Returns the expected start order: by phase, and within a phase the first declared
+    /// service whose dependencies have started.
     fn order(&self) -> Vec<usize> {
         let mut order = Vec::new();
         loop {
@@ -202,7 +204,8 @@ async fn run(world: World, context: Context) -> Checked {
     Ok(())
 }
 
-/// The error of a cycle names each of its services once, and the first again.
+/// Checks that a cycle error lists each service of the cycle once and ends with the first
+/// one.
 fn cycle(graph: &mut Graph, service: usize) -> Checked {
     let needed = (0..service).find(|it| graph.depends(service, *it));
     graph.needs[needed.unwrap_or(service)].push(service);
@@ -281,7 +284,8 @@ async fn restart(
     Ok(())
 }
 
-/// Two checks in a row change the health, and one does not.
+/// Checks that two consecutive results change the health status, and a single result does
+/// not.
 async fn fail_check(world: &World, graph: &Graph, boot: &BootRef, service: usize) -> Checked {
     use HealthStatus::{Healthy, Unhealthy};
     let none = usize::MAX;
@@ -338,7 +342,7 @@ async fn end(node: &Node, boot: &BootRef, is_killed: bool) -> Checked {
     )
 }
 
-/// A service that declines to run after a restart is healthy again.
+/// Checks that a service that declines to start after a restart becomes healthy again.
 async fn ignore(world: &World, node: &Node) -> Checked {
     let starts = AtomicUsize::new(0);
     let child = ChildSpec::worker("a", move |context: Context| {

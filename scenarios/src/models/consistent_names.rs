@@ -1,4 +1,4 @@
-//! The consistent registry over a store that is down or loses answers, and with a killed driver.
+//! The consistent registry under store outages, lost responses and driver crashes.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -120,7 +120,7 @@ struct Model<'a> {
 }
 
 impl Model<'_> {
-    /// The store is down, and the registry's watch has noticed.
+    /// Takes the store down and waits until the registry's watch detects the outage.
     async fn take_down(&self) -> Checked {
         self.store.fail_always(Fault::Outage);
         self.store.break_watches();
@@ -147,7 +147,8 @@ impl Model<'_> {
         )
     }
 
-    /// Each outage is reported once. A refused registration keeps nothing of its caller.
+    /// Checks that each outage is reported once, and that a rejected registration drops the
+    /// caller's handle.
     async fn outage(&self) -> Checked {
         for _ in 0..2 {
             self.store.fail_always(Fault::Outage);
@@ -191,7 +192,7 @@ impl Model<'_> {
         )
     }
 
-    /// The next driver goes on with the session.
+    /// Checks that a restarted driver resumes the session.
     async fn kill(&self) -> Checked {
         self.world.sleep(TTL * 2).await;
         for worker in workers(&self.site.top.tree().await?) {
@@ -202,7 +203,8 @@ impl Model<'_> {
         self.site.expect_names("ab")
     }
 
-    /// The names of a process go at once, and from the store as soon as that works.
+    /// Checks that the names of an exited process are removed locally at once, and from the
+    /// store when it recovers.
     async fn exit(&self, draw: &mut Draw) -> Checked {
         self.site.register("b").await?;
         self.store.fail_always(draw.one_of(&[
@@ -233,7 +235,8 @@ impl Model<'_> {
         )
     }
 
-    /// Changes wait up to a limit; one that is abandoned meanwhile is not made.
+    /// Checks that the write queue is bounded, and that a write cancelled while queued is
+    /// not applied.
     async fn queue(&self) -> Checked {
         let [abandoned, mut second, mut third] =
             ["b", "c", "d"].map(|it| Polled::start(self.site.register(it)));
@@ -247,7 +250,8 @@ impl Model<'_> {
         self.site.expect_names("ac")
     }
 
-    /// A node that switches to the store gives up a name that is taken only if it is told to.
+    /// Checks that a node switching to the store gives up a conflicting name only if the
+    /// switch options allow it.
     async fn switch(&self) -> Checked {
         let config = RegistryConfig::new();
         let other = Site::start(self.world, 1, config.backend_spec()?, config).await?;
@@ -283,7 +287,8 @@ impl Model<'_> {
         Ok(other.top.stop(LONG).await.map(drop)?)
     }
 
-    /// After three bad checks in a row, and no sooner, the monitor switches to memory.
+    /// Checks that the monitor fails over to the memory backend after exactly three
+    /// consecutive failed checks.
     async fn fail_over(&self) -> Checked {
         let registry = &self.site.registry;
         for (seconds, kind) in [(2, "consistent"), (3, "memory")] {

@@ -1,4 +1,5 @@
-//! Vector clocks and PN counters against the sets of changes that each replica has seen.
+//! Checks vector clocks and PN counters against the set of updates that each replica has
+//! seen.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +28,7 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
 struct Replica {
     clock: VectorClock<usize>,
     counter: PnCounter<usize>,
-    /// Who has made each change, its number there, and its amount.
+    /// The origin replica, sequence number and amount of each update.
     seen: BTreeSet<(usize, u64, i64)>,
 }
 

@@ -1,4 +1,4 @@
-//! The client of etcd: failover between members, its limits and its errors.
+//! The etcd client: failover between members, limits and errors.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,12 +54,13 @@ struct Model<'a> {
     world: &'a World,
     client: Host,
     store: Store,
-    /// What both members serve.
+    /// The store behind both members.
     inner: Store,
 }
 
 impl Model<'_> {
-    /// A read is repeated at the next member and a write is not. Later calls go there at once.
+    /// Checks that a read is retried on the next member and a write is not, and that later
+    /// calls use that member directly.
     async fn fail_over(&self, draw: &mut Draw) -> Checked {
         self.client.faults().cut.insert(NODES[1]);
         if draw.chance(0.5) {
@@ -100,7 +101,7 @@ impl Model<'_> {
         )
     }
 
-    /// A watch goes on at the next member, and ends if none answers.
+    /// Checks that a watch resumes on the next member, and fails if no member responds.
     async fn watch(&self) -> Checked {
         let mut watch = self.store.watch(KeyRange::key(KEY)).await?;
         for _ in 0..2 {
@@ -140,7 +141,7 @@ impl Model<'_> {
         )
     }
 
-    /// A write whose connection breaks is not repeated.
+    /// Checks that a write is not retried after its connection is lost.
     async fn disconnect(&self) -> Checked {
         self.client.faults().cut.insert(NODES[1]);
         let mut writing = Polled::start(self.store.put(KEY, ""));
@@ -152,7 +153,7 @@ impl Model<'_> {
         )
     }
 
-    /// Invalid requests are refused before they are sent.
+    /// Checks that invalid requests are rejected before they are sent.
     async fn invalid(&self) -> Checked {
         let (store, long) = (&self.store, "x".repeat(self.store.limits().key_len_max + 1));
         for range in [
@@ -185,7 +186,8 @@ impl Model<'_> {
         Ok(store.delete(KeyRange::prefix(&long[1..])).await.map(drop)?)
     }
 
-    /// Requests are checked against the given limits, and repeated with a pause even if none is set.
+    /// Checks that requests are validated against the configured limits, and that retries
+    /// are delayed even if the configured pause is zero.
     async fn options(&self) -> Checked {
         let runtime = self.client.node.runtime();
         let wire = MemberWire::open(runtime, [NODES[1]], MEMBER, Port(2))?;
@@ -226,7 +228,7 @@ impl Model<'_> {
         Ok(())
     }
 
-    /// The error of a transaction names the one of its leases that is gone.
+    /// Checks that the error of a transaction identifies which of its leases is missing.
     async fn leases(&self, draw: &mut Draw) -> Checked {
         let leases = [
             self.inner.grant(LONG).await?.lease,
@@ -266,7 +268,7 @@ async fn run(world: World, context: Context) -> Checked {
         .watch_patience(WATCH_PATIENCE);
     (options.in_flight_max, options.watches_max) = (2, 2);
     let store = EtcdStore::over(client.node.runtime().clone(), Arc::new(wire), options);
-    // It connects to the first member.
+    // Connect to the first member.
     store.get(KEY).await?;
     client.take_sent(members[0]);
     let model = Model {

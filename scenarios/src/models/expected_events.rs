@@ -1,4 +1,4 @@
-//! A checker by which a client says which events an operation must have caused.
+//! A checker for the events that a client expects an operation to emit.
 
 use std::collections::BTreeMap;
 
@@ -10,21 +10,23 @@ use steadfast_sim::trace::{EventKind, Record, RunEvent, TraceEvent};
 const PREFIX: &str = "expected: ";
 const SOME: &str = "some";
 
-/// The beginning of the note of an operation. Events are counted from there.
+/// Prefix of the note that marks the start of an operation. The note resets the event
+/// counts.
 pub(super) const OPERATION: &str = "operation ";
 
-/// Since this was last said of it, `event` was announced so often: the name of a kind of event,
-/// `reported ERROR`, `dropped ERROR` or `settled HOW`. The beginning of an error will do.
+/// Expects that `event` was emitted `count` times since the previous expectation for it.
+/// `event` is the name of an event kind, `reported ERROR`, `dropped ERROR` or
+/// `settled HOW`. `ERROR` is matched as a prefix.
 pub(super) fn expect_announced(world: &World, count: usize, event: &str) {
     world.note(format!("{PREFIX}{count} {event}"));
 }
 
-/// As [`expect_announced`], for once or more.
+/// Like [`expect_announced`], but expects at least one event.
 pub(super) fn expect_some(world: &World, event: &str) {
     world.note(format!("{PREFIX}{SOME} {event}"));
 }
 
-/// As [`expect_announced`], for several kinds of one domain.
+/// Like [`expect_announced`], but for several event kinds of one domain.
 pub(super) fn expect_counts(world: &World, domain: &str, counts: &[(&str, usize)]) {
     for (kind, count) in counts {
         expect_announced(world, *count, &format!("{domain}.{kind}"));

@@ -1,4 +1,4 @@
-//! Every way in which a failure can end.
+//! All the ways in which a failure can be settled or dropped.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
     builder("failure_model", story, WORKLOAD, |world, context| {
         Box::pin(run(world, context))
     })
-    // Failures are dropped on purpose here.
+    // This scenario drops failures deliberately.
     .checkers(|| standard_except(&[Books::new().name()]))
     .build()
 }

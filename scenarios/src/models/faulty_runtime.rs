@@ -1,4 +1,5 @@
-//! A runtime over that of a simulated node, whose network and disk fail when they are told to.
+//! A wrapper around a simulated node's runtime that injects network and disk faults on
+//! demand.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,24 +14,25 @@ use steadfast::runtime::{
     TaskHandle, Timestamp,
 };
 
-/// How far the ports of a duplicate are from those of the node whose id it has.
+/// Port offset of a duplicate node relative to the node whose ID it shares.
 const DUPLICATE_PORTS: u16 = 10_000;
 
 #[derive(Default)]
 pub(super) struct Faults {
-    /// Messages to these nodes are lost.
+    /// Messages to these nodes are dropped.
     pub(super) cut: BTreeSet<NodeId>,
-    /// The result of every send.
+    /// If set, the error that every send returns.
     pub(super) refusal: Option<SendError>,
     pub(super) payload_len_max: Option<usize>,
-    /// It is a second node with its id.
+    /// Whether this is a second node with the same ID.
     pub(super) is_duplicate: bool,
-    /// Its messages also go to the duplicates of their receivers.
+    /// Whether messages are also sent to the duplicates of their recipients.
     pub(super) reaches_duplicates: bool,
-    /// With a list, new inboxes receive nothing, and the list gets what closes them.
+    /// If set, new inboxes receive nothing, and their senders are collected here so that
+    /// they can be closed.
     pub(super) inboxes: Option<Vec<InboxSender>>,
     pub(super) disk_stalled_until: Timestamp,
-    /// How many messages it has tried to send to each node.
+    /// Number of send attempts per destination.
     pub(super) sent: BTreeMap<NodeId, usize>,
 }
 

@@ -1,4 +1,4 @@
-//! A store in memory that fails when it is told to.
+//! An in-memory store that injects faults on demand.
 
 use std::pin::pin;
 
@@ -18,32 +18,32 @@ use steadfast_sim::World;
 use super::fixture::{Checked, expect_matches, ms};
 use crate::draw::Draw;
 
-/// More requests than this during one outage mean that somebody retries without a pause.
+/// Limit on requests during one outage. Reaching it indicates a retry loop without backoff.
 const REFUSED_MAX: u32 = 100;
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Fault {
-    /// Requests are refused for a while.
+    /// Requests are rejected for a short time.
     Outage,
-    /// A transaction is applied, and its answer is lost.
+    /// A transaction is applied, but its response is lost.
     LostAnswer,
     /// A transaction times out, and is applied much later.
     LateRequest,
-    /// A transaction is refused as by a full etcd.
+    /// A transaction fails as it would on an etcd cluster that is over its quota.
     Full { is_applied: bool },
-    /// A transaction takes so long to arrive.
+    /// A transaction is delayed by this duration.
     Slow(Duration),
 }
 
 #[derive(Debug, Default)]
 struct State {
-    /// The next fault, and how many requests pass before it.
+    /// The next fault, and the number of requests that succeed before it.
     next: Option<(Fault, u64)>,
-    /// The fault of every request.
+    /// A fault that applies to every request.
     always: Option<Fault>,
-    /// How often all open watches were broken.
+    /// Number of times that all open watches were broken.
     breaks: u64,
-    /// Who has waited for a watch since then.
+    /// Wakers of the tasks that have polled a watch since the last break.
     watchers: Vec<Waker>,
     down_until: Duration,
     refused: u32,
@@ -53,7 +53,7 @@ struct State {
 #[derive(Debug)]
 pub(super) struct FaultyStore {
     world: World,
-    /// The store behind it, which never fails.
+    /// The underlying store, which never fails.
     pub(super) inner: Store,
     state: Arc<Mutex<State>>,
 }
@@ -72,7 +72,7 @@ impl FaultyStore {
     /// Starts a store, and a coordinator over it.
     pub(super) async fn start(world: &World, node: &Node) -> Checked<(Arc<Self>, Coordinator)> {
         let this = Self::new(world, node)?;
-        // Few enough that a request which is never given back is noticed.
+        // Low enough to detect a leaked request slot.
         let options = CoordinatorOptions::default().requests_max(12);
         let coordinator =
             Coordinator::start(node, "coordination", Store::new(this.clone()), options);
@@ -83,7 +83,7 @@ impl FaultyStore {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets one of the next requests fail, most times.
+    /// Schedules a random fault for one of the next requests, with probability 0.7.
     pub(super) fn disturb(&self, draw: &mut Draw) {
         let fault = draw.one_of(&[Fault::Outage, Fault::LostAnswer, Fault::LateRequest]);
         self.state().next = draw
@@ -95,12 +95,13 @@ impl FaultyStore {
         self.state().next = Some((fault, 0));
     }
 
-    /// Lets all requests fail until it is healed. In such an outage, renewals fail too.
+    /// Applies a fault to all requests until the store is healed. Such an outage also
+    /// affects lease renewals.
     pub(super) fn fail_always(&self, fault: Fault) {
         self.state().always = Some(fault);
     }
 
-    /// The open watches end with an error.
+    /// Fails all open watches.
     pub(super) fn break_watches(&self) {
         let mut state = self.state();
         state.breaks += 1;
@@ -117,16 +118,16 @@ impl FaultyStore {
         )
     }
 
-    /// Applies the transactions that were held back.
+    /// Applies the delayed transactions.
     pub(super) async fn deliver_late(&self) {
         let late = std::mem::take(&mut self.state().late);
         for transaction in late {
-            // Nobody waits for the answer any more.
+            // The caller has stopped waiting for the response.
             drop(self.inner.transact(transaction).await);
         }
     }
 
-    /// What becomes of the next request.
+    /// Returns the fault for the next request, or an error during an outage.
     fn admit(&self) -> Result<Option<Fault>, Unavailable> {
         let mut state = self.state();
         let fault = state

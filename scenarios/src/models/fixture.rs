@@ -1,4 +1,4 @@
-//! What model-based scenarios share: their plans, their client and their assertions.
+//! The plans, client process and assertions shared by the model-based scenarios.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -16,21 +16,22 @@ use crate::panics;
 
 pub(super) type Checked<T = ()> = Result<T, TestError>;
 
-/// A time limit that no call comes near.
+/// A timeout that no call is expected to reach.
 pub(super) const LONG: Duration = Duration::from_secs(600);
 
 pub(super) const fn ms(milliseconds: u64) -> Duration {
     Duration::from_millis(milliseconds)
 }
 
-/// What plans are drawn from. Only the order of their operations counts, not the times.
+/// The parameters from which plans are generated. Only the order of operations matters, not
+/// their times.
 pub(super) struct Workload {
     pub(super) nodes: u32,
     pub(super) operations: u64,
     pub(super) actions: &'static [&'static str],
 }
 
-/// A scenario whose client is a process on the first node.
+/// Returns a builder for a scenario whose client is a process on the first node.
 pub(super) fn builder(
     name: &'static str,
     story: &'static str,
@@ -59,7 +60,8 @@ pub(super) fn builder(
             let outside = world.clone();
             let process = node.start(ProcessSpec::new("client"), |context| async move {
                 if let Err(error) = client(world.clone(), context).await {
-                    // What stands before its colon is the invariant, by which failures are grouped.
+                    // The text before the error's first colon is the invariant, by which
+                    // failures are grouped.
                     world.note(format!("{}{error}", Claims::PREFIX));
                 }
             })?;
@@ -73,8 +75,8 @@ pub(super) fn builder(
         })
 }
 
-/// The operations of the plan, each with a random stream for its arguments. Each is noted in the
-/// trace when it is taken.
+/// Returns the operations of the plan, each with a random generator for its arguments. Each
+/// operation is recorded in the trace when the iterator yields it.
 pub(super) fn operations(world: &World) -> impl Iterator<Item = (&str, Draw)> + Send {
     world.plan().operations.iter().map(|operation| {
         world.note(format!(
@@ -85,7 +87,7 @@ pub(super) fn operations(world: &World) -> impl Iterator<Item = (&str, Draw)> + 
     })
 }
 
-/// The standard checkers without those of these names.
+/// Returns the standard checkers, except those named in `names`.
 pub(super) fn standard_except(names: &[&str]) -> Vec<Box<dyn Checker>> {
     let mut checkers = standard();
     let orphans = HostOrphans::default();
@@ -102,18 +104,18 @@ pub(super) fn node(world: &World, id: NodeId) -> Checked<Node> {
     Ok(world.node(id).ok_or(format!("{id} is down"))?.erased())
 }
 
-/// A child that does nothing.
+/// Returns a child that does nothing.
 pub(super) fn idle(id: &str) -> ChildSpec {
     ChildSpec::worker(id, |_| std::future::pending::<()>())
 }
 
-/// Starts a supervisor that restarts one child as often as it fails.
+/// Starts a supervisor that restarts `child` whenever it fails.
 pub(super) async fn supervise(node: &Node, child: ChildSpec) -> Checked<SupervisorRef> {
     let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(1_000, ms(1_000));
     Ok(Supervisor::start(node, "top", spec.child(child)).await?)
 }
 
-/// Kills a child and waits for its end.
+/// Kills a child and waits for it to exit.
 pub(super) async fn kill(node: &Node, supervisor: &SupervisorRef, child: &str) -> Checked {
     let process = supervisor.which_child(child).await?.process;
     let process = process.ok_or(format!("{child} does not run"))?;
@@ -122,7 +124,8 @@ pub(super) async fn kill(node: &Node, supervisor: &SupervisorRef, child: &str) -
     Ok(())
 }
 
-/// The result of a call that must end within a time. A lost wake-up makes it late.
+/// Returns the result of a call that must complete within `limit`. A lost wake-up makes the
+/// call miss the deadline.
 pub(super) async fn promptly<T>(
     world: &World,
     what: &str,
@@ -148,7 +151,7 @@ pub(super) fn expect_eq<T: PartialEq + Debug>(what: &str, found: T, expected: T)
     }
 }
 
-/// As [`expect_eq`], with a pattern.
+/// Like [`expect_eq`], but matches a pattern.
 macro_rules! expect_matches {
     ($what:expr, $found:expr, $($pattern:tt)+) => {{
         let found = $found;

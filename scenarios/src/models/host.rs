@@ -1,4 +1,4 @@
-//! Nodes that a client starts, cuts off and stops by itself.
+//! Nodes that the client itself starts, partitions and stops.
 
 use std::ops::Deref;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -16,7 +16,7 @@ use super::fixture::{Checked, LONG, expect_eq, node, supervise};
 
 pub(super) const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
-/// Incarnations of hosts are above this one.
+/// Host incarnation numbers start above this value.
 const INCARNATION_BASE: u32 = 100;
 
 /// The hosts of a run.
@@ -31,7 +31,7 @@ fn with_hosts<T>(world: &World, change: impl FnOnce(&mut Hosts) -> T) -> T {
     change(&mut hosts.lock().unwrap_or_else(PoisonError::into_inner))
 }
 
-/// One more incarnation of a simulated node, with its network and disk.
+/// An additional incarnation of a simulated node, sharing its network and disk.
 #[derive(Clone)]
 pub(super) struct Host {
     pub(super) id: NodeId,
@@ -40,7 +40,7 @@ pub(super) struct Host {
 }
 
 impl Host {
-    /// Its incarnation is above all earlier ones.
+    /// Creates a host whose incarnation number is higher than all earlier ones.
     pub(super) fn new(world: &World, id: NodeId) -> Checked<Self> {
         let inner = node(world, id)?.runtime().clone();
         with_hosts(world, |hosts| {
@@ -52,7 +52,7 @@ impl Host {
         })
     }
 
-    /// Stops every host of the run, the last first.
+    /// Stops all hosts of the run in reverse start order.
     pub(super) async fn stop_all(world: &World) -> Checked {
         while let Some(node) = with_hosts(world, |hosts| hosts.running.pop()) {
             expect_eq("a node stops in time", node.stop(LONG).await, true)?;
@@ -64,20 +64,20 @@ impl Host {
         self.runtime.faults()
     }
 
-    /// All messages between the two are lost from now on.
+    /// Drops all further messages between the two hosts.
     pub(super) fn cut(&self, other: &Self) {
         self.faults().cut.insert(other.id);
         other.faults().cut.insert(self.id);
     }
 
-    /// Its own messages arrive again.
+    /// Restores delivery of this host's outgoing messages.
     pub(super) fn heal(&self) {
         let mut faults = self.faults();
         faults.cut.clear();
         faults.refusal = None;
     }
 
-    /// Closes the inboxes in [`Faults::inboxes`]. Later ones work.
+    /// Closes the inboxes in [`Faults::inboxes`]. Inboxes bound later work normally.
     pub(super) fn close_inboxes(&self) {
         let inboxes = self.faults().inboxes.take();
         inboxes
@@ -86,12 +86,12 @@ impl Host {
             .for_each(|inbox| inbox.close());
     }
 
-    /// How many messages it has sent to a node since this was last asked.
+    /// Returns and resets the number of messages sent to a node.
     pub(super) fn take_sent(&self, to: NodeId) -> usize {
         self.faults().sent.remove(&to).unwrap_or(0)
     }
 
-    /// Runs a child under a supervisor. `handle` is how the child is used.
+    /// Runs a child under a supervisor. `handle` is the child's client handle.
     pub(super) async fn supervise<T>(self, child: ChildSpec, handle: T) -> Checked<Service<T>> {
         let top = supervise(&self.node, child).await?;
         Ok(Service {
@@ -118,8 +118,8 @@ impl<T> Deref for Service<T> {
     }
 }
 
-/// The checker of orphans knows one incarnation of a node at a time. This one shows it the
-/// processes of hosts as processes of their simulated node, under other numbers.
+/// Adapts the orphan checker, which tracks one incarnation per node at a time, by
+/// renumbering the processes of hosts as processes of the underlying simulated node.
 #[derive(Default)]
 pub(super) struct HostOrphans(Orphans);
 

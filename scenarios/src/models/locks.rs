@@ -1,5 +1,5 @@
-//! Locks, semaphores and elections against a queue, over a store that loses answers and applies
-//! requests late.
+//! Checks locks, semaphores and elections against a FIFO queue model, over a store that
+//! loses responses and applies requests late.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +24,7 @@ const CLIENTS: usize = 4;
 /// A writer takes all permits, a reader one.
 const CAPACITY: u64 = CLIENTS as u64;
 const TTL: Duration = Duration::from_secs(3);
-/// By then everything has happened that an operation causes, retries included.
+/// Time within which all effects of an operation are complete, including retries.
 const SETTLED: Duration = ms(500);
 
 const WORKLOAD: Workload = Workload {
@@ -64,7 +64,7 @@ enum Recipe {
 }
 
 impl Recipe {
-    /// Without a time limit, it is only tried.
+    /// Acquires the recipe. If `within` is `None`, only tries to acquire it.
     async fn acquire(
         self,
         session: Session,
@@ -132,7 +132,7 @@ impl Guard {
         }
     }
 
-    /// After its end, a guard can do nothing.
+    /// Checks that all operations on a released or lost guard fail.
     async fn expect_ended(&self) -> Checked {
         expect_eq("an ended guard is held", self.is_held(), false)?;
         if let Self::Leader(leadership) = self {
@@ -153,7 +153,7 @@ impl Guard {
 struct Entry {
     client: usize,
     permits: u64,
-    /// What it says as a leader.
+    /// The value that it proclaims as leader.
     value: Value,
     is_asked_to_release: bool,
     request: Polled<'static, Checked<Guard>>,
@@ -165,7 +165,7 @@ struct Model {
     recipe: Recipe,
     store: Arc<FaultyStore>,
     coordinator: Coordinator,
-    /// Those of the clients, and one that only looks on.
+    /// One session per client, plus one for the observer.
     sessions: Vec<Session>,
     queue: Vec<Entry>,
     observer: LeaderObserver,
@@ -212,7 +212,7 @@ impl Model {
             Recipe::Semaphore => draw.between(1, CAPACITY),
         };
         if is_queued {
-            // A session may have several permits, and a leader may campaign again.
+            // A session may hold several permits, and a leader may campaign again.
             let permits = match recipe {
                 Recipe::Election => return Ok(()),
                 Recipe::Semaphore => draw.one_of(&[0, CAPACITY + 1]),
@@ -287,7 +287,7 @@ impl Model {
         )
     }
 
-    /// A writer becomes a reader, or a leader proclaims a value.
+    /// Downgrades a writer to a reader, or makes a leader proclaim a value.
     async fn change(&mut self, draw: &mut Draw) -> Checked {
         let Some(first) = self.queue.first_mut() else {
             return Ok(());
@@ -314,7 +314,7 @@ impl Model {
         Ok(())
     }
 
-    /// Another session takes the leadership over.
+    /// Resumes the leadership under another session.
     async fn resume(&mut self, client: usize, draw: &mut Draw) -> Checked {
         let Some(first) = self.queue.first_mut() else {
             return Ok(());
@@ -349,7 +349,7 @@ impl Model {
         Ok(())
     }
 
-    /// Asks the holders of a lock to release it, or looks who leads.
+    /// Requests revocation from the holders of a lock, or observes the leader.
     async fn inspect(&mut self, draw: &mut Draw) -> Checked {
         let session = &self.sessions[CLIENTS];
         let asked = match self.recipe {

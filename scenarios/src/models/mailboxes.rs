@@ -1,4 +1,5 @@
-//! A mailbox against a queue: who waits, who is woken, and what becomes of each message.
+//! Checks a mailbox against a queue model: blocking, wake-ups and the outcome of each
+//! message.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
@@ -98,7 +99,8 @@ impl Model {
         Ok(())
     }
 
-    /// Receives; if nothing is there, `message` is sent meanwhile.
+    /// Receives a message. If the mailbox is empty, sends `message` while the receive is
+    /// pending.
     fn receive(&mut self, mailbox: &mut Mailbox<u64>, message: u64, waits: bool) -> Checked {
         let mut receiving = Polled::start(mailbox.receive());
         if self.messages.is_empty() && !self.closed {
@@ -171,7 +173,7 @@ async fn run(world: World, context: Context) -> Checked {
     model.received(None)
 }
 
-/// A call is answered, dropped, or answered too late.
+/// Checks a call whose reply is sent, dropped or late.
 async fn call(context: &Context, draw: &mut Draw) -> Checked {
     let (address, mut mailbox) = mailbox::<Reply<u64>>(1, FullPolicy::Wait);
     let mut call = Polled::start(address.call(context.runtime(), ms(10), |reply| reply));

@@ -1,4 +1,4 @@
-//! Members come and go, one at a time, and meet strangers and limits.
+//! Members join and leave one at a time, and encounter foreign clusters and limits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use super::polled::Polled;
 use crate::draw::Draw;
 
 pub(super) const DRIVER: &str = "membership";
-/// By then all members know of a change.
+/// Time within which a change reaches all members.
 pub(super) const SETTLED: Duration = Duration::from_secs(4);
 
 const WORKLOAD: Workload = Workload {
@@ -50,7 +50,8 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
     .build()
 }
 
-/// The checker of memberships knows one cluster for each node, and each operation has its own.
+/// Omits the membership checker, which assumes one cluster per node; here each operation
+/// creates its own.
 pub(super) fn checkers() -> Vec<Box<dyn Checker>> {
     standard_except(&[MembershipChecker::new().name()])
 }
@@ -93,7 +94,7 @@ impl<'a> Cluster<'a> {
         Ok(member)
     }
 
-    /// Stops all members, and waits until their messages are gone.
+    /// Stops all members and waits until none of their messages is in flight.
     pub(super) async fn stop(self) -> Checked {
         Host::stop_all(self.world).await?;
         self.world.sleep(ms(50)).await;
@@ -102,7 +103,7 @@ impl<'a> Cluster<'a> {
             .try_for_each(|it| expect_eq("messages to itself", it.take_sent(it.id), 0))
     }
 
-    /// Starts so many members; answers the first and the last.
+    /// Starts `count` members and returns the first and the last.
     pub(super) async fn form(&mut self, count: usize) -> Checked<(Member, Member)> {
         for id in &NODES[..count] {
             self.start(*id, self.config.clone()).await?;
@@ -111,7 +112,7 @@ impl<'a> Cluster<'a> {
         Ok((self.members[0].clone(), self.members[count - 1].clone()))
     }
 
-    /// After some time, the first so many nodes see each other and nobody else.
+    /// Waits for `after`, then checks that the first `count` nodes see exactly each other.
     pub(super) async fn expect_members(&self, count: usize, after: Duration) -> Checked {
         self.world.sleep(after).await;
         for member in &self.members[..count] {
@@ -130,7 +131,7 @@ impl<'a> Cluster<'a> {
         expect_announced(self.world, count, &format!("reported {error}"));
     }
 
-    /// A member goes and returns, twice. The others are told how it went.
+    /// Removes and rejoins a member twice, and checks the change that a peer receives.
     async fn go_and_return(&mut self, leaves: bool) -> Checked {
         let (first, last) = self.form(3).await?;
         let own = last.handle.own();
@@ -185,7 +186,7 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
-    /// A restart of the driver loses no member.
+    /// Checks that restarting the driver loses no member.
     async fn kill(&mut self) -> Checked {
         let (_, last) = self.form(3).await?;
         kill(&last.node, &last.top, DRIVER).await?;
@@ -208,7 +209,8 @@ impl<'a> Cluster<'a> {
         expect_eq("leaving unheard", left, Err(LeaveError::Unanswered))
     }
 
-    /// A node of another cluster is reported once, and again if it was a member in between.
+    /// Checks that a node of another cluster is reported once, and again if it was a member
+    /// in between.
     async fn stranger(&mut self) -> Checked {
         let (first, _) = self.form(1).await?;
         for is_foreign in [true, false, true] {
@@ -233,7 +235,7 @@ impl<'a> Cluster<'a> {
     async fn garbage(&mut self) -> Checked {
         let (first, last) = self.form(2).await?;
         for round in 1..=2 {
-            // Too short, with a wrong checksum, and of version 9.
+            // A truncated message, one with a bad checksum, and one of protocol version 9.
             for bytes in [vec![1; 5], vec![1; 40], vec![9; 40]] {
                 last.node
                     .runtime()
@@ -282,7 +284,8 @@ impl<'a> Cluster<'a> {
         )
     }
 
-    /// A node that is known only from others is refused too.
+    /// Checks that the member limit also applies to a node that is known only through
+    /// gossip.
     async fn full_by_gossip(&mut self) -> Checked {
         let first = self
             .start(NODES[0], self.config.clone().members_max(1))
@@ -304,7 +307,7 @@ impl<'a> Cluster<'a> {
         expect_eq("peers", first.handle.peers().len(), 1)
     }
 
-    /// A node whose seed never answers says so, once.
+    /// Checks that a node whose seed never responds reports this once.
     async fn alone(&mut self) -> Checked {
         let config = self.config.clone().seeds([NODES[1]]);
         let own = self.start(NODES[0], config).await?.handle.own();
@@ -313,7 +316,7 @@ impl<'a> Cluster<'a> {
         Ok(())
     }
 
-    /// A node that wants to send more than it may.
+    /// Checks that the send rate limit is enforced.
     async fn rate(&mut self) -> Checked {
         let per_second = 10;
         let config = self
@@ -335,7 +338,7 @@ impl<'a> Cluster<'a> {
         expect_matches!("withheld messages", member.handle.counts().over_ration, 1..)
     }
 
-    /// Each setting is accepted at its bound and refused one step beyond it.
+    /// Checks that each setting is accepted at its bound and rejected one step beyond it.
     fn config(&self) -> Checked {
         type Config = MembershipConfig;
         let node = node(self.world, NODES[0])?;

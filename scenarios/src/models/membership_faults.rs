@@ -1,4 +1,4 @@
-//! Members behind links that fail in one known way, and two nodes with one id.
+//! Membership under one specific link fault at a time, and with duplicate node IDs.
 
 use std::sync::Arc;
 
@@ -63,7 +63,8 @@ async fn run(world: World) -> Checked {
     Ok(())
 }
 
-/// Nodes without seeds meet at once, and then send little.
+/// Checks that an explicit join connects nodes without seeds immediately, and that
+/// steady-state traffic is low.
 async fn join(cluster: &mut Cluster<'_>) -> Checked {
     cluster.config.seeds.clear();
     let (first, _) = cluster.form(1).await?;
@@ -80,7 +81,7 @@ async fn join(cluster: &mut Cluster<'_>) -> Checked {
     first.take_sent(second.id);
     cluster.expect_members(2, ms(9_000)).await?;
     expect_counts(cluster.world, "failure", &[("incident", 0)]);
-    // Thirty probes, thirty answers, and one exchange of all members each way.
+    // Thirty probes, thirty acks, and one full member list exchange in each direction.
     expect_matches!(
         "messages in nine seconds",
         first.take_sent(second.id),
@@ -88,7 +89,8 @@ async fn join(cluster: &mut Cluster<'_>) -> Checked {
     )
 }
 
-/// A member that is cut off is suspected, given up and found again. A slow subscriber starts anew.
+/// Checks that a partitioned member is suspected, declared down and rediscovered, and that
+/// a slow subscriber is resynchronized.
 async fn partition(cluster: &mut Cluster<'_>) -> Checked {
     let (first, last) = cluster.form(2).await?;
     let (world, own) = (cluster.world, last.handle.own());
@@ -127,7 +129,8 @@ async fn partition(cluster: &mut Cluster<'_>) -> Checked {
     cluster.expect_members(2, ms(1_000)).await?;
     expect_counts(world, "member", &[("up", 4), ("suspected", 2), ("down", 2)]);
     expect_some(world, "membership.identity_renewed");
-    // A new driver goes on from the renewed identity, so nobody takes it for the dead one.
+    // A restarted driver keeps the renewed identity, so peers do not mistake it for the
+    // dead one.
     for member in [first, last] {
         kill(&member.node, &member.top, DRIVER).await?;
     }
@@ -136,7 +139,7 @@ async fn partition(cluster: &mut Cluster<'_>) -> Checked {
     Ok(())
 }
 
-/// A suspect that can be reached again stays a member.
+/// Checks that a suspect that becomes reachable again remains a member.
 async fn refute(cluster: &mut Cluster<'_>) -> Checked {
     let (first, last) = cluster.form(2).await?;
     let mut changes = first.handle.subscribe();
@@ -153,7 +156,7 @@ async fn refute(cluster: &mut Cluster<'_>) -> Checked {
     Ok(())
 }
 
-/// Two members without a link probe each other through the third.
+/// Checks that two members without a direct link probe each other through a third.
 async fn indirect(cluster: &mut Cluster<'_>) -> Checked {
     let (first, last) = cluster.form(3).await?;
     first.cut(&last);
@@ -162,7 +165,8 @@ async fn indirect(cluster: &mut Cluster<'_>) -> Checked {
     Ok(())
 }
 
-/// A missing member is looked for until it is forgotten; one that has left is not.
+/// Checks that a failed member is contacted until it is forgotten, and a member that left
+/// is not.
 async fn forget(cluster: &mut Cluster<'_>, leaves: bool) -> Checked {
     cluster.config = cluster
         .config
@@ -184,7 +188,8 @@ async fn forget(cluster: &mut Cluster<'_>, leaves: bool) -> Checked {
     Ok(())
 }
 
-/// Refused messages are reported once for each outage, also if the peer is heard meanwhile.
+/// Checks that send errors are reported once per outage, even if messages from the peer
+/// still arrive.
 async fn refuse(cluster: &mut Cluster<'_>) -> Checked {
     let (first, last) = cluster.form(2).await?;
     let peer = last.id;
@@ -210,7 +215,8 @@ async fn refuse(cluster: &mut Cluster<'_>) -> Checked {
     expect_eq("leaving without a link", left, Err(LeaveError::Unanswered))
 }
 
-/// A node gives way to a later one with its id, and returns by itself when that has left.
+/// Checks that a node yields to a newer node with the same ID, and rejoins automatically
+/// after that node leaves.
 async fn duplicate(cluster: &mut Cluster<'_>) -> Checked {
     let seeded = cluster.config.clone().leaves_at_shutdown(true);
     cluster.config.seeds.clear();
@@ -218,7 +224,7 @@ async fn duplicate(cluster: &mut Cluster<'_>) -> Checked {
     let earlier = cluster.start(NODES[1], cluster.config.clone()).await?;
     earlier.handle.join(first.id)?;
     cluster.expect_members(2, ms(50)).await?;
-    // It forgets the node that it joined through.
+    // The restart makes it forget the node through which it joined.
     kill(&earlier.node, &earlier.top, DRIVER).await?;
     first.faults().reaches_duplicates = true;
     for _ in 0..2 {
@@ -242,7 +248,7 @@ async fn duplicate(cluster: &mut Cluster<'_>) -> Checked {
     Ok(())
 }
 
-/// A node comes back under a lower incarnation. Both sides report it.
+/// Checks that both sides report a node that returns with a lower incarnation number.
 async fn step_back(cluster: &mut Cluster<'_>) -> Checked {
     let lower = Host::new(cluster.world, NODES[1])?;
     let (first, last) = cluster.form(2).await?;
@@ -268,7 +274,8 @@ async fn step_back(cluster: &mut Cluster<'_>) -> Checked {
     )
 }
 
-/// The driver fails on a network that is too narrow or closed, and works on the narrowest.
+/// Checks that the driver fails if the maximum payload is too small or its inbox closes,
+/// and works at the minimum payload size.
 async fn bad_network(cluster: &mut Cluster<'_>) -> Checked {
     cluster.form(1).await?;
     let host = Host::new(cluster.world, NODES[1])?;
@@ -283,14 +290,14 @@ async fn bad_network(cluster: &mut Cluster<'_>) -> Checked {
     expect_eq("starts", member.top.which_child(DRIVER).await?.starts, 2)
 }
 
-/// While nobody answers a node that leaves, its driver is killed, or the link returns.
+/// Interrupts an unacknowledged leave by killing the driver or by restoring the link.
 async fn interrupt_leave(cluster: &mut Cluster<'_>, draw: &mut Draw) -> Checked {
     let (first, last) = cluster.form(2).await?;
     let mut changes = last.handle.subscribe();
     changes.next().await;
     let mut next = Polled::start(changes.next());
     last.faults().cut.insert(first.id);
-    // The later of the two counts.
+    // The later of the join and the leave takes effect.
     last.handle.join(first.id)?;
     let mut leaving = Polled::start(last.handle.leave(LONG));
     cluster.world.sleep(ms(150)).await;

@@ -1,8 +1,8 @@
 //! Model-based scenarios: one client performs random operations, one at a time, and compares
 //! each result and its timing with a model.
 //!
-//! Under random faults nearly every error and delay is allowed. Here a fault is an operation, so
-//! that exactly one result is right. A run takes a few milliseconds.
+//! Under random faults, almost any error or delay is valid. Here each fault is an
+//! operation, so exactly one result is correct. A run takes a few milliseconds.
 
 mod adapter;
 mod barriers;

@@ -1,4 +1,4 @@
-//! A call that is under way while its client does something else.
+//! A call that stays in flight while the client does other work.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,8 +16,8 @@ impl Wake for Woken {
     }
 }
 
-/// A future that goes on only if the waker of its last poll was woken, so that a lost wake-up
-/// shows as a call that does not end.
+/// A future that is polled again only if the waker of its last poll was woken, so that a
+/// lost wake-up appears as a call that never completes.
 pub(super) struct Polled<'a, T> {
     future: Option<BoxFuture<'a, T>>,
     output: Option<T>,
@@ -37,7 +37,7 @@ impl<'a, T> Polled<'a, T> {
         this
     }
 
-    /// The output, once, if the future has come to its end.
+    /// Takes the output if the future has completed.
     pub(super) fn output(&mut self) -> Option<T> {
         while self.woken.0.load(Ordering::Relaxed) {
             self.poll();

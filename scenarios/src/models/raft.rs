@@ -1,4 +1,5 @@
-//! An operator's work on a healthy replicated store: each step succeeds, soon, and loses nothing.
+//! Operator tasks on a healthy Raft store. Each step must succeed promptly and lose no
+//! data.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ use crate::draw::Draw;
 
 pub(super) const STORE: &str = "store";
 pub(super) const KEY: &str = "key";
-/// Less than an election takes.
+/// Shorter than an election.
 pub(super) const SOON: Duration = ms(150);
 /// Enough for several elections.
 pub(super) const LIMIT: Duration = Duration::from_secs(5);
@@ -50,7 +51,8 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
     .build()
 }
 
-/// The checkers of Raft know one cluster a run, and disks that only crashes wipe.
+/// Omits the Raft checkers, which assume one cluster per run and that only crashes wipe
+/// disks.
 pub(super) fn checkers() -> Vec<Box<dyn Checker>> {
     standard_except(&[RaftLogs::new().name(), RaftTerms::new().name()])
 }
@@ -115,7 +117,7 @@ impl<'a> Model<'a> {
         Ok(model)
     }
 
-    /// After they have converged, all members read the last write.
+    /// Waits for convergence, then checks that every member reads the last write.
     pub(super) async fn converge_and_read(&mut self) -> Checked {
         self.converge().await?;
         for member in &self.members {
@@ -125,7 +127,8 @@ impl<'a> Model<'a> {
         Ok(())
     }
 
-    /// Waits until all vote, follow one leader and have applied the same.
+    /// Waits until all members are voters, follow the same leader and have applied the same
+    /// entries.
     pub(super) async fn converge(&mut self) -> Checked {
         let deadline = self.world.time() + LIMIT;
         loop {
@@ -157,7 +160,8 @@ impl<'a> Model<'a> {
         expect_eq("the revision of a write", revision, self.revision)
     }
 
-    /// Writes cause no election, and old entries and snapshots leave the disk.
+    /// Checks that writes cause no election, and that old entries and snapshots are deleted
+    /// from disk.
     async fn write_much(&mut self, by: &Member) -> Checked {
         let term = by.status()?.term;
         for _ in 0..40 {
@@ -217,7 +221,8 @@ impl<'a> Model<'a> {
         Ok(())
     }
 
-    /// The others go on without a member, which then catches up.
+    /// Checks that the cluster stays available without a member, and that the member then
+    /// catches up.
     async fn stop(&mut self, member: &Member, other: &Member, writes: u32) -> Checked {
         let before = member.status()?;
         member.top.terminate_child(STORE).await?;
@@ -240,8 +245,8 @@ impl<'a> Model<'a> {
         } = other.status()?;
         member.top.restart_child(STORE).await?;
         self.converge().await?;
-        // It hears nothing while the leader waits for a part of a snapshot that was lost, and may
-        // start an election.
+        // The member receives nothing while the leader waits on a lost snapshot chunk, and
+        // may start an election.
         if purged_index >= before.last_index {
             return Ok(());
         }
@@ -252,7 +257,8 @@ impl<'a> Model<'a> {
         )
     }
 
-    /// The third member leaves the voters, learns, is removed, and is added again.
+    /// Removes the third member from the voters, adds it as a learner, and promotes it
+    /// again.
     async fn change_voters(&self, leader: &Member) -> Checked {
         let (pair, third) = (
             BTreeSet::from([leader.id, self.members[1].id]),
@@ -270,7 +276,8 @@ impl<'a> Model<'a> {
         Ok(leader.handle.change_voters(NODES, LIMIT).await?)
     }
 
-    /// A backup makes another cluster, whose revisions are above all of this one.
+    /// Checks that restoring a backup creates a new cluster whose revisions are above all
+    /// of the original's.
     async fn restore(&self, member: &Member, draw: &mut Draw) -> Checked {
         let mut bytes = member.handle.backup(LIMIT).await?.to_bytes();
         let backup = Backup::from_bytes(&bytes)?;
@@ -322,7 +329,8 @@ impl<'a> Model<'a> {
                     other.handle.remove_node(member.id, LIMIT).await?;
                     self.world.sleep(ms(1_000)).await;
                     self.write(&member, 1, LIMIT).await?;
-                    // It hears of no election, and must find a new leader by asking.
+                    // The removed node is not notified of elections and must query for the
+                    // new leader.
                     let third = self.members[(place + 2) % 3].clone();
                     let (from, to) = match other.status()?.leader == Some(other.id) {
                         true => (&other, &third),
@@ -338,7 +346,7 @@ impl<'a> Model<'a> {
                     )?;
                 }
                 member.stop_and_wipe(STORE).await?;
-                // Its handles keep its port.
+                // Drop its handles, which keep its port bound.
                 let id = self.members.remove(place).id;
                 drop((leader, member));
                 self.members

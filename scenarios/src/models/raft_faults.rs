@@ -1,4 +1,5 @@
-//! A replicated store under one known fault: who still answers, how soon, and with which error.
+//! A Raft store under one specific fault: which nodes respond, how quickly, and with which
+//! error.
 
 use std::sync::Arc;
 
@@ -19,7 +20,7 @@ use super::raft::{KEY, LIMIT, Member, Model, SOON, STORE, checkers};
 use crate::draw::Draw;
 
 const IN_FLIGHT_MAX: usize = 8;
-/// A node that is no member at first.
+/// A node that is not an initial member.
 const FOURTH: NodeId = NodeId(4);
 
 const WORKLOAD: Workload = Workload {
@@ -55,7 +56,7 @@ async fn run(world: World) -> Checked {
     let model =
         &mut Model::start(&world, RaftOptions::new(NODES).in_flight_max(IN_FLIGHT_MAX)).await?;
     for member in model.members.clone() {
-        // Opens its session, so that its next request is the write itself.
+        // Opens the member's client session, so that its next request is the write itself.
         model.write(&member, 1, SOON).await?;
     }
     for kind in ["opened", "voted", "led", "stored", "applied"] {
@@ -84,7 +85,8 @@ async fn run(world: World) -> Checked {
     model.converge_and_read().await
 }
 
-/// The leader hears nobody. The others elect a new one, also if they still hear the old one.
+/// Drops all messages to the leader. Checks that the followers elect a new leader, even if
+/// they still receive messages from the old one.
 async fn lose_leader(
     model: &mut Model<'_>,
     [leader, second, third]: &[Member; 3],
@@ -117,7 +119,8 @@ async fn lose_leader(
     Ok(())
 }
 
-/// A follower without a leader causes no election, neither then nor at its return.
+/// Checks that a follower partitioned from the leader causes no election, either during the
+/// partition or when it heals.
 async fn cut_follower(
     model: &mut Model<'_>,
     [leader, second, third]: &[Member; 3],
@@ -125,7 +128,7 @@ async fn cut_follower(
 ) -> Checked {
     let term = leader.status()?.term;
     third.cut(leader);
-    // One that is refused five times does start an election.
+    // Keep it short: after five rejected pre-votes a node does start an election.
     let is_alone = draw.chance(0.5);
     if is_alone {
         third.cut(second);
@@ -153,7 +156,8 @@ async fn cut_follower(
     expect_eq("the term", third.status()?.term, term)
 }
 
-/// A write that was never sent is known not to have happened. Each outage is reported once.
+/// Checks that a write that was never sent fails definitely, and that each outage is
+/// reported.
 async fn refuse(model: &mut Model<'_>, [leader, second, _]: &[Member; 3]) -> Checked {
     second.faults().refusal = Some(SendError::QueueFull { peer: leader.id });
     let unsent = second.handle.store().within(ms(120)).put(KEY, "").await;
@@ -182,7 +186,8 @@ async fn refuse(model: &mut Model<'_>, [leader, second, _]: &[Member; 3]) -> Che
     Ok(())
 }
 
-/// A follower whose disk stalls reads as soon as it has caught up, or else through the leader.
+/// Checks that a follower with a stalled disk serves a read as soon as it catches up, or
+/// else through the leader.
 async fn stall(
     model: &mut Model<'_>,
     [leader, second, _]: &[Member; 3],
@@ -201,7 +206,8 @@ async fn stall(
     expect_eq("a read on a stalled disk", read, Some(model.revision))
 }
 
-/// More than fits into one message is replicated in parts, and read from the own copy.
+/// Checks that data larger than one message is replicated in chunks and read from the local
+/// replica.
 async fn large(model: &mut Model<'_>, [leader, second, third]: &[Member; 3]) -> Checked {
     leader.faults().payload_len_max = Some(300_000);
     third.top.terminate_child(STORE).await?;
@@ -226,7 +232,7 @@ async fn large(model: &mut Model<'_>, [leader, second, third]: &[Member; 3]) -> 
     Ok(())
 }
 
-/// A member stops while as many requests wait as it takes.
+/// Stops a member that has the maximum number of requests in flight.
 async fn stop(world: &World, [leader, second, third]: &[Member; 3]) -> Checked {
     let store = third.handle.store();
     let mut watch = store.watch(KeyRange::key(KEY)).await?;
@@ -253,7 +259,7 @@ async fn stop(world: &World, [leader, second, third]: &[Member; 3]) -> Checked {
     Ok(third.top.restart_child(STORE).await.map(drop)?)
 }
 
-/// A lease has its full time from its last renewal, and from a change of leader.
+/// Checks that a lease gets its full TTL after a renewal and after a leader change.
 async fn lease(
     model: &mut Model<'_>,
     [leader, second, third]: &[Member; 3],
@@ -295,7 +301,8 @@ async fn lease(
     model.write(third, 1, SOON).await
 }
 
-/// A transfer to a silent member holds writes and other transfers back until its time is up.
+/// Checks that a leadership transfer to an unreachable member blocks writes and other
+/// transfers until it times out.
 async fn transfer(world: &World, [leader, second, third]: &[Member; 3]) -> Checked {
     third.cut(leader);
     third.cut(second);
@@ -329,7 +336,8 @@ async fn transfer(world: &World, [leader, second, third]: &[Member; 3]) -> Check
     Ok(raft.transfer_lead(second.id, limit).await?)
 }
 
-/// A fourth node joins through a follower, does not vote, and is told when it is removed.
+/// Checks that a fourth node joins through a follower as a learner, and is notified when it
+/// is removed.
 async fn learner(model: &mut Model<'_>, [leader, second, _]: &[Member; 3]) -> Checked {
     let world = model.world;
     let fourth = Member::start(world, FOURTH, RaftOptions::join([second.id])).await?;
@@ -355,7 +363,7 @@ async fn learner(model: &mut Model<'_>, [leader, second, _]: &[Member; 3]) -> Ch
     )
 }
 
-/// A node that cannot join says why, once.
+/// Checks that a node that cannot join reports the reason once.
 async fn no_leader(world: &World, [leader, second, third]: &[Member; 3]) -> Checked {
     for member in [leader, third] {
         member.top.terminate_child(STORE).await?;
@@ -371,7 +379,8 @@ async fn no_leader(world: &World, [leader, second, third]: &[Member; 3]) -> Chec
     Ok(())
 }
 
-/// A member of another cluster takes no data, and both sides report it once.
+/// Checks that a member of another cluster accepts no data, and that both sides report the
+/// mismatch once.
 async fn foreign(world: &World, [leader, ..]: &[Member; 3]) -> Checked {
     let options = RaftOptions::join([FOURTH]);
     RaftStore::bootstrap(Host::new(world, FOURTH)?.node.runtime(), &options).await?;
@@ -390,7 +399,8 @@ async fn foreign(world: &World, [leader, ..]: &[Member; 3]) -> Checked {
     Ok(leader.handle.remove_learner(FOURTH, LIMIT).await?)
 }
 
-/// Writes that come together share entries, as far as they fit. An abandoned one is left out.
+/// Checks that concurrent writes are batched into log entries up to the size limit, and
+/// that a cancelled write is skipped.
 async fn batch(model: &mut Model<'_>, leader: &Member) -> Checked {
     let (store, before) = (leader.handle.store(), leader.status()?.last_index);
     drop(Polled::start(store.put(KEY, "abandoned")));

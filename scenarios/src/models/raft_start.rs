@@ -1,4 +1,5 @@
-//! The first start of a replicated store: who founds it, and what operators are told.
+//! Bootstrap of a Raft store: when it happens, and which problems are reported to
+//! operators.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,7 +55,8 @@ fn expect_unfounded(raft: &RaftStore) -> Checked {
     )
 }
 
-/// Options that cannot work are refused by name, and huge ones are not.
+/// Checks that invalid options are rejected with the option's name, and that very large
+/// values are accepted.
 async fn options(world: &World) -> Checked {
     let node = node(world, NODES[0])?;
     for name in ["port", "files", "heartbeat", "election", "in_flight_max"] {

@@ -1,4 +1,5 @@
-//! A registry against a map while it moves between all backends, with a replica on a second node.
+//! Checks a registry against a map model while it switches between all backends, with a
+//! replica on a second node.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -71,8 +72,8 @@ pub(super) fn member(node: &Node) -> Member {
     }
 }
 
-/// A replicated backend that counts the starts of its driver. Its periodic repair is too rare to
-/// hide a change that was not sent.
+/// Returns a replicated backend that counts the starts of its driver. Its periodic repair
+/// is too infrequent to mask a change that was not sent.
 fn replicated(feed: &ManualFeed, starts: &Arc<AtomicUsize>) -> Checked<BackendSpec> {
     let mut config = ReplicatedConfig::default()
         .sync_timing(ms(2_000), ms(500))
@@ -101,7 +102,7 @@ struct Model {
     context: Context,
     registry: Registry,
     replica: Registry,
-    /// What each of the two knows of the other.
+    /// The membership feeds of the registry and of the replica.
     feeds: [ManualFeed; 2],
     is_connected: bool,
     holders: [ProcessId; 3],
@@ -109,7 +110,7 @@ struct Model {
 }
 
 impl Model {
-    /// A random query, and what it finds.
+    /// Returns a random query and its expected result.
     fn query(&self, scope: &str, draw: &mut Draw) -> (Query, Vec<Row>) {
         let (prefix, tier, holder) = (
             draw.between(1, 9).to_string(),
@@ -298,7 +299,7 @@ impl Model {
         Ok(())
     }
 
-    /// The lock of a key goes to the first who still waits.
+    /// Checks that the lock on a key is granted to the first remaining waiter.
     async fn lock(&self) -> Checked {
         let lock = || self.registry.lock(NAMES, "locked", LONG);
         let held = lock().await?;
@@ -464,7 +465,7 @@ async fn run(world: World, context: Context) -> Checked {
     for (action, mut draw) in operations(&world) {
         promptly(&world, action, ms(1_000), model.perform(action, &mut draw)).await??;
         model.compare(&model.registry, &mut draw)?;
-        // A snapshot may be one that was made a moment ago; the repair brings the rest.
+        // A snapshot may be slightly stale; the periodic repair delivers the rest.
         world
             .sleep(ms(if matches!(action, "connect" | "switch") {
                 6_000

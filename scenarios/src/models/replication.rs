@@ -1,4 +1,4 @@
-//! Three replicated registries behind links that fail in one known way.
+//! Three replicated registries under one specific link fault at a time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,9 +24,9 @@ use super::registry::{member, rows};
 use crate::draw::Draw;
 
 const NAMES: &str = "names";
-/// By then a change has arrived that is sent at once.
+/// Time within which a pushed change arrives.
 const PUSHED: Duration = ms(100);
-/// By then the periodic comparison has brought what was lost.
+/// Time within which anti-entropy repairs a lost change.
 const REPAIRED: Duration = ms(6_000);
 const LAG_MAX: Duration = ms(2_000);
 
@@ -51,7 +51,7 @@ struct Model<'a> {
     world: &'a World,
     replicas: [Service<Registry>; 3],
     feeds: [ManualFeed; 3],
-    /// A process of the first replica.
+    /// A process on the first replica's node.
     holder: ProcessId,
 }
 
@@ -124,7 +124,7 @@ impl Model<'_> {
         Ok(())
     }
 
-    /// Replicas that agree send one summary each half second, and nothing else.
+    /// Checks that converged replicas send only one summary every half second.
     async fn expect_quiet(&self) -> Checked {
         self.replicas.iter().for_each(|it| it.heal());
         self.expect_agreement(REPAIRED).await?;
@@ -134,7 +134,8 @@ impl Model<'_> {
         expect_matches!("messages in five seconds", last.take_sent(first.id), 8..=14)
     }
 
-    /// The last write of a field wins everywhere, also if its message is lost.
+    /// Checks that the last write to a field wins on all replicas, even if its message is
+    /// lost.
     async fn meta(&self, draw: &mut Draw) -> Checked {
         let mut value = None;
         for number in 0..5_i64 {
@@ -163,7 +164,8 @@ impl Model<'_> {
         self.expect_quiet().await
     }
 
-    /// Lost changes come from the log, from a snapshot, or through the third replica.
+    /// Checks that lost changes are recovered from the log, from a snapshot, or through the
+    /// third replica.
     async fn repair(&self, draw: &mut Draw) -> Checked {
         let [first, _, last] = &self.replicas;
         self.change(draw.one_of(&[5, 50]), draw).await?;
@@ -184,8 +186,8 @@ impl Model<'_> {
         self.expect_quiet().await
     }
 
-    /// A replica that cannot ask for a lost change is degraded: after a time, or when too many
-    /// later ones wait.
+    /// Checks that a replica that cannot request a lost change becomes degraded, either
+    /// after a timeout or when too many later changes are pending.
     async fn lag(&self, draw: &mut Draw) -> Checked {
         let [first, _, last] = &self.replicas;
         last.faults().cut.extend(NODES);
@@ -210,7 +212,8 @@ impl Model<'_> {
         Ok(())
     }
 
-    /// A snapshot of more parts than are sent at once arrives, also if some are lost.
+    /// Checks that a snapshot with more chunks than are sent at once arrives, even if some
+    /// chunks are lost.
     async fn large(&self, draw: &mut Draw) -> Checked {
         let [first, _, last] = &self.replicas;
         self.feeds[2].tell(MemberNews::Down(member(&first.node)));
@@ -235,7 +238,7 @@ impl Model<'_> {
         self.expect_quiet().await
     }
 
-    /// Refused messages are reported once for each peer and period.
+    /// Checks that send errors are reported once per peer and period.
     async fn refuse(&self) -> Checked {
         let refusal = SendError::QueueFull { peer: NODES[1] };
         self.replicas[0].faults().refusal = Some(refusal);
@@ -244,7 +247,8 @@ impl Model<'_> {
         self.expect_quiet().await
     }
 
-    /// A switch to a local backend gives up the names of other nodes only if it is told to.
+    /// Checks that a switch to a local backend drops remote entries only if the switch
+    /// options allow it.
     async fn switch(&self, draw: &mut Draw) -> Checked {
         self.change(1, draw).await?;
         self.expect_agreement(PUSHED).await?;
@@ -276,7 +280,8 @@ impl Model<'_> {
         expect_eq("names that were given up", switched.given_up, 1)
     }
 
-    /// Of two claims that cross, the higher priority wins, and the other process is ended.
+    /// Checks that the higher priority wins between concurrent registrations, and that the
+    /// loser is terminated.
     async fn conflict(&self, draw: &mut Draw) -> Checked {
         let [first, _, last] = &self.replicas;
         let (rival, priority) = (holder(last)?, draw.one_of(&[-1, 1]));
@@ -296,7 +301,7 @@ impl Model<'_> {
         )
     }
 
-    /// A scope that is opened with both kinds of keys gets one of them everywhere.
+    /// Checks that a scope opened concurrently with both key kinds converges on one kind.
     async fn clash(&self) -> Checked {
         let [first, second, last] = &self.replicas;
         first.handle.open_scope("new", Keys::Unique).await?;
@@ -319,7 +324,7 @@ impl Model<'_> {
             .try_for_each(|it| expect_eq("names in it", it.handle.list("new")?.len(), 3))
     }
 
-    /// A drained replica gives up its names and refuses every change.
+    /// Checks that a drained replica releases its names and rejects all writes.
     async fn drain(&self, draw: &mut Draw) -> Checked {
         let registry = &self.replicas[0].handle;
         self.change(1, draw).await?;
@@ -352,7 +357,7 @@ impl Model<'_> {
         self.expect_agreement(PUSHED).await
     }
 
-    /// A driver that starts again learns who has gone meanwhile.
+    /// Checks that a restarted driver detects nodes that went down while it was stopped.
     async fn restart(&self, draw: &mut Draw) -> Checked {
         let [first, _, last] = &self.replicas;
         self.change(1, draw).await?;
@@ -372,7 +377,7 @@ impl Model<'_> {
         )
     }
 
-    /// Another registry on the same port is reported once by each replica.
+    /// Checks that each replica reports a different registry on the same port once.
     async fn foreign(&self) -> Checked {
         let peer = self.replicas[2].id;
         drop(self.replicas[2].top.stop(LONG).await?);
@@ -407,7 +412,7 @@ async fn run(world: World) -> Checked {
     };
     model.expect_agreement(PUSHED).await?;
     expect_counts(&world, "registry", &[("started", 3), ("peer_synced", 6)]);
-    // From here on, no snapshot of the start is used again.
+    // Wait until the snapshots made at startup are too old to be reused.
     world.sleep(ms(1_000)).await;
     let Some((action, mut draw)) = operations(&world).next() else {
         return Ok(());

@@ -1,4 +1,4 @@
-//! Requests between nodes, with answers that are late, repeated or from the wrong node.
+//! Requests between nodes, with responses that are late, duplicated or from the wrong node.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ const SERVERS: [NodeId; 2] = [NodeId(2), NodeId(3)];
 
 const ANSWERS: Port = Port(1);
 const REQUESTS: Port = Port(2);
-/// Where a request is taken as bytes, so that it can be sent again.
+/// The port on which a request is captured as raw bytes, so that it can be replayed.
 const CAPTURED: Port = Port(3);
 
 const IN_FLIGHT_MAX: usize = 2;
@@ -76,7 +76,8 @@ impl<'a> Model<'a> {
         Ok(request)
     }
 
-    /// Has one request answered by these servers in turn, each with its turn as the answer.
+    /// Replays one request to both `servers` in turn. Each responds with its position in
+    /// that order.
     async fn answer_twice(&mut self, servers: [usize; 2], expected: u8) -> Checked {
         let mut asking = self.ask(CAPTURED);
         let bytes = self
@@ -108,7 +109,7 @@ impl<'a> Model<'a> {
                 };
                 self.world.sleep(ms(30)).await;
                 expect_eq("an answer", asking.output(), Some(expected))?;
-                // It has read everything that was sent before.
+                // The responder has read all earlier messages.
                 expect_eq(
                     "garbage",
                     self.responders[0].garbage() * 2,
@@ -160,7 +161,8 @@ impl<'a> Model<'a> {
     }
 }
 
-/// A request ends when its port is closed or its peer is gone, but not when the queue is full.
+/// Checks that a request fails when its port closes or its peer is unreachable, but not
+/// when the send queue is full.
 async fn lose_network(world: &World, closes: bool) -> Checked {
     let (host, peer) = (Host::new(world, CLIENT)?, SERVERS[0]);
     host.faults().inboxes = Some(Vec::new());

@@ -1,4 +1,4 @@
-//! Sessions and recipes over a store that is down, full, slow or changed behind their backs.
+//! Sessions and recipes over a store that is down, full, slow or modified externally.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -118,13 +118,14 @@ impl Model<'_> {
         )
     }
 
-    /// A session outlives a short outage. In a long one it ends before its lease does.
+    /// Checks that a session survives a short outage, and that in a long one it expires
+    /// before its lease does.
     async fn lapse(&self) -> Checked {
         let guard = Mutex::new(&self.own, NAME).try_lock().await?;
         self.store.fail_always(Fault::Outage);
         self.world.sleep(TTL * 2 / 3).await;
         self.store.heal()?;
-        // The fourth attempt at a renewal is at 20.9 s.
+        // The fourth renewal attempt is at 20.9 s.
         self.world.sleep(TTL / 10).await;
         self.store.fail_always(Fault::Outage);
         let cause = promptly(self.world, "a session", TTL, guard.lost()).await?;
@@ -147,13 +148,14 @@ impl Model<'_> {
         expect_eq("the time of an ended session", self.own.until(), None)
     }
 
-    /// A revoked session ends at once, also after an outage, and refuses every recipe.
+    /// Checks that a revoked session terminates immediately, even after an outage, and that
+    /// every recipe then fails.
     async fn revoke(&self, draw: &mut Draw) -> Checked {
         let session = &self.own;
         self.store.break_watches();
         self.store.inner.revoke(self.other.id()).await?;
         self.world.sleep(SETTLED).await;
-        // The watch has missed that one; its next request finds out.
+        // The watch missed this revocation; the session's next request detects it.
         match draw.chance(0.5) {
             true => expect_matches!(
                 "a lock",
@@ -186,7 +188,8 @@ impl Model<'_> {
         Ok(promptly(self.world, "closing it", ms(5), session.close()).await??)
     }
 
-    /// A coordinator that stops gives its leases back, but does not wait long for the store.
+    /// Checks that a stopping coordinator revokes its leases, but waits only briefly for
+    /// the store.
     async fn stop(&self, is_down: bool) -> Checked {
         self.store.fail_always(Fault::Outage);
         let mut stopping = Polled::start(self.top.stop(LONG));
@@ -214,7 +217,8 @@ impl Model<'_> {
         expect_eq("leases", self.store.inner.leases().await?.len(), left)
     }
 
-    /// Closing waits out an outage, for as long as the lease lasts.
+    /// Checks that closing a session retries through an outage for as long as the lease is
+    /// valid.
     async fn close(&self) -> Checked {
         self.store.fail_always(Fault::Outage);
         let mut closing = Polled::start(self.own.close());
@@ -224,7 +228,7 @@ impl Model<'_> {
         expect_eq("closing", closing.output(), Some(Ok(())))
     }
 
-    /// Records of an unknown version are refused until they are replaced.
+    /// Checks that records of an unknown version are rejected until they are overwritten.
     async fn corrupt(&self) -> Checked {
         let (counter, barrier) = (
             Counter::new(&self.coordinator, NAME),
@@ -258,7 +262,8 @@ impl Model<'_> {
         expect_eq("a repaired counter", counter.load(SETTLED).await?, 5)
     }
 
-    /// A full etcd refuses writes, also some that it has applied. Callers find out which.
+    /// An etcd cluster over its quota returns errors for writes, including some that it has
+    /// applied. Checks that callers get the actual outcome.
     async fn full(&self, is_applied: bool) -> Checked {
         let barrier = DoubleBarrier::new(&self.other, NAME, 2);
         let _waiting = Polled::start(barrier.enter(LONG));
@@ -277,7 +282,8 @@ impl Model<'_> {
         )
     }
 
-    /// A holder whose key is deleted knows it before another one of its node goes on.
+    /// Checks that a holder whose key is deleted observes the loss before another client on
+    /// its node proceeds.
     async fn delete(&self, draw: &mut Draw) -> Checked {
         let lock = Mutex::new(&self.own, NAME).try_lock().await?;
         let closed = Barrier::new(&self.own, NAME).hold().await?;
@@ -311,7 +317,8 @@ impl Model<'_> {
         expect_matches!("leaving", inside.leave(SETTLED).await, Err(_))
     }
 
-    /// Calls end at their limit, report once, and say whether they may still take effect.
+    /// Checks that calls time out on schedule, report one incident each, and indicate
+    /// whether they may still take effect.
     async fn no_answer(&self, is_sent: bool) -> Checked {
         let guard = Mutex::new(&self.own, NAME).try_lock().await?;
         let (counter, consensus) = (
@@ -454,7 +461,8 @@ impl Model<'_> {
         Ok(())
     }
 
-    /// An abandoned `resume` takes no leadership later, and removes none that a second one took.
+    /// Checks that a cancelled `resume` neither acquires leadership later nor removes the
+    /// leadership that a second `resume` acquired.
     async fn abandon_resume(&self, draw: &mut Draw) -> Checked {
         let [own, other] = [&self.own, &self.other].map(|it| Election::new(it, NAME));
         let mut leadership = own.campaign("", LONG).await?;
@@ -475,7 +483,8 @@ impl Model<'_> {
         )
     }
 
-    /// Calls that overtake each other on a slow store all end within its time limit.
+    /// Checks that concurrent calls on a slow store all complete within the store's
+    /// timeout.
     async fn proclaim(&self) -> Checked {
         let leadership = Election::new(&self.own, NAME).campaign("", LONG).await?;
         self.store.fail_always(Fault::Slow(Store::LIMIT * 2 / 5));

@@ -1,5 +1,5 @@
-//! The state machine of the store with a log in which commands are repeated, under small limits,
-//! and restored from its snapshots.
+//! The store's state machine with duplicate commands in the log, small limits, and snapshot
+//! restores.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -59,14 +59,14 @@ struct Session {
 struct Model {
     machine: Machine,
     limits: Limits,
-    /// All that there ever were.
+    /// Every version ever written.
     versions: Vec<Version>,
     revision: u64,
     compacted: u64,
-    /// With the number of its grant.
+    /// Each lease, with the sequence number of its grant.
     leases: BTreeMap<LeaseId, u64>,
     grants: u64,
-    /// The least recently used first.
+    /// Ordered from least to most recently used.
     sessions: Vec<Session>,
     opened: u64,
 }
@@ -85,7 +85,8 @@ impl Model {
             .collect()
     }
 
-    /// Forgets the oldest revisions while the history is above a limit, but never the last.
+    /// Compacts the oldest revisions while the history exceeds a limit, always keeping the
+    /// latest.
     fn trim(&mut self) {
         loop {
             let kept = || {
@@ -221,7 +222,7 @@ impl Model {
         expect_eq("a new session", answer, Ok(Response::Opened(id)))
     }
 
-    /// A put with a stamp that is new, repeated or forgotten.
+    /// Applies a put whose stamp is new, duplicate or already forgotten.
     fn stamped(&mut self, draw: &mut Draw) -> Checked {
         let id = SessionId(self.opened.saturating_sub(draw.between(0, 3)));
         let session = self.sessions.extract_if(.., |it| it.id == id).next();
@@ -310,7 +311,8 @@ impl Model {
                 self.apply(Command::Revoke(lease), expected)
             }
             "expire" => {
-                // An expiry that was proposed before the lease was granted again does not end it.
+                // An expiry that was proposed before the lease was granted again has no
+                // effect.
                 let grants = self.grants.saturating_sub(draw.between(0, 2));
                 let is_meant = self
                     .leases

@@ -1,4 +1,4 @@
-//! What the status of a node says of its locks and sessions.
+//! The locks and sessions reported in a node's status.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use super::polled::Polled;
 
 const CAPACITY: u64 = 3;
 
-/// An operation asks for permits of the semaphore that it is named after.
+/// Each operation requests permits from the semaphore named by its action.
 const WORKLOAD: Workload = Workload {
     nodes: 1,
     operations: 6,

@@ -1,4 +1,4 @@
-//! What clients of a store see while its process stops and starts.
+//! Client-visible behaviour of a store while its process stops and restarts.
 
 use std::sync::Arc;
 
@@ -57,7 +57,7 @@ async fn run(world: World, context: Context) -> Checked {
                 top.restart_child("store").await?;
             }
             "kill" => {
-                // Long after the time that an earlier stop has given the store to come back.
+                // Wait until the grace period of any earlier stop has expired.
                 world.sleep(ms(1_100)).await;
                 kill(context.node(), &top, "store").await?;
                 store.get("key").await?;
@@ -89,7 +89,8 @@ async fn expect_stopped(world: &World, store: &Store, within_ms: u64) -> Checked
     )
 }
 
-/// Requests of any kind that are made while the store is down succeed once it is back.
+/// Checks that requests of every kind made while the store is down succeed after it
+/// restarts.
 async fn restart(world: &World, top: &SupervisorRef, store: &Store, draw: &mut Draw) -> Checked {
     let (lease, other) = (
         store.grant(LONG).await?.lease,
@@ -133,7 +134,7 @@ async fn restart(world: &World, top: &SupervisorRef, store: &Store, draw: &mut D
     results.into_iter().collect()
 }
 
-/// There are as many watches as there may be, and a change wakes the one that it concerns.
+/// Checks the watch limit, and that a change wakes only the matching watch.
 async fn watch(store: &Store) -> Checked {
     let mut near = store.watch(KeyRange::key("key")).await?;
     let mut far = store.watch(KeyRange::key("other")).await?;

@@ -1,4 +1,4 @@
-//! Subscriptions, limits, statistics and the clearing of scopes, on each backend of a registry.
+//! Subscriptions, limits, statistics and scope clearing on each registry backend.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
     .build()
 }
 
-/// The notices that wait, in short.
+/// Drains the pending notices and returns a summary of them.
 fn notices(subscription: &mut RegistrySubscription) -> String {
     let all = std::iter::from_fn(|| subscription.try_next()).map(|notice| match notice {
         Notice::Snapshot(snapshot) => format!("snapshot of {}", snapshot.entries.len()),
@@ -55,7 +55,7 @@ struct Model<'a> {
     world: &'a World,
     context: &'a Context,
     registry: &'a Registry,
-    /// It ignores requests to end.
+    /// A process that ignores exit requests.
     holder: ProcessId,
 }
 
@@ -70,7 +70,8 @@ impl Model<'_> {
         Ok(())
     }
 
-    /// A filter counts once, and takes along what was queued only for it.
+    /// Checks that a duplicate filter counts once, and that removing a filter discards the
+    /// notices queued only for it.
     async fn filters(&self, draw: &mut Draw) -> Checked {
         let (all, one) = (
             Query::all(),
@@ -117,7 +118,7 @@ impl Model<'_> {
         )
     }
 
-    /// A subscription ends with the process that it was last tied to.
+    /// Checks that a subscription closes when the process that it was last tied to exits.
     async fn tie(&self) -> Checked {
         let tied = || {
             self.registry
@@ -166,7 +167,8 @@ impl Model<'_> {
         Ok(wait("b", ms(5)).await.map(drop)?)
     }
 
-    /// Registrations beyond the limit are refused and counted; a batch is refused as a whole.
+    /// Checks that registrations over the limit are rejected and counted, and that a batch
+    /// is rejected as a whole.
     async fn limit(&self) -> Checked {
         let counts = || {
             let mut all = self.registry.operation_stats().into_iter();
@@ -212,7 +214,7 @@ impl Model<'_> {
         )
     }
 
-    /// Only the holder changes its name.
+    /// Checks that only the holder can modify its name.
     async fn owner(&self) -> Checked {
         let (registry, by) = (self.registry, Some(self.context.id()));
         self.register("a").await?;
@@ -246,7 +248,7 @@ impl Model<'_> {
             .map(drop)?)
     }
 
-    /// Holders are asked to end, and killed at the limit.
+    /// Checks that holders receive an exit request and are killed after the timeout.
     async fn clear(&self) -> Checked {
         let willing = self
             .context
@@ -266,7 +268,7 @@ impl Model<'_> {
         Ok(self.registry.open_scope(NAMES, Keys::Unique).await?)
     }
 
-    /// Names that go with their scope count as removed.
+    /// Checks that the names of a closed scope are counted as removed.
     async fn close(&self) -> Checked {
         self.register("ab").await?;
         self.registry.close_scope(NAMES).await?;

@@ -1,4 +1,4 @@
-//! Supervisors and tasks: delays, limits, errors of starts, and calls from below.
+//! Supervisors and tasks: backoff, limits, start errors, and calls from children.
 
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -78,7 +78,8 @@ async fn run(world: World, context: Context) -> Checked {
     Ok(())
 }
 
-/// Delays double up to their cap, begin anew after a quiet time, and vary if there is jitter.
+/// Checks that restart delays double up to the cap, reset after a stable period, and vary
+/// with jitter.
 async fn back_off(world: &World, context: &Context, draw: &mut Draw) -> Checked {
     let jitter = draw.one_of(&[0.0, 0.5]);
     let backoff = Backoff {
@@ -138,7 +139,7 @@ async fn back_off(world: &World, context: &Context, draw: &mut Draw) -> Checked 
     Ok(top.stop(LONG).await.map(drop)?)
 }
 
-/// Whoever starts a child that fails is told which one, and why.
+/// Checks that a failed start returns the failing child and its exit reason.
 async fn fail_start(context: &Context, draw: &mut Draw) -> Checked {
     let reason = ExitReason::failed("broken");
     let broken =
@@ -188,7 +189,8 @@ async fn fail_start(context: &Context, draw: &mut Draw) -> Checked {
     )
 }
 
-/// A child that is declared a supervisor counts as one, and has all the time it needs to stop.
+/// Checks that a child declared as a supervisor is counted as one and has no shutdown
+/// timeout.
 async fn kind(world: &World, context: &Context) -> Checked {
     let slow = ChildSpec::worker("slow", |context: Context| async move {
         let reason = context.exit_requested().await;
@@ -202,7 +204,7 @@ async fn kind(world: &World, context: &Context) -> Checked {
     expect_eq("seconds to stop", (world.time() - begun).as_secs(), 20)
 }
 
-/// A child is told which of its peers has ended, and how.
+/// Checks that a child receives the identity and exit reason of a peer that exits.
 async fn peers(world: &World, context: &Context) -> Checked {
     let (address, mut signals) = context.mailbox(1, FullPolicy::DropNewest);
     let listener = ChildSpec::worker("listener", move |context: Context| {
@@ -227,7 +229,8 @@ async fn peers(world: &World, context: &Context) -> Checked {
     Ok(top.stop(LONG).await.map(drop)?)
 }
 
-/// A child that changes its supervisor is refused while its start is awaited, and only then.
+/// Checks that a child's mutating call to its supervisor is rejected only while the
+/// supervisor awaits that child's start.
 async fn call_up(world: &World, context: &Context, draw: &mut Draw) -> Checked {
     let top = supervise(context.node(), idle("first")).await?;
     let (address, mut results) = context.mailbox(1, FullPolicy::Reject);
@@ -261,7 +264,8 @@ async fn call_up(world: &World, context: &Context, draw: &mut Draw) -> Checked {
     Ok(top.stop(LONG).await.map(drop)?)
 }
 
-/// A dynamic supervisor takes as many children as it may, and stops them all at once.
+/// Checks that a dynamic supervisor enforces its child limit and stops its children
+/// concurrently.
 async fn pool(world: &World, context: &Context, draw: &mut Draw) -> Checked {
     let limit = draw.between(1, 4) as usize;
     let spec = DynamicSupervisorSpec::new().max_children(limit);
@@ -326,7 +330,8 @@ async fn task_limit(context: &Context, draw: &mut Draw) -> Checked {
     )
 }
 
-/// The caller of a linked task gets one exit signal if it fails, whether it waits or not.
+/// Checks that the caller of a linked task receives one exit signal if the task fails,
+/// whether or not it awaits the task.
 async fn task_link(context: &Context, draw: &mut Draw) -> Checked {
     let tasks = TaskSupervisor::start(context.node(), "tasks", TaskSupervisorOptions::default())?;
     let is_linked = draw.chance(0.7);
@@ -361,7 +366,8 @@ async fn task_link(context: &Context, draw: &mut Draw) -> Checked {
     Ok(())
 }
 
-/// A task that ignores the request to end is killed after its time, whoever has asked.
+/// Checks that a task that ignores an exit request is killed after its shutdown timeout,
+/// however the shutdown was triggered.
 async fn task_shutdown(world: &World, context: &Context, draw: &mut Draw) -> Checked {
     let policy = ShutdownPolicy::Timeout(ms(50));
     let options = TaskSupervisorOptions::default().shutdown(policy);
@@ -384,8 +390,8 @@ async fn task_shutdown(world: &World, context: &Context, draw: &mut Draw) -> Che
     Ok(())
 }
 
-/// Links and monitors answer at once for a process that is gone. Waiting for a task takes no
-/// other signal away, and a repeated request to end is one signal.
+/// Checks that links and monitors to a dead process fire immediately, that awaiting a task
+/// consumes no other signal, and that repeated exit requests produce one signal.
 async fn signals(context: &Context) -> Checked {
     let process = context
         .node()
@@ -426,9 +432,10 @@ async fn signals(context: &Context) -> Checked {
     )
 }
 
-/// A process whose body is over gets no more children, also while its last ones are ending.
+/// Checks that a process whose body has returned cannot spawn children, even while its
+/// remaining children are terminating.
 async fn ended_parent(context: &Context) -> Checked {
-    /// Tries to start a child of this process when it is dropped.
+    /// Tries to spawn a child of this process when dropped.
     struct Late(Arc<Context>, Address<Option<SpawnError>>);
 
     impl Drop for Late {
@@ -460,7 +467,7 @@ async fn ended_parent(context: &Context) -> Checked {
     )
 }
 
-/// A process whose mailbox is never empty can still be killed.
+/// Checks that a process whose mailbox is never empty can still be killed.
 async fn busy_mailbox(context: &Context) -> Checked {
     let process = context
         .node()
@@ -480,7 +487,7 @@ async fn busy_mailbox(context: &Context) -> Checked {
     )
 }
 
-/// A task that was given time to end can be killed before that is up.
+/// Checks that a task can be killed before its shutdown timeout expires.
 async fn task_kill(world: &World, context: &Context) -> Checked {
     let tasks = TaskSupervisor::start(context.node(), "tasks", TaskSupervisorOptions::default())?;
     let task = tasks.spawn_async_nolink(context, "deaf", deaf)?;
@@ -491,7 +498,7 @@ async fn task_kill(world: &World, context: &Context) -> Checked {
     promptly(world, "the stop", ms(5), stopping.wait(world)).await
 }
 
-/// A task that ignores requests to end.
+/// Runs a task that ignores exit requests.
 async fn deaf(context: Context) {
     context.trap_exit(true);
     pending::<()>().await;

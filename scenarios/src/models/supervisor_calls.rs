@@ -1,4 +1,4 @@
-//! Calls of supervisors that are busy, stopping or overloaded; upgrades; trees.
+//! Calls to busy, stopping and overloaded supervisors, spec upgrades, and tree snapshots.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -82,7 +82,7 @@ async fn run(world: World, context: Context) -> Checked {
     Ok(())
 }
 
-/// A child that takes 50 ms to stop.
+/// Returns a child that takes 50 ms to stop.
 fn slow(id: &str) -> ChildSpec {
     idle(id)
         .trap_exit(true)
@@ -96,7 +96,8 @@ fn spec(strategy: Strategy, children: impl IntoIterator<Item = ChildSpec>) -> Su
     )
 }
 
-/// A new spec takes effect at the next start; a wrong one changes nothing.
+/// Checks that a new spec takes effect at the next start, and that an invalid spec changes
+/// nothing.
 async fn upgrade(context: &Context) -> Checked {
     let old = [
         idle("a"),
@@ -151,7 +152,8 @@ async fn upgrade(context: &Context) -> Checked {
     Ok(top.stop(LONG).await.map(drop)?)
 }
 
-/// An upgrade unties a stopped child. It starts again only if it was stopped for a restart.
+/// Removes a stopped child's dependency in an upgrade. Checks that the child starts again
+/// only if it was stopped for a restart.
 async fn upgrade_waiting(context: &Context, draw: &mut Draw) -> Checked {
     let old = spec(
         Strategy::DependentsForOne,
@@ -223,7 +225,8 @@ async fn tree(context: &Context) -> Checked {
     Ok(top.stop(LONG).await.map(drop)?)
 }
 
-/// While a child is stopped, questions are answered and changes wait, up to their limits.
+/// Checks that, while a child is stopping, queries return immediately and mutating calls
+/// are queued, subject to their timeouts and the queue limit.
 async fn busy(context: &Context) -> Checked {
     let top = Supervisor::start(
         context.node(),
@@ -281,7 +284,7 @@ async fn busy(context: &Context) -> Checked {
     )
 }
 
-/// Calls about a child whose restart is under way do not wait for it.
+/// Checks that calls about a restarting child do not wait for the restart.
 async fn restarting(context: &Context) -> Checked {
     let child = ChildSpec::worker("a", |context: Context| async move {
         context.sleep(ms(50)).await;
@@ -313,7 +316,8 @@ async fn restarting(context: &Context) -> Checked {
     Ok(top.stop(LONG).await.map(drop)?)
 }
 
-/// A dynamic supervisor takes new settings, cancels a restart, and refuses all while it stops.
+/// Checks that a dynamic supervisor can be reconfigured, cancels a pending restart, and
+/// rejects all calls while it stops.
 async fn pool(world: &World, context: &Context) -> Checked {
     let spec = DynamicSupervisorSpec::new;
     let pool = DynamicSupervisor::start(context.node(), "pool", spec().max_children(1)).await?;
@@ -360,7 +364,7 @@ async fn pool(world: &World, context: &Context) -> Checked {
     expect_eq("its end", pool.ended().await, ExitReason::SHUTDOWN)
 }
 
-/// A child whose call would wait for its own end is told so at once.
+/// Checks that a child's call fails immediately if it would wait for that child's own exit.
 async fn stop_self(world: &World, context: &Context, draw: &mut Draw) -> Checked {
     let top = supervise(
         context.node(),
@@ -399,7 +403,8 @@ async fn stop_self(world: &World, context: &Context, draw: &mut Draw) -> Checked
     )
 }
 
-/// A child that exceeds its own limit has ended for good, which may end its supervisor.
+/// Checks that a child that exceeds its own restart limit stays stopped, which may shut
+/// down its supervisor.
 async fn give_up(context: &Context, draw: &mut Draw) -> Checked {
     let child = idle("a").restart(Restart::Transient).limit(RestartLimit {
         intensity: 1,
@@ -423,7 +428,8 @@ async fn give_up(context: &Context, draw: &mut Draw) -> Checked {
     Ok(())
 }
 
-/// Calls that the supervisor has not read yet have a limit. A replaced process is no child.
+/// Checks that the call queue is bounded, and that the old process of a restarted child is
+/// not found.
 async fn flood(context: &Context) -> Checked {
     let pool =
         DynamicSupervisor::start(context.node(), "pool", DynamicSupervisorSpec::new()).await?;
@@ -441,7 +447,8 @@ async fn flood(context: &Context) -> Checked {
     Ok(pool.stop(LONG).await.map(drop)?)
 }
 
-/// A child is terminated while it waits for its restart; its siblings go on without it.
+/// Terminates a child during its restart delay, and checks that its siblings restart
+/// without it.
 async fn cancel(context: &Context) -> Checked {
     let both = spec(Strategy::OneForAll, [idle("a"), idle("b")]).backoff(BACKOFF);
     let top = Supervisor::start(context.node(), "top", both).await?;
@@ -461,7 +468,7 @@ async fn cancel(context: &Context) -> Checked {
     Ok(top.stop(LONG).await.map(drop)?)
 }
 
-/// A supervisor whose start nobody waits for any more leaves no process behind.
+/// Checks that cancelling a supervisor's start leaves no process running.
 async fn abandon_start(context: &Context) {
     let spec = spec(
         Strategy::OneForOne,
@@ -473,7 +480,8 @@ async fn abandon_start(context: &Context) {
     context.sleep(ms(5)).await;
 }
 
-/// A child that acknowledges only its first start, and does `instead` at later ones.
+/// Returns a child that acknowledges only its first start, and runs `instead` on later
+/// starts.
 fn starts_once<F: Future<Output = ()> + Send + 'static>(
     instead: impl Fn() -> F + Send + Sync + 'static,
 ) -> ChildSpec {
@@ -494,7 +502,7 @@ fn starts_once<F: Future<Output = ()> + Send + 'static>(
         .shutdown(ShutdownPolicy::Timeout(ms(50)))
 }
 
-/// A child that terminates itself during its restart is not left waiting.
+/// Checks that a child that terminates itself during its restart does not deadlock.
 async fn cancel_self(world: &World, context: &Context) -> Checked {
     let top = supervise(context.node(), idle("first")).await?;
     let (address, mut results) = context.mailbox(1, FullPolicy::DropNewest);

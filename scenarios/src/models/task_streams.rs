@@ -1,4 +1,4 @@
-//! Streams of tasks, and waits for many, against a schedule computed from their durations.
+//! Checks task streams and `wait_many` against a schedule computed from the task durations.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::fixture::{
 };
 use crate::draw::Draw;
 
-/// How many seconds tasks take. No two sums of them are equal.
+/// Task durations in seconds. All subset sums are distinct.
 const SECONDS: [u64; 5] = [1, 2, 4, 8, 16];
 
 const WORKLOAD: Workload = Workload {
@@ -73,7 +73,8 @@ impl Model<'_> {
         expect_matches!("the end", stream.next().await, None)
     }
 
-    /// A late task is killed, or ends the stream and its caller.
+    /// Checks that a task that times out is killed, or terminates the stream and its
+    /// caller.
     async fn late(&self, draw: &mut Draw) -> Checked {
         let on_timeout = draw.one_of(&[OnTimeout::Kill, OnTimeout::Exit]);
         let options = || {
