@@ -1,4 +1,4 @@
-//! Something between a store and its engine, for tests.
+//! Interception of calls from a store to its engine, for tests.
 
 use std::fmt;
 use std::time::Duration;
@@ -9,9 +9,9 @@ use super::{
     WatchError, WatchFrom,
 };
 
-/// An engine that does some things in its own way, and everything else as another one.
+/// An engine that overrides some operations and delegates the rest to an inner engine.
 pub(crate) trait Between: Send + Sync + fmt::Debug {
-    /// The other one.
+    /// Returns the inner engine.
     fn inner(&self) -> &dyn Engine;
 
     fn read(&self, read: Read, limit: Duration) -> Pending<'_, Reading, ReadError> {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Reads bytes, from formats that have them and from those that have lists only.
+/// A visitor that deserializes either a byte string or a sequence of bytes.
 struct Whole;
 
 impl<'de> Visitor<'de> for Whole {
@@ -36,7 +36,7 @@ macro_rules! bytes {
         #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub struct $name(Arc<[u8]>);
 
-        // What is derived would go byte by byte; the encoding is the same.
+        // A derived implementation would serialize byte by byte; the encoding is the same.
         impl Serialize for $name {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
                 serializer.serialize_bytes(&self.0)
@@ -50,7 +50,7 @@ macro_rules! bytes {
         }
 
         impl $name {
-            /// The bytes.
+            /// Returns the contents as a byte slice.
             #[must_use]
             pub fn as_bytes(&self) -> &[u8] {
                 &self.0
@@ -100,7 +100,7 @@ macro_rules! bytes {
             }
         }
 
-        /// As text where it is text; other bytes escaped.
+        /// Formats printable ASCII as text and escapes other bytes.
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 self.0.escape_ascii().fmt(f)
@@ -116,13 +116,13 @@ macro_rules! bytes {
 }
 
 bytes! {
-    /// A key: bytes, ordered lexicographically. Not empty, and no longer than
+    /// A key: a lexicographically ordered byte string. Must not be empty or longer than
     /// [`Limits::key_len_max`](super::Limits::key_len_max).
     Key
 }
 
 bytes! {
-    /// The value of a key: bytes, which may be empty. No longer than
+    /// The value of a key: a possibly empty byte string. Must not be longer than
     /// [`Limits::value_len_max`](super::Limits::value_len_max).
     Value
 }

@@ -1,4 +1,4 @@
-//! The trait of engines, which hold the keys of a store.
+//! The trait for storage engines.
 
 use std::fmt;
 use std::future::Future;
@@ -13,34 +13,36 @@ use super::read::{Read, Reading};
 use super::transaction::{Transacted, Transaction};
 use super::watch::{Watch, WatchFrom};
 
-/// The future of an engine's answer.
+/// The future returned by an engine operation.
 pub type Pending<'a, T, E> = Pin<Box<dyn Future<Output = Result<T, E>> + Send + 'a>>;
 
 /// The storage behind a [`Store`](super::Store): in memory, Raft, or etcd.
 ///
-/// Users hold a `Store` and do not depend on the engine. All engines follow the rules of etcd v3
-/// and pass the same tests, [`contract`](super::contract).
+/// Applications use a `Store` and do not depend on the engine. All engines follow etcd v3
+/// semantics and pass the same test suite, [`contract`](super::contract).
 ///
-/// - **Linearizable.** Every transaction takes effect at one instant between call and answer. So
-///   does a read, unless it asks for [less](super::Consistency).
-/// - **Time limit.** Every call returns within `limit`, by the clock of the calling node.
-/// - **Outcome.** A change returns its result, an error that says that it did not and will not
-///   happen, or [`Unknown`](super::Unknown). An engine may repeat a call only if it is applied at
-///   most once.
-/// - **Leases** do not end before their time to live has passed since the last renewal that was
-///   answered. Their keys are deleted in one revision. After a change of leader, every lease has
-///   its full time again, as in etcd.
-/// - **Checked.** Requests are within the [`Limits`] when an engine gets them.
+/// - **Linearizability.** Every transaction takes effect at one instant between its call
+///   and its return. So does a read, unless it requests [weaker
+///   consistency](super::Consistency).
+/// - **Timeout.** Every call returns within `limit`, measured by the calling node's clock.
+/// - **Outcome.** A write returns its result, an error that guarantees that it was not and
+///   will not be applied, or [`Unknown`](super::Unknown). An engine may retry a call only
+///   if it is applied at most once.
+/// - **Leases** do not expire before their TTL has elapsed since the last acknowledged
+///   renewal. Their keys are deleted in one revision. A leader change resets every lease to
+///   its full TTL, as in etcd.
+/// - **Validation.** Requests are checked against the [`Limits`] before they reach the
+///   engine.
 ///
 /// # Cancel safety
 ///
-/// Dropping the future of a read withdraws it. If that of a change is dropped, the change may
-/// happen or not.
+/// Dropping the future of a read cancels it. If the future of a write is dropped, the write
+/// may or may not be applied.
 pub trait Engine: Send + Sync + fmt::Debug {
-    /// The kind of the engine, such as `local`. Constant.
+    /// Returns the kind of engine, such as `local`. Must be constant.
     fn kind(&self) -> &'static str;
 
-    /// The limits that requests are checked against. Constant.
+    /// Returns the limits that requests are checked against. Must be constant.
     fn limits(&self) -> &Limits;
 
     /// Reads the entries of a range.
@@ -53,7 +55,7 @@ pub trait Engine: Send + Sync + fmt::Debug {
         limit: Duration,
     ) -> Pending<'_, Transacted, TransactError>;
 
-    /// Grants a lease. The engine chooses its identity if none is given.
+    /// Grants a lease. The engine chooses the ID if none is given.
     fn grant(
         &self,
         lease: Option<LeaseId>,
@@ -61,17 +63,17 @@ pub trait Engine: Send + Sync + fmt::Debug {
         limit: Duration,
     ) -> Pending<'_, Granted, LeaseError>;
 
-    /// Renews a lease: it has its full time to live again, from an instant between call and
-    /// answer. Returns that time. Never revives a lease that has ended.
+    /// Renews a lease to its full TTL, counted from an instant between call and return.
+    /// Returns the TTL. Never revives an expired or revoked lease.
     fn keep_alive(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Duration, LeaseError>;
 
     /// Revokes a lease and deletes its keys, in one revision.
     fn revoke(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Revoked, LeaseError>;
 
-    /// The remaining time and the keys of a lease.
+    /// Returns the remaining TTL and the keys of a lease.
     fn lease(&self, lease: LeaseId, limit: Duration) -> Pending<'_, LeaseInfo, LeaseError>;
 
-    /// The identities of all leases, in order.
+    /// Returns the IDs of all leases in ascending order.
     fn leases(&self, limit: Duration) -> Pending<'_, Vec<LeaseId>, ReadError>;
 
     /// Starts a watch.

@@ -11,15 +11,16 @@ pub use crate::types::Revision;
 pub struct Entry {
     /// The key.
     pub key: Key,
-    /// Its value.
+    /// The value.
     pub value: Value,
-    /// The revision in which the key was created. A key that is deleted and put again has a new
-    /// one.
+    /// The revision in which the key was created. Deleting and recreating the key changes
+    /// it.
     pub create_revision: Revision,
     /// The revision of the last put.
     pub mod_revision: Revision,
-    /// The number of puts since the key was created, from 1.
+    /// The number of puts since the key was created, starting at 1.
     pub version: u64,
-    /// The lease to which the key is attached: the key is deleted when the lease ends.
+    /// The lease that the key is attached to. The key is deleted when the lease expires or
+    /// is revoked.
     pub lease: Option<LeaseId>,
 }

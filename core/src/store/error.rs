@@ -1,7 +1,8 @@
-//! Errors, one type for each kind of operation.
+//! Error types, one per kind of operation.
 //!
-//! All of them distinguish three cases: the request is invalid ([`Invalid`]); it certainly did not
-//! happen ([`Unavailable`], or a specific error); its outcome is unknown ([`Unknown`]).
+//! They distinguish three cases: the request is invalid ([`Invalid`]), it was definitely
+//! not applied ([`Unavailable`] or a specific error), or its outcome is unknown
+//! ([`Unknown`]).
 
 use std::time::Duration;
 
@@ -11,7 +12,8 @@ use super::lease::LeaseId;
 use crate::process::ends_a_process;
 use crate::runtime::NodeId;
 
-/// The request is invalid, whatever the store contains. It had no effect, and a retry cannot help.
+/// The request is invalid regardless of the store's contents. It had no effect and is not
+/// retryable.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Invalid {
@@ -21,7 +23,7 @@ pub enum Invalid {
     /// A key is too long.
     #[error("a key has {len} bytes, but the limit `key_len_max` is {len_max}")]
     KeyTooLong {
-        /// Its length, in bytes.
+        /// The key length, in bytes.
         len: usize,
         /// The limit, in bytes.
         len_max: usize,
@@ -42,29 +44,29 @@ pub enum Invalid {
          `transaction_len_max` is {len_max}"
     )]
     TransactionTooLong {
-        /// The length of its longest list.
+        /// The length of the longest list.
         len: usize,
         /// The limit.
         len_max: usize,
     },
-    /// The keys and values of a transaction are too large together.
+    /// The total size of a transaction's keys and values exceeds the limit.
     #[error(
         "the keys and values of a transaction have {bytes} bytes, but the limit \
          `transaction_bytes_max` is {bytes_max}"
     )]
     TransactionTooLarge {
-        /// Their size, in bytes.
+        /// The total size, in bytes.
         bytes: usize,
         /// The limit, in bytes.
         bytes_max: usize,
     },
-    /// One list of a transaction changes a key twice.
+    /// One branch of a transaction modifies a key twice.
     #[error("a transaction changes {key} twice: change each key once")]
     ChangedTwice {
         /// The key.
         key: Key,
     },
-    /// A read in a transaction is at an earlier revision.
+    /// A read in a transaction specifies a revision.
     #[error(
         "a transaction cannot read at revision {revision}: read the newest revision, or outside of \
          the transaction"
@@ -73,10 +75,10 @@ pub enum Invalid {
         /// The requested revision.
         revision: Revision,
     },
-    /// The requested identity of a lease is invalid.
+    /// The requested lease ID is invalid.
     #[error("a lease cannot have the identity {}: use one from 1 to {}", .lease.0, LeaseId::MAX.0)]
     LeaseId {
-        /// The requested identity.
+        /// The requested ID.
         lease: LeaseId,
     },
     /// A time to live is zero or too long.
@@ -89,53 +91,54 @@ pub enum Invalid {
     },
 }
 
-/// The store did not accept the request. It did not happen and will not.
+/// The store did not accept the request. It was not and will not be applied.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Unavailable {
-    /// The store does not run on this node: it has not started, was stopped, or is being
-    /// restarted. Retry when it runs.
+    /// The store is not running on this node: it has not started, was stopped, or is
+    /// restarting. Retry once it is running.
     #[error("the store does not run on this node")]
     NotRunning,
     /// The node is not the leader. Retry, if possible at the leader.
     #[error("{node} is not the leader{}", leader_hint(.leader.as_ref()))]
     NotLeader {
-        /// The node that was asked.
+        /// The node that handled the request.
         node: NodeId,
-        /// The leader, as far as that node knew.
+        /// The leader known to that node, if any.
         leader: Option<NodeId>,
     },
-    /// Too many requests of this node wait for answers. Retry when some have ended.
+    /// This node has too many requests in flight. Retry when some have completed.
     #[error("this node has {limit} requests in flight, its maximum: try again later")]
     TooManyInFlight {
         /// The limit.
         limit: usize,
     },
-    /// The time limit passed. The request was not sent, or changes nothing. Retry.
+    /// The request timed out. It was not sent or has no side effects, so it is safe to
+    /// retry.
     #[error("the store did not answer within {limit:?}")]
     TimedOut {
-        /// The limit that was set.
+        /// The timeout.
         limit: Duration,
     },
-    /// No endpoint of the etcd cluster accepted the request within the time limit. Retry when one of
-    /// them can be reached.
+    /// No etcd endpoint accepted the request before the timeout. Retry when one is
+    /// reachable.
     #[error("no endpoint accepted the request within {limit:?}; error of the last one: {reason}")]
     Unreachable {
-        /// The limit that was set.
+        /// The timeout.
         limit: Duration,
         /// The error of the last endpoint.
         reason: String,
     },
-    /// The store is damaged, cannot use its disk, or forbids the request. A retry cannot help.
+    /// The store is corrupt, cannot use its disk, or denied the request. Not retryable.
     #[error("the store failed: {reason}")]
     Failed {
-        /// What happened.
+        /// A description of the cause.
         reason: String,
     },
 }
 
 impl Unavailable {
-    /// Whether a retry can help.
+    /// Returns `true` if a retry may succeed.
     pub(crate) const fn may_pass(&self) -> bool {
         match self {
             Self::NotRunning
@@ -155,21 +158,21 @@ fn leader_hint(leader: Option<&NodeId>) -> String {
     )
 }
 
-/// The request was sent, and its outcome is unknown: it may have happened, or may still happen.
-/// Read to find out, or use requests that are safe to repeat.
+/// The request was sent, but its outcome is unknown: it may have been applied, or may still
+/// be. Read to determine the outcome, or use idempotent requests.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Unknown {
-    /// No answer came within the time limit.
+    /// No response arrived before the timeout.
     #[error("the outcome is unknown: no answer within {limit:?}")]
     TimedOut {
-        /// The limit that was set.
+        /// The timeout.
         limit: Duration,
     },
     /// The connection was lost.
     #[error("the outcome is unknown: the connection was lost: {reason}")]
     ConnectionLost {
-        /// What happened.
+        /// A description of the cause.
         reason: String,
     },
     /// The leader changed before the outcome was known.
@@ -178,21 +181,22 @@ pub enum Unknown {
     /// The store stopped before the outcome was known.
     #[error("the outcome is unknown: the store stopped")]
     Stopped,
-    /// The store has forgotten the session of this node, and with it whether an earlier attempt
-    /// happened.
+    /// The store evicted this node's session, and with it the record of whether an earlier
+    /// attempt was applied.
     #[error("the outcome is unknown: the store no longer remembers the session")]
     Forgotten,
-    /// The store is full, and does not say whether it applied the request. If it did not, it never
-    /// will.
+    /// The store is full and did not report whether it applied the request. If it did not,
+    /// it never will.
     #[error("the outcome is unknown: the store has no room left: {reason}")]
     Full {
-        /// What the store said, and how to make room.
+        /// The store's error and how to free space.
         reason: String,
     },
 }
 
 impl Unknown {
-    /// Whether the request cannot happen any more, so that a read shows whether it did.
+    /// Returns `true` if the request can no longer be applied, so that a read reveals its
+    /// outcome.
     pub(crate) const fn is_settled(&self) -> bool {
         match self {
             Self::Full { .. } => true,
@@ -212,10 +216,10 @@ pub enum ReadError {
     /// The request is invalid.
     #[error(transparent)]
     Invalid(#[from] Invalid),
-    /// The store did not answer.
+    /// The store is unavailable.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
-    /// The requested revision is compacted. A retry cannot help.
+    /// The requested revision has been compacted. Not retryable.
     #[error("revision {requested} is compacted: the oldest that can be read is {compacted}")]
     Compacted {
         /// The requested revision.
@@ -223,7 +227,7 @@ pub enum ReadError {
         /// The oldest revision that can be read.
         compacted: Revision,
     },
-    /// The requested revision does not exist yet. A retry may help later.
+    /// The requested revision does not exist yet. A later retry may succeed.
     #[error("revision {requested} does not exist yet: the newest is {current}")]
     Future {
         /// The requested revision.
@@ -233,8 +237,8 @@ pub enum ReadError {
     },
 }
 
-/// A transaction failed. It had no effect, unless the error is [`Unknown`]. It is no error if a
-/// comparison is false.
+/// A transaction failed. It had no effect, unless the error is [`Unknown`]. A false
+/// comparison is not an error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransactError {
@@ -247,13 +251,13 @@ pub enum TransactError {
     /// The outcome is unknown.
     #[error(transparent)]
     Unknown(#[from] Unknown),
-    /// A put names a lease that does not exist. No effect; a retry cannot help.
+    /// A put refers to a lease that does not exist. No effect; not retryable.
     #[error("{lease} does not exist")]
     LeaseNotFound {
         /// The lease.
         lease: LeaseId,
     },
-    /// The store is full. No effect. Deletes still succeed; retry after some.
+    /// The store is full. No effect. Deletes still succeed; retry after deleting keys.
     #[error(
         "the store is full: it would hold {bytes} bytes, but the limit `bytes_max` is {bytes_max}; \
          delete keys first"
@@ -285,13 +289,15 @@ pub enum LeaseError {
         /// The lease.
         lease: LeaseId,
     },
-    /// There is a lease with the requested identity. No effect. Retry when it has ended.
+    /// A lease with the requested ID exists. No effect. Retry after it has expired or been
+    /// revoked.
     #[error("{lease} exists already")]
     Exists {
         /// The lease.
         lease: LeaseId,
     },
-    /// The store has the maximum of leases. No effect. Retry when some have ended.
+    /// The maximum number of leases is reached. No effect. Retry after some have expired or
+    /// been revoked.
     #[error("the store has {limit} leases, its maximum: try again when some have ended")]
     TooMany {
         /// The limit.
@@ -309,7 +315,7 @@ pub enum CompactError {
     /// The outcome is unknown.
     #[error(transparent)]
     Unknown(#[from] Unknown),
-    /// The requested revision is compacted already. No effect.
+    /// The requested revision has already been compacted. No effect.
     #[error(
         "revision {requested} is compacted already: the oldest that can be read is {compacted}"
     )]
@@ -319,7 +325,7 @@ pub enum CompactError {
         /// The oldest revision that can be read.
         compacted: Revision,
     },
-    /// The requested revision does not exist yet. No effect. A retry may help later.
+    /// The requested revision does not exist yet. No effect. A later retry may succeed.
     #[error("revision {requested} does not exist yet: the newest is {current}")]
     Future {
         /// The requested revision.
@@ -329,20 +335,21 @@ pub enum CompactError {
     },
 }
 
-/// A watch could not start, or has ended. All changes before its
-/// [position](super::Watch::position) were delivered, and none after.
+/// A watch failed to start or was terminated. All changes before its
+/// [position](super::Watch::position) were delivered, and no later ones.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WatchError {
     /// The request is invalid.
     #[error(transparent)]
     Invalid(#[from] Invalid),
-    /// The store does not serve the watch any more. A new watch from
-    /// [`Watch::position`](super::Watch::position) continues without missing or repeating changes.
+    /// The store stopped serving the watch. A new watch from
+    /// [`Watch::position`](super::Watch::position) resumes without gaps or duplicates.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
-    /// The next changes are compacted: the watch started too far back, or was too slow. Read the
-    /// range, and watch from the revision after that of the [`Reading`](super::Reading).
+    /// The next changes have been compacted: the watch started too far back or fell behind.
+    /// Read the range, then watch from the revision after that of the
+    /// [`Reading`](super::Reading).
     #[error(
         "revision {requested} is compacted: the oldest that can be watched is {compacted}; read the \
          range again, and watch from there"
@@ -353,7 +360,7 @@ pub enum WatchError {
         /// The oldest revision that can be watched.
         compacted: Revision,
     },
-    /// This node has the maximum of watches. Retry when some have been dropped.
+    /// This node has reached the maximum number of watches. Retry after dropping some.
     #[error("this node has {limit} watches, its maximum: try again when some have ended")]
     TooMany {
         /// The limit.

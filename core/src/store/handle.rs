@@ -23,12 +23,12 @@ use crate::telemetry::spans;
 /// A key-value store with etcd's operations: linearizable reads and transactions, leases and
 /// watches. Cheap to clone.
 ///
-/// Code that uses it does not depend on the engine behind it. Every operation ends within the
-/// [time limit](Self::within) of the handle.
+/// Code that uses it is independent of the engine. Every operation completes within the
+/// handle's [timeout](Self::within).
 ///
 /// # Cancel safety
 ///
-/// Of every operation: see [`Engine`].
+/// See [`Engine`] for the guarantees of all operations.
 #[derive(Clone)]
 pub struct Store {
     engine: Arc<dyn Engine>,
@@ -36,10 +36,10 @@ pub struct Store {
 }
 
 impl Store {
-    /// The default time limit of an operation.
+    /// The default operation timeout.
     pub const LIMIT: Duration = Duration::from_secs(5);
 
-    /// A handle of an engine, with the default time limit.
+    /// Creates a handle to an engine, with the default timeout.
     #[must_use]
     pub fn new(engine: Arc<dyn Engine>) -> Self {
         Self {
@@ -48,7 +48,7 @@ impl Store {
         }
     }
 
-    /// The same store with another time limit for each operation.
+    /// Returns a handle to the same store with a different operation timeout.
     #[must_use]
     pub fn within(&self, limit: Duration) -> Self {
         Self {
@@ -57,25 +57,25 @@ impl Store {
         }
     }
 
-    /// The time limit of each operation.
+    /// Returns the operation timeout.
     #[must_use]
     pub const fn limit(&self) -> Duration {
         self.limit
     }
 
-    /// The kind of the engine: `local`, `raft` or `etcd`.
+    /// Returns the kind of engine: `local`, `raft` or `etcd`.
     #[must_use]
     pub fn kind(&self) -> &'static str {
         self.engine.kind()
     }
 
-    /// The limits of requests.
+    /// Returns the limits that requests are checked against.
     #[must_use]
     pub fn limits(&self) -> &Limits {
         self.engine.limits()
     }
 
-    /// A request in a span of its own.
+    /// Instruments a request with a tracing span.
     fn traced<T>(&self, operation: &'static str, request: T) -> Instrumented<T> {
         request.instrument(spans::store(operation, self.engine.kind()))
     }
@@ -84,18 +84,19 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// See [`ReadError`].
+    /// Returns [`ReadError`] if the range is invalid, the store is unavailable, or the
+    /// requested revision is compacted or in the future.
     pub async fn read(&self, read: Read) -> Result<Reading, ReadError> {
         check::range(self.limits(), &read.range)?;
         self.traced("read", self.engine.read(read, self.limit))
             .await
     }
 
-    /// Reads one key, linearizable.
+    /// Performs a linearizable read of one key.
     ///
     /// # Errors
     ///
-    /// See [`ReadError`].
+    /// Returns [`ReadError`] if the key is invalid or the store is unavailable.
     pub async fn get(&self, key: impl Into<Key>) -> Result<Option<Entry>, ReadError> {
         let read = Read::new(KeyRange::key(key));
         self.read(read).await.map(Reading::into_first)
@@ -105,7 +106,8 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// See [`TransactError`].
+    /// Returns [`TransactError`] if the transaction is rejected, the store is unavailable,
+    /// or the outcome is unknown.
     pub async fn transact(&self, transaction: Transaction) -> Result<Transacted, TransactError> {
         check::transaction(self.limits(), &transaction)?;
         self.traced("transact", self.engine.transact(transaction, self.limit))
@@ -116,7 +118,8 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// See [`TransactError`].
+    /// Returns [`TransactError`] if the put is rejected, the store is unavailable, or the
+    /// outcome is unknown.
     pub async fn put(
         &self,
         key: impl Into<Key>,
@@ -126,11 +129,12 @@ impl Store {
         self.transact(transaction).await.map(|done| done.revision)
     }
 
-    /// Deletes every key in a range. Returns their number.
+    /// Deletes every key in a range. Returns the number of deleted keys.
     ///
     /// # Errors
     ///
-    /// See [`TransactError`].
+    /// Returns [`TransactError`] if the range is invalid, the store is unavailable, or the
+    /// outcome is unknown.
     pub async fn delete(&self, range: KeyRange) -> Result<usize, TransactError> {
         let transaction = Transaction::of([Operation::Delete(range)]);
         let transacted = self.transact(transaction).await?;
@@ -141,17 +145,18 @@ impl Store {
         Ok(deleted.sum())
     }
 
-    /// Grants a lease with this time to live.
+    /// Grants a lease with the given time to live (TTL).
     ///
     /// # Errors
     ///
-    /// See [`LeaseError`].
+    /// Returns [`LeaseError`] if the TTL is invalid, there are too many leases, the store
+    /// is unavailable, or the outcome is unknown.
     pub async fn grant(&self, ttl: Duration) -> Result<Granted, LeaseError> {
         self.grant_beyond(ttl, Duration::ZERO).await
     }
 
-    /// Grants a lease with a time to live of `ttl` and `delay`, of which only `ttl` is checked
-    /// against the limits.
+    /// Grants a lease with a TTL of `ttl + delay`. Only `ttl` is checked against the
+    /// limits.
     pub(super) async fn grant_beyond(
         &self,
         ttl: Duration,
@@ -163,24 +168,26 @@ impl Store {
             .await
     }
 
-    /// Grants a lease with an identity of the caller's choice, so that a grant whose outcome is
-    /// unknown can be repeated.
+    /// Grants a lease with a caller-chosen ID, so that a grant with an unknown outcome can
+    /// be retried.
     ///
     /// # Errors
     ///
-    /// See [`LeaseError`]; `Exists` if there is a lease with that identity.
+    /// Returns [`LeaseError`] as `grant` does, and also if the ID is invalid or in use
+    /// (`Exists`).
     pub async fn grant_as(&self, lease: LeaseId, ttl: Duration) -> Result<Granted, LeaseError> {
         check::grant(self.limits(), Some(lease), ttl)?;
         self.traced("grant", self.engine.grant(Some(lease), ttl, self.limit))
             .await
     }
 
-    /// Renews a lease once. Returns its time to live. [`KeepAlive`](super::KeepAlive) renews a
-    /// lease continuously.
+    /// Renews a lease once and returns its TTL. Use [`KeepAlive`](super::KeepAlive) to
+    /// renew a lease continuously.
     ///
     /// # Errors
     ///
-    /// See [`LeaseError`]; `NotFound` if the lease has ended.
+    /// Returns [`LeaseError`] if the lease has expired or was revoked (`NotFound`), the
+    /// store is unavailable, or the outcome is unknown.
     pub async fn keep_alive(&self, lease: LeaseId) -> Result<Duration, LeaseError> {
         self.traced("keep_alive", self.engine.keep_alive(lease, self.limit))
             .await
@@ -190,36 +197,38 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// See [`LeaseError`].
+    /// Returns [`LeaseError`] if the lease does not exist, the store is unavailable, or the
+    /// outcome is unknown.
     pub async fn revoke(&self, lease: LeaseId) -> Result<Revoked, LeaseError> {
         self.traced("revoke", self.engine.revoke(lease, self.limit))
             .await
     }
 
-    /// The remaining time and the keys of a lease.
+    /// Returns the remaining TTL and the keys of a lease.
     ///
     /// # Errors
     ///
-    /// See [`LeaseError`].
+    /// Returns [`LeaseError`] if the lease does not exist or the store does not respond.
     pub async fn lease(&self, lease: LeaseId) -> Result<LeaseInfo, LeaseError> {
         self.traced("lease", self.engine.lease(lease, self.limit))
             .await
     }
 
-    /// The identities of all leases, in order.
+    /// Returns the IDs of all leases in ascending order.
     ///
     /// # Errors
     ///
-    /// See [`ReadError`].
+    /// Returns [`ReadError`] if the store is unavailable.
     pub async fn leases(&self) -> Result<Vec<LeaseId>, ReadError> {
         self.traced("leases", self.engine.leases(self.limit)).await
     }
 
-    /// Watches a range, from the next change on.
+    /// Watches a range, starting with the next change.
     ///
     /// # Errors
     ///
-    /// See [`WatchError`].
+    /// Returns [`WatchError`] if the range is invalid, the store is unavailable, or there
+    /// are too many watches.
     pub async fn watch(&self, range: KeyRange) -> Result<Watch, WatchError> {
         check::range(self.limits(), &range)?;
         let from = WatchFrom {
@@ -230,12 +239,13 @@ impl Store {
             .await
     }
 
-    /// Watches a range from a revision on, which may be past or future. To continue after a read,
-    /// watch from the revision after that of the [`Reading`].
+    /// Watches a range, starting at a past or future revision. To continue after a read,
+    /// start at the revision after that of the [`Reading`].
     ///
     /// # Errors
     ///
-    /// See [`WatchError`].
+    /// Returns [`WatchError`] if the range is invalid, the revision is compacted, the store
+    /// is unavailable, or there are too many watches.
     pub async fn watch_from(
         &self,
         range: KeyRange,
@@ -254,7 +264,8 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// See [`CompactError`].
+    /// Returns [`CompactError`] if the revision is already compacted or in the future, the
+    /// store is unavailable, or the outcome is unknown.
     pub async fn compact(&self, revision: Revision) -> Result<(), CompactError> {
         self.traced("compact", self.engine.compact(revision, self.limit))
             .await
@@ -267,7 +278,7 @@ impl Store {
         &self.engine
     }
 
-    /// Puts something between the handle and its engine.
+    /// Wraps the engine of this handle.
     pub(crate) fn wrapped(self, wrap: impl FnOnce(Arc<dyn Engine>) -> Arc<dyn Engine>) -> Self {
         Self {
             engine: wrap(self.engine),

@@ -1,4 +1,4 @@
-//! Renewing a lease continuously.
+//! Continuous lease renewal.
 
 use std::fmt;
 use std::pin::pin;
@@ -14,7 +14,7 @@ use crate::runtime::{AnyRuntime, Clock, Timestamp};
 
 struct Shared {
     state: LeaseState,
-    /// After the last renewal that was answered.
+    /// The schedule as of the last acknowledged renewal.
     renewal: Renewal,
     wakers: Vec<Waker>,
 }
@@ -32,7 +32,7 @@ impl Cell {
         self.lock().state
     }
 
-    /// Moves the end of a valid lease.
+    /// Extends the deadline of a valid lease.
     fn prolong(&self, renewal: Renewal) {
         let mut shared = self.lock();
         if let LeaseState::Valid { .. } = shared.state {
@@ -42,7 +42,7 @@ impl Cell {
         }
     }
 
-    /// Ends it. Returns the reason, which is that of the first call.
+    /// Marks the lease as ended. Returns the reason given to the first call.
     fn end(&self, end: LeaseEnd) -> LeaseEnd {
         let (end, woken) = {
             let mut shared = self.lock();
@@ -70,7 +70,7 @@ impl Cell {
     }
 }
 
-/// A handle of a lease that a [`KeepAlive`] renews: its state, and ending it. Cheap to clone.
+/// A handle for inspecting and closing a lease that a [`KeepAlive`] renews. Cheap to clone.
 #[derive(Clone)]
 pub struct LeaseHandle {
     store: Store,
@@ -79,19 +79,20 @@ pub struct LeaseHandle {
 }
 
 impl LeaseHandle {
-    /// The lease.
+    /// Returns the lease ID.
     #[must_use]
     pub const fn lease(&self) -> LeaseId {
         self.lease
     }
 
-    /// Until when the lease is valid, or why it has ended.
+    /// Returns the time until which the lease is valid, or the reason why it ended.
     #[must_use]
     pub fn state(&self) -> LeaseState {
         self.cell.state()
     }
 
-    /// Whether the lease is certainly valid at this reading of the holder's clock.
+    /// Returns `true` if the lease is guaranteed to be valid at `now` on the holder's
+    /// clock.
     #[must_use]
     pub fn is_valid_at(&self, now: Timestamp) -> bool {
         match self.state() {
@@ -100,26 +101,26 @@ impl LeaseHandle {
         }
     }
 
-    /// Waits until the lease is not valid any more.
+    /// Waits until the lease is no longer valid.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses nothing.
+    /// This method is cancel safe.
     pub async fn ended(&self) -> LeaseEnd {
         std::future::poll_fn(|context| self.cell.poll_ended(context.waker())).await
     }
 
-    /// Stops the renewals and revokes the lease: its keys are deleted at once. Succeeds also if
-    /// the lease has ended already.
+    /// Stops renewal and revokes the lease, which deletes its keys immediately. Also
+    /// succeeds if the lease no longer exists.
     ///
     /// # Errors
     ///
-    /// See [`LeaseError`]. In any case the lease is not renewed any more, so it ends at the latest
-    /// when its time has passed.
+    /// Returns [`LeaseError`] if the revocation fails. Renewal stops regardless, so the
+    /// lease expires after its TTL at the latest.
     ///
     /// # Cancel safety
     ///
-    /// If the future is dropped, the renewals are stopped, and the lease may be revoked or not.
+    /// If the future is dropped, renewal stops and the lease may or may not be revoked.
     pub async fn close(&self) -> Result<(), LeaseError> {
         self.cell.end(LeaseEnd::Closed);
         match self.store.revoke(self.lease).await {
@@ -128,13 +129,14 @@ impl LeaseHandle {
         }
     }
 
-    /// Stops the renewals without revoking the lease, which ends when its time has passed.
+    /// Stops renewal without revoking the lease, which then expires after its TTL.
     pub fn orphan(&self) {
         self.cell.end(LeaseEnd::Orphaned);
     }
 
-    /// Renews the lease again after its [`KeepAlive`] was dropped. Until the first renewal is
-    /// answered, its validity is not extended. This handle remains ended.
+    /// Resumes renewal after the lease's [`KeepAlive`] was dropped. Validity is not
+    /// extended until the first renewal is acknowledged. This handle remains in the ended
+    /// state.
     pub(crate) fn resume<C: Clock>(&self, clock: C) -> KeepAlive<C> {
         let renewal = self.cell.lock().renewal;
         KeepAlive::of(&self.store, clock, self.lease, renewal)
@@ -150,8 +152,8 @@ impl fmt::Debug for LeaseHandle {
     }
 }
 
-/// Renews a lease while [`run`](Self::run) runs, in a process of its own or beside other work.
-/// If it is dropped, the lease is not renewed any more and ends when its time has passed.
+/// Renews a lease while [`run`](Self::run) is polled, in a dedicated process or alongside
+/// other work. Dropping it stops renewal, and the lease expires after its TTL.
 #[must_use = "a lease is renewed only while `run` runs"]
 pub struct KeepAlive<C = AnyRuntime> {
     store: Store,
@@ -161,18 +163,18 @@ pub struct KeepAlive<C = AnyRuntime> {
 }
 
 impl<C: Clock> KeepAlive<C> {
-    /// Grants a lease that is to be renewed.
+    /// Grants a lease and returns a `KeepAlive` for it.
     ///
     /// # Errors
     ///
-    /// See [`LeaseError`]; after [`Unknown`](LeaseError::Unknown) there may be a lease that is not
-    /// renewed.
+    /// Returns [`LeaseError`] if the grant fails. After [`Unknown`](LeaseError::Unknown), a
+    /// lease may exist that is not being renewed.
     pub async fn grant(store: &Store, clock: C, ttl: Duration) -> Result<Self, LeaseError> {
         Self::grant_beyond(store, clock, ttl, Duration::ZERO).await
     }
 
-    /// As [`grant`](Self::grant), but the lease lasts `delay` longer in the store than its holder
-    /// relies on it. The limits apply to `ttl` alone.
+    /// Like [`grant`](Self::grant), but the store keeps the lease `delay` longer than its
+    /// holder relies on it. The limits apply only to `ttl`.
     pub(crate) async fn grant_beyond(
         store: &Store,
         clock: C,
@@ -205,17 +207,17 @@ impl<C: Clock> KeepAlive<C> {
         }
     }
 
-    /// The handle of the lease.
+    /// Returns a handle to the lease.
     #[must_use]
     pub fn handle(&self) -> LeaseHandle {
         self.handle.clone()
     }
 
-    /// Renews the lease until it ends. Returns the reason, as every handle does.
+    /// Renews the lease until it ends. Returns the reason, which all handles also report.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future stops the renewals; the lease ends when its time has passed.
+    /// Dropping the future stops renewal; the lease expires after its TTL.
     pub async fn run(mut self) -> LeaseEnd {
         loop {
             if let LeaseState::Ended(end) = self.handle.state() {
@@ -241,7 +243,7 @@ impl<C: Clock> KeepAlive<C> {
                         Some(Err(LeaseError::NotFound { .. })) => {
                             return self.handle.cell.end(LeaseEnd::Gone);
                         }
-                        // Other errors may be temporary; if not, the lease lapses.
+                        // Other errors may be transient; if they persist, the lease lapses.
                         Some(Err(_)) => self.renewal.failed(self.clock.now()),
                     }
                 }
@@ -249,7 +251,7 @@ impl<C: Clock> KeepAlive<C> {
         }
     }
 
-    /// The output of `work`, unless the lease ends first.
+    /// Returns the output of `work`, or `None` if the lease ends first.
     async fn unless_ended<F: Future>(&self, work: F) -> Option<F::Output> {
         let mut work = pin!(work);
         std::future::poll_fn(|context| {

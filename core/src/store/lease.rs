@@ -1,4 +1,4 @@
-//! Leases: keys that are attached to one are deleted when it ends.
+//! Leases. Keys attached to a lease are deleted when it expires or is revoked.
 
 use std::time::Duration;
 
@@ -13,9 +13,9 @@ use crate::types::Revision;
 pub struct Granted {
     /// The lease.
     pub lease: LeaseId,
-    /// Its time to live: at least the requested one.
+    /// The granted TTL, which is at least the requested one.
     pub ttl: Duration,
-    /// The revision of the store when it was granted.
+    /// The store revision at the time of the grant.
     pub revision: Revision,
 }
 
@@ -25,19 +25,19 @@ pub struct Granted {
 /// each deletion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Revoked {
-    /// The revision of the store afterwards: that of the deletion, if the lease had keys.
+    /// The resulting store revision: that of the deletion, if the lease had keys.
     pub revision: Revision,
 }
 
-/// The remaining time and the keys of a lease.
+/// The remaining TTL and the keys of a lease.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseInfo {
     /// The lease.
     pub lease: LeaseId,
-    /// Its full time to live.
+    /// The granted TTL.
     pub ttl: Duration,
-    /// The remaining time, by the clock of the leader.
+    /// The remaining TTL, measured by the leader's clock.
     pub remaining: Duration,
-    /// The keys that are attached to it, in order.
+    /// The attached keys, sorted.
     pub keys: Vec<Key>,
 }

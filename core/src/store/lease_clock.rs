@@ -1,4 +1,4 @@
-//! The deadlines of leases, by the clock of the leader.
+//! Lease deadlines, measured by the leader's clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,11 +13,12 @@ struct Term {
     deadline: Timestamp,
 }
 
-/// The deadlines of all leases. Not part of the replicated state: a new leader gives every lease
-/// its full time again, as in etcd. Deadlines in the log would compare the clocks of different nodes.
+/// The deadlines of all leases. They are not replicated: a new leader resets every lease to
+/// its full TTL, as in etcd. Replicated deadlines would compare the clocks of different
+/// nodes.
 ///
-/// A lease whose deadline has passed is *due*. It is not renewed any more, because its end may
-/// already be proposed.
+/// A lease whose deadline has passed is *due*. It cannot be renewed, because its expiry may
+/// already have been proposed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct LeaseClock {
     terms: BTreeMap<LeaseId, Term>,
@@ -25,7 +26,7 @@ pub(super) struct LeaseClock {
 }
 
 impl LeaseClock {
-    /// All leases, each with its full time from now on.
+    /// Creates deadlines for all leases, each a full TTL from `now`.
     pub(super) fn restarted(machine: &Machine, now: Timestamp) -> Self {
         let mut clock = Self::default();
         for (lease, ttl) in machine.leases() {
@@ -34,7 +35,7 @@ impl LeaseClock {
         clock
     }
 
-    /// Applies changes of leases.
+    /// Applies lease changes.
     pub(super) fn follow(&mut self, changes: &[LeaseChange], now: Timestamp) {
         for change in changes {
             match *change {
@@ -44,7 +45,8 @@ impl LeaseClock {
         }
     }
 
-    /// Gives a lease its full time again, unless it is due or has ended. Returns its time to live.
+    /// Resets a lease to its full TTL and returns the TTL, or `None` if it is due or does
+    /// not exist.
     pub(super) fn renew(&mut self, lease: LeaseId, now: Timestamp) -> Option<Duration> {
         let term = self.terms.get(&lease)?;
         if term.deadline <= now {
@@ -55,18 +57,18 @@ impl LeaseClock {
         Some(ttl)
     }
 
-    /// The remaining time of a lease.
+    /// Returns the remaining TTL of a lease.
     pub(super) fn remaining(&self, lease: LeaseId, now: Timestamp) -> Option<Duration> {
         let term = self.terms.get(&lease)?;
         Some(term.deadline.since(now))
     }
 
-    /// When the next lease is due.
+    /// Returns the earliest deadline.
     pub(super) fn next_deadline(&self) -> Option<Timestamp> {
         self.deadlines.first().map(|(deadline, _)| *deadline)
     }
 
-    /// The leases that are due, at most `limit`, the longest overdue first.
+    /// Returns up to `limit` due leases, earliest deadline first.
     pub(super) fn due(&self, now: Timestamp, limit: usize) -> Vec<LeaseId> {
         let due = self.deadlines.iter();
         let due = due.take_while(|(deadline, _)| *deadline <= now);

@@ -4,39 +4,40 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// The maximum sizes of keys, values, transactions, leases and history of a store. They are part
-/// of its replicated state, so all nodes of a store must be started with the same.
+/// Size limits for a store's keys, values, transactions, leases and history. They are part
+/// of the replicated state, so all nodes of a store must be started with the same limits.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Limits {
-    /// The longest key, in bytes.
+    /// The maximum key length, in bytes.
     pub key_len_max: usize,
-    /// The longest value, in bytes.
+    /// The maximum value length, in bytes.
     pub value_len_max: usize,
-    /// The maximum of comparisons, and of operations in each list, of a transaction.
+    /// The maximum number of comparisons in a transaction, and of operations in each
+    /// branch.
     pub transaction_len_max: usize,
     /// The maximum size of all keys and values of a transaction, in bytes.
     pub transaction_bytes_max: usize,
-    /// The maximum of entries that one read returns.
+    /// The maximum number of entries that one read returns.
     pub read_len_max: usize,
-    /// The maximum size of all existing keys and values, in bytes. A transaction that would exceed
-    /// it is refused.
+    /// The maximum total size of all live keys and values, in bytes. A transaction that
+    /// would exceed it is rejected.
     pub bytes_max: usize,
-    /// The maximum of changes that are kept for watches and for reads at earlier revisions. Older
-    /// ones are compacted automatically.
+    /// The maximum number of changes retained for watches and historical reads. Older
+    /// changes are compacted automatically.
     pub history_len_max: usize,
-    /// The maximum size of replaced and deleted values that are kept, in bytes.
+    /// The maximum total size of retained overwritten and deleted values, in bytes.
     pub history_bytes_max: usize,
-    /// The maximum of leases.
+    /// The maximum number of leases.
     pub leases_max: usize,
-    /// The shortest time to live of a lease; shorter ones are raised to it.
+    /// The minimum lease TTL. Shorter TTLs are raised to it.
     pub lease_ttl_min: Duration,
-    /// The longest time to live of a lease.
+    /// The maximum lease TTL.
     pub lease_ttl_max: Duration,
-    /// The maximum of client sessions, which make retries safe. The least recently used are
-    /// forgotten.
+    /// The maximum number of client sessions, which deduplicate retries. The least recently
+    /// used session is evicted.
     pub sessions_max: usize,
-    /// The maximum of answers that are kept for the retries of one session.
+    /// The maximum number of responses cached per session for retries.
     pub session_answers_max: usize,
 }
 
@@ -61,28 +62,28 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Sets the maximum of changes that are kept.
+    /// Sets the maximum number of retained changes.
     #[must_use]
     pub const fn history_len_max(mut self, history_len_max: usize) -> Self {
         self.history_len_max = history_len_max;
         self
     }
 
-    /// Sets the maximum size of all existing keys and values, in bytes.
+    /// Sets the maximum total size of all live keys and values, in bytes.
     #[must_use]
     pub const fn bytes_max(mut self, bytes_max: usize) -> Self {
         self.bytes_max = bytes_max;
         self
     }
 
-    /// Sets the shortest time to live of a lease.
+    /// Sets the minimum lease TTL.
     #[must_use]
     pub const fn lease_ttl_min(mut self, lease_ttl_min: Duration) -> Self {
         self.lease_ttl_min = lease_ttl_min;
         self
     }
 
-    /// Sets the maximum of leases.
+    /// Sets the maximum number of leases.
     #[must_use]
     pub const fn leases_max(mut self, leases_max: usize) -> Self {
         self.leases_max = leases_max;

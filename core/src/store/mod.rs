@@ -1,10 +1,10 @@
-//! A key-value store like etcd: linearizable keys with revisions, leases, transactions and
-//! watches. It runs in memory, replicated by Raft, or over an etcd cluster.
+//! An etcd-style linearizable key-value store with revisions, leases, transactions and
+//! watches. It runs in memory, replicated by Raft, or on an etcd cluster.
 //!
-//! Code that uses a [`Store`] does not depend on its engine. Terms and rules are those of etcd
-//! v3: every change makes a new [`Revision`], a [`Transaction`] compares and then writes
-//! atomically, keys that are attached to a lease are deleted when it ends, and a [`Watch`]
-//! delivers every change from a revision on exactly once.
+//! Code that uses a [`Store`] is independent of its engine. Terminology and semantics
+//! follow etcd v3: every change creates a new [`Revision`], a [`Transaction`] compares and
+//! writes atomically, keys attached to a lease are deleted when it expires or is revoked,
+//! and a [`Watch`] delivers every change from a given revision exactly once.
 //!
 //! ```
 //! use std::time::Duration;
@@ -34,19 +34,19 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
 //! | `handle.rs`, `engine.rs` | [`Store`], and the trait of its engines |
-//! | `bytes.rs`, `range.rs`, `entry.rs`, `read.rs`, `transaction.rs`, `lease.rs`, `watch.rs` | requests and answers |
-//! | `limits.rs`, `check.rs` | limits, and checking requests |
-//! | `error.rs` | errors; whether a failed request may have happened |
+//! | `bytes.rs`, `range.rs`, `entry.rs`, `read.rs`, `transaction.rs`, `lease.rs`, `watch.rs` | requests and responses |
+//! | `limits.rs`, `check.rs` | limits and request validation |
+//! | `error.rs` | errors, which distinguish definite from indeterminate failures |
 //! | `keep_alive.rs`, `renewal.rs` | renewing leases |
 //! | [`machine`] | the replicated state machine, without I/O |
-//! | `lease_clock.rs`, `watchers.rs`, `settle.rs` | what engines with that state machine share, without I/O |
-//! | `service.rs` | whether an engine serves, and waiting until it does |
-//! | `local/` | the engine for one node, in memory |
-//! | `raft/` | the engine for several nodes, by consensus (feature `raft`) |
-//! | [`etcd`] | the engine over an etcd cluster |
+//! | `lease_clock.rs`, `watchers.rs`, `settle.rs` | I/O-free code shared by engines that use the state machine |
+//! | `service.rs` | tracking and awaiting an engine's readiness |
+//! | `local/` | the single-node, in-memory engine |
+//! | `raft/` | the replicated engine (feature `raft`) |
+//! | [`etcd`] | the engine backed by an etcd cluster |
 //! | [`contract`] | the tests that every engine passes |
 
 #[cfg(test)]

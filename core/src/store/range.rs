@@ -22,7 +22,7 @@ enum End {
 }
 
 impl KeyRange {
-    /// One key.
+    /// Creates a range of a single key.
     pub fn key(key: impl Into<Key>) -> Self {
         let start = key.into();
         Self {
@@ -31,11 +31,12 @@ impl KeyRange {
         }
     }
 
-    /// All keys that begin with `prefix`; all keys if it is empty.
+    /// Creates a range of all keys that start with `prefix`. An empty prefix matches all
+    /// keys.
     pub fn prefix(prefix: impl Into<Key>) -> Self {
         let start = prefix.into();
         let mut end = start.to_vec();
-        // The next prefix of the same length: a last byte of 255 has none.
+        // The end is the prefix with its last byte incremented; trailing 255s cannot be.
         while end.last() == Some(&u8::MAX) {
             end.pop();
         }
@@ -49,8 +50,8 @@ impl KeyRange {
         Self { start, end }
     }
 
-    /// All keys from `start` up to but not including `end`; none if `end` is not greater than
-    /// `start`.
+    /// Creates a range from `start` (inclusive) to `end` (exclusive). It is empty if `end`
+    /// is not greater than `start`.
     pub fn between(start: impl Into<Key>, end: impl Into<Key>) -> Self {
         Self {
             start: start.into(),
@@ -58,7 +59,7 @@ impl KeyRange {
         }
     }
 
-    /// All keys from `start` on.
+    /// Creates a range of all keys greater than or equal to `start`.
     pub fn since(start: impl Into<Key>) -> Self {
         Self {
             start: start.into(),
@@ -66,25 +67,25 @@ impl KeyRange {
         }
     }
 
-    /// All keys.
+    /// Creates a range of all keys.
     #[must_use]
     pub fn all() -> Self {
         Self::prefix("")
     }
 
-    /// The key, if the range is a single one.
+    /// Returns the key if this is a single-key range.
     #[must_use]
     pub fn single(&self) -> Option<&Key> {
         (self.end == End::Same).then_some(&self.start)
     }
 
-    /// The lower bound, which is in the range.
+    /// Returns the inclusive lower bound.
     #[must_use]
     pub const fn start(&self) -> &Key {
         &self.start
     }
 
-    /// The upper bound, which is not in the range; `None` if there is none, or for a single key.
+    /// Returns the exclusive upper bound, or `None` for an unbounded or single-key range.
     #[must_use]
     pub const fn end(&self) -> Option<&Key> {
         match &self.end {
@@ -93,7 +94,7 @@ impl KeyRange {
         }
     }
 
-    /// Whether the key is in the range.
+    /// Returns `true` if the key is in the range.
     #[must_use]
     pub fn contains(&self, key: &Key) -> bool {
         *key >= self.start
@@ -104,7 +105,7 @@ impl KeyRange {
             }
     }
 
-    /// The bounds for a search in an ordered map; `None` if the range is empty.
+    /// Returns the bounds for an ordered map lookup, or `None` if the range is empty.
     pub(crate) fn bounds(&self) -> Option<(Bound<&Key>, Bound<&Key>)> {
         let start = Bound::Included(&self.start);
         match &self.end {

@@ -1,4 +1,4 @@
-//! Reads, of the newest or an earlier revision.
+//! Reads at the current or an earlier revision.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,10 +8,10 @@ use super::range::KeyRange;
 /// The consistency of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Consistency {
-    /// The read sees every write that was confirmed before it began.
+    /// The read observes every write that was acknowledged before it began.
     Linearizable,
-    /// The read returns the state of the node that is asked, which may be behind. etcd calls this
-    /// a serializable read.
+    /// The read returns the local state of the serving node, which may be stale. etcd calls
+    /// this a serializable read.
     Local,
 }
 
@@ -39,7 +39,7 @@ pub struct Read {
 }
 
 impl Read {
-    /// A linearizable read of the whole range, ordered by key.
+    /// Creates a linearizable read of the whole range, ordered by key.
     #[must_use]
     pub const fn new(range: KeyRange) -> Self {
         Self {
@@ -68,15 +68,15 @@ impl Read {
     }
 
     /// Returns at most `limit` entries, and never more than
-    /// [`Limits::read_len_max`](super::Limits::read_len_max). [`Reading::more`] says whether there
-    /// are more.
+    /// [`Limits::read_len_max`](super::Limits::read_len_max). [`Reading::more`] indicates
+    /// whether the result was truncated.
     #[must_use]
     pub const fn limit(mut self, limit: usize) -> Self {
         self.limit = Some(limit);
         self
     }
 
-    /// Sets the order, ascending.
+    /// Sets the sort order, which is ascending by default.
     #[must_use]
     pub const fn order(mut self, order: Order) -> Self {
         self.order = order;
@@ -97,7 +97,7 @@ impl Read {
         self
     }
 
-    /// The range.
+    /// Returns the range.
     #[must_use]
     pub const fn range(&self) -> &KeyRange {
         &self.range
@@ -107,18 +107,19 @@ impl Read {
 /// The result of a read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reading {
-    /// The newest revision of the store at the time of the read, whatever revision was read.
+    /// The store's current revision at the time of the read, regardless of the revision
+    /// requested.
     pub revision: Revision,
     /// The entries, in the requested order.
     pub entries: Vec<Entry>,
-    /// The number of keys in the range, before filter and limit.
+    /// The number of keys in the range, before filtering and truncation.
     pub count: usize,
-    /// Whether the limit left out entries.
+    /// Whether the result was truncated by the limit.
     pub more: bool,
 }
 
 impl Reading {
-    /// The first entry, for reads of one key.
+    /// Returns the first entry. Useful for single-key reads.
     #[must_use]
     pub fn into_first(self) -> Option<Entry> {
         self.entries.into_iter().next()

@@ -1,51 +1,51 @@
-//! When to renew a lease, and how long it is certainly valid.
+//! Lease renewal scheduling and validity tracking.
 
 use std::time::Duration;
 
 use crate::runtime::Timestamp;
 
-/// Why a lease is not valid any more.
+/// The reason why a lease is no longer valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LeaseEnd {
-    /// The store says that there is no such lease.
+    /// The store reported that the lease does not exist.
     Gone,
-    /// No renewal was answered in time. The lease may still exist, but that is not certain.
+    /// No renewal was acknowledged in time. The lease may or may not still exist.
     Lapsed,
     /// Its holder [closed](super::LeaseHandle::close) it.
     Closed,
-    /// It is not renewed any more, because its holder [orphaned](super::LeaseHandle::orphan) it or
-    /// its [`KeepAlive`](super::KeepAlive) was dropped. It ends when its time has passed.
+    /// Renewal stopped because the holder [orphaned](super::LeaseHandle::orphan) the lease
+    /// or dropped its [`KeepAlive`](super::KeepAlive). The lease expires after its TTL.
     Orphaned,
 }
 
-/// Whether a lease is valid, as its holder knows.
+/// The validity of a lease, as known to its holder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LeaseState {
-    /// It is valid at least until then, by the holder's clock.
+    /// The lease is valid at least until `until`.
     Valid {
-        /// The instant.
+        /// The deadline, on the holder's clock.
         until: Timestamp,
     },
-    /// It is not valid any more. This is final.
+    /// The lease is no longer valid. This state is final.
     Ended(LeaseEnd),
 }
 
-/// What to do next.
+/// The next renewal action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
-    /// Nothing until then.
+    /// Wait until this time.
     WaitUntil(Timestamp),
-    /// Renew, with this time limit.
+    /// Renew with this timeout.
     Renew(Duration),
-    /// The lease may have ended.
+    /// The lease may have expired.
     Lapsed,
 }
 
-/// The schedule of the renewals of one lease.
+/// The renewal schedule of one lease.
 ///
-/// The time to live counts from the instant at which a renewal was requested, not from its
-/// answer. The store started it later, so the holder gives up before the store does, as long as
-/// both clocks run at the same rate.
+/// The TTL is counted from when a renewal was sent, not from its response. The store starts
+/// counting later, so the holder considers the lease expired before the store does,
+/// provided that both clocks run at the same rate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Renewal {
     ttl: Duration,
@@ -54,7 +54,7 @@ pub(super) struct Renewal {
 }
 
 impl Renewal {
-    /// Of a lease that was requested at `asked`.
+    /// Creates the schedule for a lease that was requested at `asked`.
     pub(super) fn new(ttl: Duration, asked: Timestamp) -> Self {
         Self {
             ttl,
@@ -63,12 +63,12 @@ impl Renewal {
         }
     }
 
-    /// Until when the lease is certainly valid.
+    /// Returns the time until which the lease is guaranteed to be valid.
     pub(super) const fn until(&self) -> Timestamp {
         self.until
     }
 
-    /// What to do now.
+    /// Returns the action to take at `now`.
     pub(super) fn step(&self, now: Timestamp) -> Step {
         if now >= self.until {
             Step::Lapsed
@@ -79,17 +79,17 @@ impl Renewal {
         }
     }
 
-    /// A renewal that was requested at `asked` was answered with this time to live.
+    /// Records that the renewal sent at `asked` succeeded with this TTL.
     pub(super) fn renewed(&mut self, ttl: Duration, asked: Timestamp) {
         self.ttl = ttl;
         self.until = self.until.max(asked + ttl);
         self.next = asked + ttl / 3;
     }
 
-    /// A renewal failed, perhaps temporarily.
+    /// Records a failed renewal and schedules a retry.
     pub(super) fn failed(&mut self, now: Timestamp) {
         let pause = (self.ttl / 10).max(Duration::from_millis(1));
-        // Never after the end, so that the end is noticed in time.
+        // Never past the deadline, so that expiry is detected on time.
         self.next = (now + pause).min(self.until);
     }
 }
@@ -117,7 +117,7 @@ mod tests {
     #[test]
     fn a_renewal_counts_from_when_it_was_asked_for() {
         let mut renewal = Renewal::new(TTL, at(0));
-        // Asked at 3, answered at 5.
+        // Sent at 3, acknowledged at 5.
         renewal.renewed(TTL, at(3));
         assert_eq!(renewal.step(at(12)), Step::Lapsed);
     }

@@ -1,4 +1,4 @@
-//! Whether a store serves requests on its node, and waiting until it does.
+//! Tracking and awaiting a store's readiness on its node.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,24 +9,24 @@ use super::error::Unavailable;
 use crate::process::{Context, ExitReason};
 use crate::runtime::{BoxFuture, Clock, Timestamp, timeout};
 
-/// How soon a supervisor that stopped a store starts it again, if it restarts a group of children.
+/// The time allowed for a supervisor to restart a store that it stopped in a group restart.
 const RESTART_LIMIT: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 struct State {
     open: bool,
-    /// Whether the process of the store runs.
+    /// Whether the store process is running.
     runs: bool,
-    /// Whether a supervisor may start the process again.
+    /// Whether a supervisor may restart the process.
     restarts: bool,
-    /// Until when it does so, if it had stopped the process.
+    /// The deadline for that restart, if the supervisor stopped the process.
     until: Option<Timestamp>,
     changes: u64,
     waits: u64,
     waiting: BTreeMap<u64, Waker>,
 }
 
-/// The state of one store's service. Shared by its process and its users.
+/// The readiness state of one store, shared by its process and its clients.
 #[derive(Clone, Default)]
 pub(super) struct Service(Arc<Mutex<State>>);
 
@@ -46,32 +46,32 @@ impl Service {
         woken.into_values().for_each(Waker::wake);
     }
 
-    /// The process of the store begins.
+    /// Records that the store process has started.
     pub(super) fn begin(&self) {
         self.change(|state| (state.runs, state.until) = (true, None));
     }
 
-    /// The store serves.
+    /// Records that the store is serving requests.
     pub(super) fn open(&self) {
         self.change(|state| state.open = true);
     }
 
-    /// The process ends because it was asked to.
+    /// Records that the process is exiting on request.
     pub(super) fn retire(&self, now: Timestamp) {
         self.change(|state| state.until = Some(now + RESTART_LIMIT));
     }
 
-    /// The process has ended.
+    /// Records that the process has exited.
     pub(super) fn end(&self) {
         self.change(|state| (state.open, state.runs) = (false, false));
     }
 
-    /// Waits until the store serves, for at most `limit`. Returns at once if it was stopped and no
-    /// supervisor starts it again.
+    /// Waits up to `limit` until the store is serving. Fails immediately if it has stopped
+    /// and no supervisor will restart it.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future withdraws the wait.
+    /// This method is cancel safe.
     pub(super) async fn opened(
         &self,
         clock: &impl Clock,
@@ -100,7 +100,7 @@ impl Service {
         }
     }
 
-    /// Waits until the number of changes is not `seen` any more.
+    /// Waits until the change counter differs from `seen`.
     async fn changed(&self, seen: u64) {
         let mut wait = Wait {
             service: self,
@@ -135,10 +135,11 @@ impl Drop for Wait<'_> {
     }
 }
 
-/// Makes the body of a store's process, anew at each start.
+/// A factory that creates the body of a store's process on each start.
 pub(super) type Body = Box<dyn Fn(Context) -> BoxFuture<'static, ExitReason> + Send + Sync>;
 
-/// Held by the child spec of a store. While it exists, a supervisor may start the process again.
+/// A guard held by a store's child spec. While it exists, a supervisor may restart the
+/// process.
 pub(super) struct Restarts(Service);
 
 impl Restarts {
@@ -147,7 +148,7 @@ impl Restarts {
         Self(service.clone())
     }
 
-    /// The process begins.
+    /// Records that the process has started.
     pub(super) fn begin(&self) {
         self.0.begin();
     }
@@ -206,7 +207,7 @@ mod tests {
             service.open();
             service.end();
             assert!(at_once(&service).await);
-            // Given up by its supervisor.
+            // After its supervisor stops restarting it.
             let restarts = Restarts::of(&service);
             restarts.begin();
             service.end();

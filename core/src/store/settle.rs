@@ -1,18 +1,18 @@
-//! Converts answers of the state machine into results of operations.
+//! Conversion of state machine responses into operation results.
 
 use super::error::{CompactError, LeaseError, TransactError, Unavailable, Unknown};
 use super::lease::{Granted, Revoked};
 use super::machine::{Refusal, Response};
 use super::transaction::Transacted;
 
-/// An answer that does not belong to the command.
+/// Returns the error for a response that does not match the command.
 fn stray(found: &impl std::fmt::Debug) -> Unavailable {
     Unavailable::Failed {
         reason: format!("the machine answered {found:?}"),
     }
 }
 
-/// Of a transaction.
+/// Converts the response to a transaction.
 pub(super) fn transacted(answer: Result<Response, Refusal>) -> Result<Transacted, TransactError> {
     match answer {
         Ok(Response::Transacted(transacted)) => Ok(transacted),
@@ -23,7 +23,7 @@ pub(super) fn transacted(answer: Result<Response, Refusal>) -> Result<Transacted
     }
 }
 
-/// Of a grant.
+/// Converts the response to a grant.
 pub(super) fn granted(answer: Result<Response, Refusal>) -> Result<Granted, LeaseError> {
     match answer {
         Ok(Response::Granted(granted)) => Ok(granted),
@@ -31,7 +31,7 @@ pub(super) fn granted(answer: Result<Response, Refusal>) -> Result<Granted, Leas
     }
 }
 
-/// Of a revocation.
+/// Converts the response to a revocation.
 pub(super) fn revoked(answer: Result<Response, Refusal>) -> Result<Revoked, LeaseError> {
     match answer {
         Ok(Response::Revoked(revoked)) => Ok(revoked),
@@ -39,7 +39,7 @@ pub(super) fn revoked(answer: Result<Response, Refusal>) -> Result<Revoked, Leas
     }
 }
 
-/// Of a compaction.
+/// Converts the response to a compaction.
 pub(super) fn compacted(answer: Result<Response, Refusal>) -> Result<(), CompactError> {
     match answer {
         Ok(Response::Compacted) => Ok(()),

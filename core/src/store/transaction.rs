@@ -8,23 +8,23 @@ use super::lease::LeaseId;
 use super::range::KeyRange;
 use super::read::{Read, Reading};
 
-/// The relation of the present value to the given one in a [`Compare`].
+/// The relation of the stored value to the operand in a [`Compare`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Relation {
-    /// They are equal.
+    /// The stored value equals the operand.
     Equal,
-    /// They are not equal.
+    /// The stored value differs from the operand.
     NotEqual,
-    /// The present one is less.
+    /// The stored value is less than the operand.
     Less,
-    /// The present one is greater.
+    /// The stored value is greater than the operand.
     Greater,
 }
 
-/// The property that a [`Compare`] is about, with the given value.
+/// The property that a [`Compare`] tests, and the value to compare it with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Operand {
-    /// The value. Never true for a key that does not exist.
+    /// The value. The comparison is always false for a key that does not exist.
     Value(Value),
     /// The number of puts since the key was created; 0 if it does not exist.
     Version(u64),
@@ -32,7 +32,7 @@ pub enum Operand {
     CreateRevision(Revision),
     /// The revision of the last put; [`Revision::NONE`] if the key does not exist.
     ModRevision(Revision),
-    /// The lease; `None` also if the key does not exist.
+    /// The lease; `None` if the key has no lease or does not exist.
     Lease(Option<LeaseId>),
 }
 
@@ -46,7 +46,7 @@ pub struct Compare {
 }
 
 impl Compare {
-    /// A comparison of any property.
+    /// Creates a comparison of any property.
     #[must_use]
     pub const fn new(range: KeyRange, relation: Relation, operand: Operand) -> Self {
         Self {
@@ -56,13 +56,13 @@ impl Compare {
         }
     }
 
-    /// The key exists.
+    /// Creates a comparison that holds if the key exists.
     pub fn exists(key: impl Into<Key>) -> Self {
         let range = KeyRange::key(key);
         Self::new(range, Relation::Greater, Operand::Version(0))
     }
 
-    /// The key does not exist.
+    /// Creates a comparison that holds if the key does not exist.
     pub fn missing(key: impl Into<Key>) -> Self {
         Self::new(
             KeyRange::key(key),
@@ -71,44 +71,45 @@ impl Compare {
         )
     }
 
-    /// No key exists in the range.
+    /// Creates a comparison that holds if the range contains no keys.
     #[must_use]
     pub const fn empty(range: KeyRange) -> Self {
         let none = Operand::CreateRevision(Revision::NONE);
         Self::new(range, Relation::Equal, none)
     }
 
-    /// The key has this value.
+    /// Creates a comparison that holds if the key has this value.
     pub fn value(key: impl Into<Key>, value: impl Into<Value>) -> Self {
         let operand = Operand::Value(value.into());
         Self::new(KeyRange::key(key), Relation::Equal, operand)
     }
 
-    /// The last put of the key was in this revision.
+    /// Creates a comparison that holds if the key was last modified in this revision.
     pub fn mod_revision(key: impl Into<Key>, revision: Revision) -> Self {
         let operand = Operand::ModRevision(revision);
         Self::new(KeyRange::key(key), Relation::Equal, operand)
     }
 
-    /// The key was created in this revision: the check of a fencing token.
+    /// Creates a comparison that holds if the key was created in this revision. Use it to
+    /// check a fencing token.
     pub fn create_revision(key: impl Into<Key>, revision: Revision) -> Self {
         let operand = Operand::CreateRevision(revision);
         Self::new(KeyRange::key(key), Relation::Equal, operand)
     }
 
-    /// The keys that are compared.
+    /// Returns the range of compared keys.
     #[must_use]
     pub const fn range(&self) -> &KeyRange {
         &self.range
     }
 
-    /// The relation of the present value to the operand.
+    /// Returns the relation of the stored value to the operand.
     #[must_use]
     pub const fn relation(&self) -> Relation {
         self.relation
     }
 
-    /// The property that is compared, with the given value.
+    /// Returns the compared property and the value to compare it with.
     #[must_use]
     pub const fn operand(&self) -> &Operand {
         &self.operand
@@ -124,13 +125,12 @@ pub enum Operation {
         key: Key,
         /// The value.
         value: Value,
-        /// The lease to which the key is attached from now on, instead of an earlier one.
+        /// The lease to attach the key to. Replaces any previous lease.
         lease: Option<LeaseId>,
     },
     /// Deletes every key in a range.
     Delete(KeyRange),
-    /// Reads, including the changes of the operations before it. It cannot read an earlier
-    /// revision.
+    /// Reads a range, observing the preceding operations. Cannot read an earlier revision.
     Read(Read),
 }
 
@@ -176,7 +176,7 @@ pub struct Transaction {
 }
 
 impl Transaction {
-    /// A transaction without comparisons.
+    /// Creates an unconditional transaction.
     pub fn of(operations: impl IntoIterator<Item = Operation>) -> Self {
         Self {
             success: operations.into_iter().collect(),
@@ -184,7 +184,7 @@ impl Transaction {
         }
     }
 
-    /// A transaction with these comparisons; see [`then`](Self::then) and
+    /// Creates a transaction with the given comparisons; see [`then`](Self::then) and
     /// [`otherwise`](Self::otherwise).
     pub fn when(compares: impl IntoIterator<Item = Compare>) -> Self {
         Self {
@@ -193,33 +193,33 @@ impl Transaction {
         }
     }
 
-    /// Adds operations for the case that all comparisons are true.
+    /// Adds operations to apply if all comparisons are true.
     #[must_use]
     pub fn then(mut self, operations: impl IntoIterator<Item = Operation>) -> Self {
         self.success.extend(operations);
         self
     }
 
-    /// Adds operations for the case that a comparison is false.
+    /// Adds operations to apply if any comparison is false.
     #[must_use]
     pub fn otherwise(mut self, operations: impl IntoIterator<Item = Operation>) -> Self {
         self.failure.extend(operations);
         self
     }
 
-    /// The comparisons.
+    /// Returns the comparisons.
     #[must_use]
     pub fn compares(&self) -> &[Compare] {
         &self.compares
     }
 
-    /// The operations for the case that all comparisons are true.
+    /// Returns the operations applied if all comparisons are true.
     #[must_use]
     pub fn success(&self) -> &[Operation] {
         &self.success
     }
 
-    /// The operations for the case that a comparison is false.
+    /// Returns the operations applied if any comparison is false.
     #[must_use]
     pub fn failure(&self) -> &[Operation] {
         &self.failure
@@ -231,12 +231,12 @@ impl Transaction {
 pub enum Done {
     /// A value was put.
     Put {
-        /// The entry before, if the key existed.
+        /// The previous entry, if the key existed.
         previous: Option<Entry>,
     },
     /// Keys were deleted.
     Deleted {
-        /// How many existed.
+        /// The number of deleted keys.
         count: usize,
     },
     /// Keys were read.
@@ -248,14 +248,14 @@ pub enum Done {
 pub struct Transacted {
     /// Whether all comparisons were true.
     pub succeeded: bool,
-    /// The revision of the store afterwards: that of the changes, if there were any.
+    /// The resulting store revision: that of the changes, if there were any.
     pub revision: Revision,
     /// The result of each operation that was applied, in order.
     pub done: Vec<Done>,
 }
 
 impl Transacted {
-    /// The results of the reads, in order.
+    /// Returns the results of the reads, in order.
     pub fn readings(&self) -> impl Iterator<Item = &Reading> {
         self.done.iter().filter_map(|done| match done {
             Done::Read(reading) => Some(reading),

@@ -1,4 +1,4 @@
-//! Watches: all changes of a range from a revision on.
+//! Watches: streams of all changes to a range, starting at a revision.
 
 use std::fmt;
 use std::task::{Context, Poll};
@@ -17,20 +17,20 @@ pub enum Change {
     Put {
         /// The new entry.
         entry: Entry,
-        /// The entry before, if the key existed and that revision is not compacted.
+        /// The previous entry, if the key existed and that revision is not compacted.
         previous: Option<Entry>,
     },
-    /// The key was deleted, on request or because its lease ended.
+    /// The key was deleted, explicitly or because its lease expired or was revoked.
     Deleted {
         /// The key.
         key: Key,
-        /// The entry before, if that revision is not compacted.
+        /// The previous entry, if that revision is not compacted.
         previous: Option<Entry>,
     },
 }
 
 impl Change {
-    /// The key.
+    /// Returns the changed key.
     #[must_use]
     pub const fn key(&self) -> &Key {
         match self {
@@ -60,22 +60,24 @@ pub struct WatchFrom {
 
 /// The source of the changes of a watch, implemented by engines.
 ///
-/// An engine does not buffer changes without bound for a slow watcher. It reads them from the
-/// history, and if they are compacted there, the watch ends with [`WatchError::Compacted`].
+/// An engine must not buffer changes without bound for a slow watcher. It reads them from
+/// the history; if they have been compacted, the watch fails with
+/// [`WatchError::Compacted`].
 pub trait WatchSource: Send {
-    /// The changes of the next revision. Revisions are ascending and delivered once. After an
-    /// error, the watch has ended and is not polled again.
+    /// Polls for the changes of the next revision. Revisions are delivered once, in
+    /// ascending order. After an error, the watch has terminated and is not polled again.
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Changes, WatchError>>;
 
-    /// The next revision to be delivered.
+    /// Returns the next revision to be delivered.
     fn position(&self) -> Revision;
 }
 
-/// A watch: delivers every change of a range exactly once, in order. Dropping it ends it.
+/// A watch that delivers every change to a range exactly once, in order. Dropping it
+/// cancels it.
 pub struct Watch(Box<dyn WatchSource>);
 
 impl Watch {
-    /// A watch with this source; for engines.
+    /// Creates a watch from a source. Intended for engine implementations.
     #[must_use]
     pub fn new(source: impl WatchSource + 'static) -> Self {
         Self(Box::new(source))
@@ -85,17 +87,18 @@ impl Watch {
     ///
     /// # Errors
     ///
-    /// See [`WatchError`]; the watch has then ended.
+    /// Returns [`WatchError`] if the watch has terminated, for example because the next
+    /// changes were compacted or the store is unavailable.
     ///
     /// # Cancel safety
     ///
-    /// Cancel-safe: a dropped call takes no changes.
+    /// This method is cancel safe: dropping the future loses no changes.
     pub async fn next(&mut self) -> Result<Changes, WatchError> {
         std::future::poll_fn(|context| self.0.poll_next(context)).await
     }
 
-    /// The revision from which a new watch would continue this one: all changes before it were
-    /// delivered.
+    /// Returns the revision from which a new watch can resume this one. All earlier changes
+    /// have been delivered.
     #[must_use]
     pub fn position(&self) -> Revision {
         self.0.position()

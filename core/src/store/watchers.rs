@@ -16,26 +16,26 @@ struct Watcher {
     waker: Option<Waker>,
 }
 
-/// The watches of one state machine. A watch is a position in the history, which is shared and
-/// bounded. Queues for each watcher would need limits of their own, and a way to start over.
+/// The watches of one state machine. A watch is a position in the shared, bounded history.
+/// Per-watcher queues would need their own limits and a way to resynchronize.
 #[derive(Default)]
 pub(super) struct Watchers {
     watchers: BTreeMap<u64, Watcher>,
     begun: u64,
 }
 
-/// The state of a watch.
+/// The result of polling a watch.
 pub(super) enum Found {
     /// The next changes.
     Changes(Changes),
     /// No changes yet; the watcher will be woken.
     Nothing,
-    /// The watch has ended.
+    /// The watch has failed.
     Lost(WatchError),
 }
 
 impl Found {
-    /// As the result of a poll.
+    /// Converts this into a poll result.
     pub(super) fn polled(self) -> Poll<Result<Changes, WatchError>> {
         match self {
             Self::Changes(changes) => Poll::Ready(Ok(changes)),
@@ -76,7 +76,7 @@ impl Watchers {
         self.watchers.get(&watcher).map(|watcher| watcher.next)
     }
 
-    /// The next changes for a watcher. If there are none, it is woken when there are.
+    /// Returns a watcher's next changes. If there are none, registers `waker`.
     pub(super) fn take(&mut self, machine: &Machine, watcher: u64, waker: &Waker) -> Found {
         let Some(watcher) = self.watchers.get_mut(&watcher) else {
             return Found::Nothing;
@@ -88,7 +88,8 @@ impl Watchers {
             watcher.next = changes.revision.next();
             return Found::Changes(changes);
         }
-        // It has seen everything up to now, so a compaction up to there does not affect it.
+        // The watcher is up to date, so compaction up to the current revision does not
+        // affect it.
         watcher.next = watcher.next.max(machine.revision().next());
         match &watcher.waker {
             Some(known) if known.will_wake(waker) => {}
@@ -97,8 +98,8 @@ impl Watchers {
         Found::Nothing
     }
 
-    /// Revisions after `before` were applied. Returns the wakers of the watchers that have
-    /// changes, the oldest first.
+    /// Advances the watchers over the revisions applied after `before`. Returns the wakers
+    /// of those with pending changes, oldest first.
     pub(super) fn advance(&mut self, machine: &Machine, before: Revision) -> Vec<Waker> {
         let mut woken = Vec::new();
         for watcher in self.watchers.values_mut() {
@@ -120,7 +121,8 @@ impl Watchers {
         woken
     }
 
-    /// The state was replaced, or the store stopped. Returns the wakers of all watchers.
+    /// Takes the wakers of all watchers. Called when the state is replaced or the store
+    /// stops.
     pub(super) fn wake_all(&mut self) -> Vec<Waker> {
         let watchers = self.watchers.values_mut();
         watchers

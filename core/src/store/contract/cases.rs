@@ -4,7 +4,7 @@ use super::harness::Harness;
 use super::{contention, expiry, history, keys, leases, reads, transactions, watches};
 use crate::runtime::contract::{Case, Report, run_each};
 
-/// All cases, in a fixed order.
+/// Returns all cases in a fixed order.
 #[must_use]
 pub fn cases<H: Harness>() -> Vec<Case<H>> {
     let mut cases = keys::cases();
@@ -18,7 +18,7 @@ pub fn cases<H: Harness>() -> Vec<Case<H>> {
     cases
 }
 
-/// Runs all cases, one after the other, each on a new harness.
+/// Runs all cases sequentially, each on a new harness.
 pub async fn run_all<H: Harness>(fresh: impl AsyncFn() -> H) -> Report {
     run_each(cases(), fresh).await
 }

@@ -1,4 +1,4 @@
-//! Promises of transactions against others: nothing is lost, one wins.
+//! Contract cases for concurrent transactions: no lost updates, exactly one winner.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -23,7 +23,7 @@ promises! {
 
 type Contender = Pin<Box<dyn Future<Output = Result<usize, Broken>> + Send>>;
 
-/// Runs all at the same time; answers what each came to.
+/// Runs all contenders concurrently and returns their results.
 async fn together(mut contenders: Vec<Contender>) -> Result<Vec<usize>, Broken> {
     let mut ended: Vec<Option<usize>> = vec![None; contenders.len()];
     std::future::poll_fn(|context| {
@@ -78,7 +78,7 @@ async fn g21_conflict<H: Harness>(harness: Arc<H>) -> Verdict {
         text(store.get("a").await?.as_ref()),
         Some("2".into()),
     )?;
-    // The same value again is another revision.
+    // Writing the same value again creates a new revision.
     let read = store.put("a", "2").await?;
     let again =
         Transaction::when([Compare::mod_revision("a", read)]).then([Operation::put("a", "4")]);
@@ -106,7 +106,7 @@ async fn g21_aborted<H: Harness>(harness: Arc<H>) -> Verdict {
 const CLIENTS: usize = 5;
 const INCREMENTS: usize = 8;
 
-/// Increments by reading and writing if nobody else did. Others read in between.
+/// Increments the counter by compare-and-swap, yielding between the read and the write.
 async fn increment<H: Harness>(harness: &H, store: &Store) -> Verdict {
     for _ in 0..1_000 {
         let Some(found) = store.get("counter").await? else {

@@ -1,4 +1,4 @@
-//! Promises of the time of leases.
+//! Contract cases for lease expiry.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +30,8 @@ promises! {
     "expiry.kept" "What was answered is still there after a change of whoever serves." kept;
 }
 
-/// Waits until the key is gone. Answers when it was seen last, and when not any more.
+/// Waits until the key is deleted. Returns when it was last seen and when it was first
+/// missing.
 async fn gone<H: Harness>(
     harness: &H,
     store: &Store,
@@ -136,7 +137,7 @@ async fn e22_slow_holder<H: Harness>(harness: Arc<H>) -> Verdict {
     let renewed = KeepAlive::grant(&store, clock.clone(), harness.ttl()).await?;
     let handle = renewed.handle();
     put_leased(&store, "a", handle.lease()).await?;
-    // The holder looks only after several times of the lease.
+    // The holder does not check the lease for several TTLs.
     let renewals = timeout(&clock, harness.ttl() * 5, renewed.run());
     ensure(renewals.await.is_err(), "the renewals ended")?;
     let orphaned = LeaseState::Ended(LeaseEnd::Orphaned);
@@ -144,7 +145,8 @@ async fn e22_slow_holder<H: Harness>(harness: Arc<H>) -> Verdict {
     same("the keys", all_keys(&store).await?, vec!["a".to_owned()])
 }
 
-/// Renews as soon as somebody serves again. Answers when that was asked for.
+/// Polls the lease until the store is available again. Returns the start time of the
+/// successful request.
 async fn served<H: Harness>(harness: &H, lease: LeaseId) -> Result<Timestamp, Broken> {
     let clock = harness.clock();
     let patience = clock.now() + PATIENCE;
@@ -187,7 +189,7 @@ async fn e26_race<H: Harness>(harness: Arc<H>) -> Verdict {
     let ended = loop {
         let asked = clock.now();
         match store.keep_alive(granted.lease).await {
-            // Never two renewals in a row, so that it ends some time.
+            // Wait a full TTL between renewals, so that the lease eventually expires.
             Ok(_) => {
                 renewed = Some(asked);
                 harness.pass(granted.ttl).await;
@@ -206,7 +208,7 @@ async fn e26_race<H: Harness>(harness: Arc<H>) -> Verdict {
         )?;
     }
     let (_, _) = gone(&*harness, &store, "a").await?;
-    // It does not come back.
+    // An expired lease cannot be renewed.
     let lease = granted.lease;
     same(
         "renewed",
@@ -275,7 +277,7 @@ async fn e32_retried<H: Harness>(harness: Arc<H>) -> Verdict {
             .await
         {
             Ok(granted) => return same("the lease", granted.lease, lease),
-            // An attempt whose outcome was unknown has happened.
+            // An earlier attempt with an unknown outcome was applied.
             Err(LeaseError::Exists { .. }) => return Ok(()),
             Err(LeaseError::Unavailable(_) | LeaseError::Unknown(_)) => {
                 harness.pass(harness.ttl() / 20).await;

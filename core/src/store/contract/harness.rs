@@ -11,22 +11,22 @@ pub trait Harness: Send + Sync + 'static {
     /// The type of the clock.
     type Clock: Clock + Clone + Send + Sync + 'static;
 
-    /// A handle that can be used at once. For a replicated store, each call may return that of
-    /// another node.
+    /// Returns a handle that is ready for use. For a replicated store, each call may return
+    /// the handle of a different node.
     fn store(&self) -> impl Future<Output = Store> + Send;
 
-    /// The clock of the store's users.
+    /// Returns the clock of the store's clients.
     fn clock(&self) -> Self::Clock;
 
-    /// Ends the leadership of the node that expires leases, as a crash would. Another or the same
-    /// node takes over; the store may be unavailable meanwhile. Completes when the old leader is
-    /// none any more.
+    /// Deposes the leader that expires leases, as a crash would. Another node, or the same
+    /// one, takes over; the store may be unavailable meanwhile. Completes when the old
+    /// leader has lost leadership.
     fn depose(&self) -> impl Future<Output = ()> + Send;
 
-    /// A short time to live that the engine grants exactly.
+    /// Returns a short TTL that the engine grants exactly.
     fn ttl(&self) -> Duration;
 
-    /// How much later than its time a lease may end without a change of leader.
+    /// Returns the maximum delay of a lease's expiry past its TTL, absent a leader change.
     fn slack(&self) -> Duration;
 
     /// Waits for `duration`.

@@ -1,4 +1,4 @@
-//! Promises of compaction.
+//! Contract cases for compaction.
 
 use std::sync::Arc;
 
@@ -68,7 +68,7 @@ async fn watches<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let written = fill(&store, 6).await?;
     store.compact(written[3]).await?;
-    // An engine may say so at the beginning or with the first changes.
+    // An engine may report the error when the watch starts or on its first poll.
     let begun = store.watch_from(KeyRange::all(), written[2]).await;
     let refused = match begun {
         Ok(mut watch) => timeout(&harness.clock(), super::verdict::PATIENCE, watch.next())
@@ -122,7 +122,8 @@ async fn slow<H: Harness>(harness: Arc<H>) -> Verdict {
         written[0],
     )?;
     store.compact(written[4]).await?;
-    // What it had taken or was on its way is told in order; then it goes on, or ends.
+    // Buffered and in-flight changes are delivered in order; then the watch continues or
+    // fails.
     let mut expected = written[1];
     loop {
         match timeout(&harness.clock(), super::verdict::PATIENCE, watch.next()).await {
@@ -162,7 +163,7 @@ async fn idle<H: Harness>(harness: Arc<H>) -> Verdict {
 async fn bounded<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let history = store.limits().history_len_max as u64;
-    // Engines are checked with a history that a case can fill.
+    // Engines are tested with a history limit small enough for a case to reach.
     let puts = history.min(200) + 50;
     let written = fill(&store, puts).await?;
     let mut readable = 0;

@@ -1,4 +1,4 @@
-//! Promises of keys and their revisions.
+//! Contract cases for keys and their revisions.
 
 use std::sync::Arc;
 

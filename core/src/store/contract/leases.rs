@@ -1,4 +1,4 @@
-//! Promises of leases, apart from their time.
+//! Contract cases for leases, except expiry.
 
 use std::sync::Arc;
 

@@ -1,16 +1,15 @@
 //! Tests that every engine of the store must pass.
 //!
-//! Write a [`Harness`] for the engine and run every [`Case`] on a harness of its own,
-//! with [`run_all`] or one by one, as for
-//! [`runtime::contract`](crate::runtime::contract). Cases run in real and in simulated
-//! time alike, free of injected faults. Those that begin with a letter and a number
-//! are cases of the conformance list.
+//! Implement [`Harness`] for the engine and run each [`Case`] on a fresh harness, with
+//! [`run_all`] or individually, as for [`runtime::contract`](crate::runtime::contract).
+//! Cases run in both real and simulated time, without injected faults. Cases whose names
+//! start with a letter and a number belong to the conformance list.
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
 //! | `harness.rs` | the trait for an engine under test |
 //! | `cases.rs` | the list of all cases |
-//! | `verdict.rs` | helpers of the cases |
+//! | `verdict.rs` | assertions and helpers |
 //! | `keys.rs`, `reads.rs`, `transactions.rs`, `contention.rs`, `watches.rs`, `history.rs`, `leases.rs`, `expiry.rs` | the cases |
 
 mod cases;

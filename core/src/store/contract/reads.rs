@@ -1,4 +1,4 @@
-//! Promises of reads of ranges.
+//! Contract cases for range reads.
 
 use std::sync::Arc;
 
@@ -149,7 +149,7 @@ async fn local<H: Harness>(harness: Arc<H>) -> Verdict {
     fill(&store).await?;
     let local = Read::new(KeyRange::all()).consistency(Consistency::Local);
     let local = harness.store().await.read(local).await?;
-    // It may be old, but then all of it is.
+    // The result may be stale, but must be a consistent snapshot.
     let then = store
         .read(Read::new(KeyRange::all()).at(local.revision))
         .await?;

@@ -1,4 +1,4 @@
-//! Promises of transactions.
+//! Contract cases for transactions.
 
 use std::sync::Arc;
 
@@ -251,7 +251,7 @@ async fn largest<H: Harness>(harness: Arc<H>) -> Verdict {
     let put = |number: usize| Operation::put(format!("l{number:02}"), vec![0; value]);
     let together = bytes / (value + 3);
     for _ in 0..2 {
-        // The second time, what was there before is in the answer.
+        // In the second round, the response includes the previous values.
         let all = Transaction::of((0..together).map(put));
         let answer = store.transact(all).await?;
         same("steps", answer.done.len(), together)?;

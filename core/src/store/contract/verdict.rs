@@ -1,4 +1,4 @@
-//! The words that cases are written in.
+//! Assertions and helpers for the contract cases.
 
 use std::fmt::Debug;
 use std::pin::pin;
@@ -17,16 +17,16 @@ use crate::store::read::Read;
 use crate::store::transaction::{Operation, Transaction};
 use crate::store::watch::{Changes, Watch};
 
-/// Whether a promise was kept.
+/// The result of a case.
 pub(super) type Verdict = Result<(), Broken>;
 
-/// How long to wait for what must happen. Far more than any engine needs.
+/// Timeout for an expected event. Far longer than any engine needs.
 pub(super) const PATIENCE: Duration = Duration::from_secs(20);
 
-/// How long to look at what must not happen.
+/// Time to wait when checking that an event does not occur.
 pub(super) const WATCH: Duration = Duration::from_millis(60);
 
-/// An operation that a case needs, and that must not fail here, failed.
+/// Converts unexpected store errors into case failures.
 macro_rules! breaks {
     ($($error:ty),+ $(,)?) => {$(
         impl From<$error> for Broken {
@@ -57,7 +57,7 @@ pub(super) async fn put_leased(
     Ok(transacted.revision)
 }
 
-/// The keys of a reading, as text.
+/// Performs a read and returns its keys as strings.
 pub(super) async fn keys_of(store: &Store, read: Read) -> Result<Vec<String>, ReadError> {
     let reading = store.read(read).await?;
     Ok(reading
@@ -67,17 +67,17 @@ pub(super) async fn keys_of(store: &Store, read: Read) -> Result<Vec<String>, Re
         .collect())
 }
 
-/// All keys that exist, as text.
+/// Returns all existing keys as strings.
 pub(super) async fn all_keys(store: &Store) -> Result<Vec<String>, ReadError> {
     keys_of(store, Read::new(KeyRange::all())).await
 }
 
-/// The value of an entry that must be there, as text.
+/// Returns the value of the entry, if any, as a string.
 pub(super) fn text(entry: Option<&Entry>) -> Option<String> {
     entry.map(|entry| entry.value.to_string())
 }
 
-/// The next changes of a watch, which must come.
+/// Returns the next changes of a watch, or fails on timeout.
 pub(super) async fn next<H: Harness>(harness: &H, watch: &mut Watch) -> Result<Changes, Broken> {
     match timeout(&harness.clock(), PATIENCE, watch.next()).await {
         Ok(changes) => Ok(changes?),
@@ -85,7 +85,7 @@ pub(super) async fn next<H: Harness>(harness: &H, watch: &mut Watch) -> Result<C
     }
 }
 
-/// Breaks the promise if the watch tells something.
+/// Fails if the watch yields a change or an error.
 pub(super) async fn silent<H: Harness>(harness: &H, watch: &mut Watch) -> Verdict {
     match timeout(&harness.clock(), WATCH, watch.next()).await {
         Ok(told) => Err(broken(format_args!("the watch told {told:?}"))),
@@ -93,7 +93,7 @@ pub(super) async fn silent<H: Harness>(harness: &H, watch: &mut Watch) -> Verdic
     }
 }
 
-/// Runs two futures at the same time, until both have ended.
+/// Runs two futures concurrently until both complete.
 pub(in crate::store) async fn both<A: Future, B: Future>(
     first: A,
     second: B,
@@ -131,7 +131,7 @@ pub(super) fn broken(what: impl ToString) -> Broken {
     Broken { what }
 }
 
-/// Breaks the promise unless both are equal.
+/// Fails unless the two values are equal.
 #[expect(
     clippy::needless_pass_by_value,
     reason = "callers hand over what they have just made"
@@ -145,7 +145,7 @@ pub(super) fn same<T: PartialEq + Debug>(what: &str, seen: T, expected: T) -> Ve
     )))
 }
 
-/// Breaks the promise unless the condition holds.
+/// Fails unless the condition holds.
 pub(super) fn ensure(condition: bool, what: impl ToString) -> Verdict {
     if condition { Ok(()) } else { Err(broken(what)) }
 }

@@ -1,4 +1,4 @@
-//! Promises of watches.
+//! Contract cases for watches.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -162,7 +162,7 @@ async fn many<H: Harness>(harness: Arc<H>) -> Verdict {
     for round in 0..5 {
         written.push(store.put(format!("k{round}"), "x").await?);
     }
-    // One goes early; the others are none the wiser.
+    // Dropping one watch does not affect the others.
     drop(watches.remove(2));
     for watch in &mut watches {
         for revision in &written {

@@ -1,4 +1,4 @@
-//! A clock whose type is not known, so that the engine is compiled once, in this crate.
+//! A type-erased clock, so that the engine is compiled only once, in this crate.
 
 use std::future::Future;
 use std::sync::Arc;

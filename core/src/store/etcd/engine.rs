@@ -1,4 +1,4 @@
-//! Choice of endpoints, and retries.
+//! Endpoint selection and retries.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::store::error::{Unavailable, Unknown};
 use crate::store::range::KeyRange;
 use crate::store::read::Read;
 
-/// Why a request failed, or has an unknown outcome.
+/// The cause of a failed or indeterminate request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Failed {
     Unavailable(Unavailable),
@@ -28,14 +28,15 @@ impl From<Unavailable> for Failed {
     }
 }
 
-/// The error for a refusal without a specific one.
+/// Converts a rejection that has no specific error variant.
 pub(super) fn failed(refusal: &WireRefusal) -> Unavailable {
     let reason = refusal.to_string();
     Unavailable::Failed { reason }
 }
 
-/// The error for a cluster over its quota. The outcome is unknown, because a member that notices it
-/// while it applies a request completes that and returns an error all the same.
+/// Returns the error for a cluster over its quota. The outcome is unknown because a member
+/// that detects the condition while applying a request applies it and still returns an
+/// error.
 pub(super) fn out_of_room() -> Unknown {
     Unknown::Full {
         reason: "etcd is over its quota, and takes nothing but deletes until its history is \
@@ -44,7 +45,7 @@ pub(super) fn out_of_room() -> Unknown {
     }
 }
 
-/// The error when no endpoint accepted a request in time.
+/// Returns the error for a request that no endpoint accepted in time.
 pub(super) fn given_up(limit: Duration, last: Option<String>) -> Unavailable {
     match last {
         Some(reason) => Unavailable::Unreachable { limit, reason },
@@ -57,7 +58,7 @@ pub(super) fn given_up(limit: Duration, last: Option<String>) -> Unavailable {
 pub(super) struct Permit(Arc<AtomicUsize>);
 
 impl Permit {
-    /// A permit, unless there are `limit` already.
+    /// Acquires a permit, or returns `None` if `limit` are already held.
     pub(super) fn take(places: &Arc<AtomicUsize>, limit: usize) -> Option<Self> {
         let before = places.fetch_add(1, Ordering::AcqRel);
         let place = Self(places.clone());
@@ -71,7 +72,7 @@ impl Drop for Permit {
     }
 }
 
-/// The endpoint in use. All requests go to the same one as long as it answers.
+/// The current endpoint. All requests use it until it fails.
 #[derive(Debug, Default)]
 pub(super) struct Endpoints(AtomicUsize);
 
@@ -80,25 +81,25 @@ impl Endpoints {
         self.0.load(Ordering::Acquire) % wire.endpoints().max(1)
     }
 
-    /// Switches to the next one, unless another request did so already.
+    /// Fails over to the next endpoint, unless another request already did.
     pub(super) fn leave(&self, endpoint: usize, wire: &dyn Wire) {
         let next = (endpoint + 1) % wire.endpoints().max(1);
         let left = self
             .0
             .compare_exchange(endpoint, next, Ordering::AcqRel, Ordering::Acquire);
         match left {
-            // Another request has switched already.
+            // An error means that another request has already failed over.
             Ok(_) | Err(_) => {}
         }
     }
 }
 
-/// Whether a request may be repeated.
+/// The retry policy of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Times {
-    /// Yes: it changes nothing, or repeating it changes nothing.
+    /// Safe to retry: the request is read-only or idempotent.
     Any,
-    /// No: after a lost answer, its outcome is unknown.
+    /// Not safe to retry: if the response is lost, the outcome is unknown.
     Once,
 }
 
@@ -116,7 +117,7 @@ impl EtcdEngine {
     pub(super) fn new(clock: AnyClock, wire: Arc<dyn Wire>, mut options: EtcdOptions) -> Self {
         let ttl_max = &mut options.limits.lease_ttl_max;
         *ttl_max = EtcdOptions::TTL_MAX.min(*ttl_max);
-        // Without a pause, requests that fail at once would be repeated in a busy loop.
+        // Without a delay, requests that fail immediately would be retried in a busy loop.
         options.pause = options.pause.max(EtcdOptions::PAUSE_MIN);
         Self {
             clock,
@@ -137,9 +138,10 @@ impl EtcdEngine {
         Permit::take(&self.in_flight, limit).ok_or(Unavailable::TooManyInFlight { limit })
     }
 
-    /// Sends a request to one endpoint after the other until one answers.
+    /// Sends a request to each endpoint in turn until one responds.
     ///
-    /// With [`Times::Once`], it is repeated only if the endpoint certainly did not accept it.
+    /// With [`Times::Once`], retries only if the endpoint definitely did not accept the
+    /// request.
     pub(super) async fn ask<'a, T>(
         &'a self,
         times: Times,
@@ -182,7 +184,8 @@ impl EtcdEngine {
         }
     }
 
-    /// The newest revision, linearizable. Needs only the permission to read `range`.
+    /// Returns the current revision by a linearizable read. Requires only read permission
+    /// on `range`.
     pub(super) async fn current(
         &self,
         range: &KeyRange,
@@ -197,8 +200,8 @@ impl EtcdEngine {
     }
 }
 
-/// The lowest key of a range, for requests that need any key: the user may have no permissions
-/// outside of the range.
+/// Returns the lowest key of a range, for requests that need an arbitrary key. The user may
+/// lack permissions outside the range.
 pub(super) fn first_of(range: &KeyRange) -> KeyRange {
     if range.start().is_empty() {
         KeyRange::key("\0")

@@ -1,29 +1,30 @@
-//! The engine over an etcd cluster.
+//! The engine backed by an etcd cluster.
 //!
-//! It has no process of its own: every call is a request to one of the endpoints, and a watch is
-//! driven by the task that polls it. All requests go through the trait [`Wire`], so that the engine
-//! also runs against a simulated server.
+//! The engine runs no process: every call is a request to one endpoint, and a watch is
+//! driven by the task that polls it. All requests go through the [`Wire`] trait, so the
+//! engine can also run against a simulated server.
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
 //! | `wire.rs` | the trait for requests to a cluster |
 //! | `store.rs` | the public constructor and its options |
-//! | `engine.rs` | choice of endpoints, retries |
-//! | `clock.rs` | the clock, without its type |
+//! | `engine.rs` | endpoint selection and retries |
+//! | `clock.rs` | the type-erased clock |
 //! | `operations.rs` | the operations |
 //! | `watch.rs` | watches that reconnect |
 //! | `client/` | the client of a real cluster (feature `etcd`) |
 //!
 //! # Why `etcd-client`, behind a trait
 //!
-//! The crate `etcd-client` is widely used and maintained. It needs gRPC, tasks on tokio and `protoc`
-//! to build, so it is behind the feature `etcd`, and only `client/` uses it. Its own load balancing is
-//! not used, because one could not tell which member got a request. The engine chooses the endpoint,
-//! decides what is repeated and reconnects watches, so all of that also runs in simulations. An
-//! existing client for simulations was rejected because it has no watches and no compaction.
+//! `etcd-client` is widely used and maintained. It needs gRPC, tokio tasks and `protoc` at
+//! build time, so it is behind the `etcd` feature, and only `client/` uses it. Its load
+//! balancing is not used because it hides which member received a request. The engine
+//! selects endpoints, retries requests and reconnects watches itself, so that logic also
+//! runs in simulations. An existing simulated client was rejected because it supports
+//! neither watches nor compaction.
 //!
-//! `tonic` is a direct dependency only for its error of a connection that was never made: such a
-//! request was certainly not applied.
+//! `tonic` is a direct dependency only for its connect error, which proves that a request
+//! was not applied.
 
 #[cfg(feature = "etcd")]
 mod client;

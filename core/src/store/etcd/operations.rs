@@ -1,4 +1,4 @@
-//! The operations of a store over etcd.
+//! Store operations implemented on etcd.
 
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ macro_rules! failures {
 
 failures!(TransactError, LeaseError, CompactError);
 
-/// The error of a request that changes nothing, so its outcome is never unknown.
+/// Converts the failure of a read-only request, whose outcome is never unknown.
 fn unanswered(found: Failed, limit: Duration) -> Unavailable {
     match found {
         Failed::Unavailable(unavailable) => unavailable,
@@ -47,7 +47,7 @@ fn unanswered(found: Failed, limit: Duration) -> Unavailable {
     }
 }
 
-/// The error of an operation on one lease.
+/// Converts the failure of a lease operation.
 fn of_lease(found: Failed, lease: LeaseId) -> LeaseError {
     match found {
         Failed::Refused(WireRefusal::LeaseNotFound) => LeaseError::NotFound { lease },
@@ -59,8 +59,8 @@ fn of_lease(found: Failed, lease: LeaseId) -> LeaseError {
 }
 
 impl EtcdEngine {
-    /// The oldest revision that can be read, which etcd returns only to watches. Needs only the
-    /// permission to read `range`.
+    /// Returns the oldest readable revision, which etcd reports only to watches. Requires
+    /// only read permission on `range`.
     async fn compacted(
         &self,
         range: &KeyRange,
@@ -80,7 +80,7 @@ impl EtcdEngine {
         }
     }
 
-    /// The lease that a transaction names and that does not exist.
+    /// Finds the nonexistent lease that a transaction refers to.
     async fn missing_lease(
         &self,
         transaction: &Transaction,
@@ -214,7 +214,8 @@ impl EtcdEngine {
             Err(Failed::Refused(WireRefusal::Compacted)) => {
                 let compacted = match self.compacted(&KeyRange::all(), deadline, limit).await {
                     Ok(compacted) => compacted,
-                    // The user may compact but not read. This much is certain.
+                    // The user may compact but not read. `requested` is a known lower
+                    // bound.
                     Err(Failed::Refused(_)) => requested,
                     Err(found) => return Err(unanswered(found, limit).into()),
                 };
@@ -303,9 +304,9 @@ impl Engine for EtcdEngine {
     fn leases(&self, limit: Duration) -> Pending<'_, Vec<LeaseId>, ReadError> {
         Box::pin(async move {
             let deadline = self.deadline(limit);
-            // A member lists the leases that it knows, and may be behind. Revoking an impossible
-            // lease goes through the log, so the member is up to date afterwards. A linearizable
-            // read would need a key that the user may read.
+            // A member lists leases from its local state, which may be stale. Revoking an
+            // invalid lease goes through the log, which brings the member up to date. A
+            // linearizable read would need a key that the user is permitted to read.
             let listed = self.ask(Times::Any, deadline, limit, |wire, endpoint| {
                 Box::pin(async move {
                     match wire.lease_revoke(endpoint, LeaseId(0)).await {

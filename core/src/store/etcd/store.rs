@@ -1,4 +1,4 @@
-//! Starting a store over etcd.
+//! Construction of an etcd-backed store.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,23 +10,22 @@ use crate::runtime::Clock;
 use crate::store::handle::Store;
 use crate::store::limits::Limits;
 
-/// The options of a store over an etcd cluster.
+/// Options for an etcd-backed store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct EtcdOptions {
-    /// The limits that requests are checked against before they are sent. The cluster has its own
-    /// limits, which should not be lower. A time to live is never longer than
-    /// [`TTL_MAX`](Self::TTL_MAX).
+    /// The limits that requests are checked against before they are sent. The cluster's own
+    /// limits should not be lower. Lease TTLs are capped at [`TTL_MAX`](Self::TTL_MAX).
     pub limits: Limits,
-    /// The time limit at one endpoint, if the request can be repeated at another one.
+    /// The timeout per endpoint for requests that can be retried at another endpoint.
     pub attempt: Duration,
-    /// The pause after an endpoint failed, at least one millisecond.
+    /// The delay after an endpoint fails. At least one millisecond.
     pub pause: Duration,
-    /// How long a watch tries to reconnect before it fails.
+    /// The time for which a watch tries to reconnect before it fails.
     pub watch_patience: Duration,
-    /// The maximum of concurrent requests.
+    /// The maximum number of concurrent requests.
     pub in_flight_max: usize,
-    /// The maximum of concurrent watches.
+    /// The maximum number of concurrent watches.
     pub watches_max: usize,
 }
 
@@ -44,7 +43,7 @@ impl Default for EtcdOptions {
 }
 
 impl EtcdOptions {
-    /// The longest time to live that etcd gives a lease.
+    /// The maximum lease TTL that etcd grants.
     pub const TTL_MAX: Duration = Duration::from_secs(9_000_000_000);
 
     pub(super) const PAUSE_MIN: Duration = Duration::from_millis(1);
@@ -56,14 +55,14 @@ impl EtcdOptions {
         self
     }
 
-    /// Sets the time limit at one endpoint, if the request can be repeated at another one.
+    /// Sets the timeout per endpoint for requests that can be retried at another endpoint.
     #[must_use]
     pub const fn attempt(mut self, attempt: Duration) -> Self {
         self.attempt = attempt;
         self
     }
 
-    /// Sets the pause after an endpoint failed.
+    /// Sets the delay after an endpoint fails.
     #[must_use]
     pub const fn pause(mut self, pause: Duration) -> Self {
         self.pause = pause;
@@ -78,13 +77,13 @@ impl EtcdOptions {
     }
 }
 
-/// A store over an etcd cluster.
+/// A store backed by an etcd cluster.
 #[derive(Debug)]
 pub enum EtcdStore {}
 
 impl EtcdStore {
-    /// A store over a real cluster. It connects with the first operation, which also reports a
-    /// wrong address or password.
+    /// Creates a store backed by a real cluster. It connects on the first operation, which
+    /// fails if the address or password is wrong.
     ///
     /// Its operations must be awaited on the executor of the production runtime.
     #[cfg(feature = "etcd")]
@@ -95,7 +94,7 @@ impl EtcdStore {
         Self::over(clock, super::client::connect(cluster), options)
     }
 
-    /// A store that sends its requests through `wire`, for simulations and tests.
+    /// Creates a store that sends its requests through `wire`, for simulations and tests.
     pub fn over<C>(clock: C, wire: Arc<dyn Wire>, options: EtcdOptions) -> Store
     where
         C: Clock + Clone + Send + Sync + 'static,

@@ -16,14 +16,14 @@ use crate::store::error::WatchError;
 use crate::store::range::KeyRange;
 use crate::store::watch::{Changes, WatchSource};
 
-/// The endpoint, and its answer.
+/// An endpoint and the result of connecting to it.
 type Connected = (usize, Result<Box<dyn WireWatch>, WireError>);
 type Connecting = Pin<Box<dyn Future<Output = Connected> + Send>>;
 
 enum Stage {
-    /// It connects, until this time at most.
+    /// Connecting, with a deadline.
     Connecting(Connecting, Timestamp),
-    /// This endpoint delivers events.
+    /// Receiving events from this endpoint.
     Connected(usize, Box<dyn WireWatch>),
 }
 
@@ -36,13 +36,13 @@ pub(super) struct EtcdWatch {
     options: EtcdOptions,
     range: KeyRange,
     next: Revision,
-    /// Revisions that were received and not delivered yet.
+    /// Revisions received but not yet delivered.
     received: VecDeque<Changes>,
     stage: Stage,
     _permit: Permit,
 }
 
-/// What a watch needs to start.
+/// The parameters of a new watch.
 pub(super) struct WatchStart {
     pub(super) clock: AnyClock,
     pub(super) wire: Arc<dyn Wire>,
@@ -54,7 +54,7 @@ pub(super) struct WatchStart {
 }
 
 impl EtcdWatch {
-    /// A watch with its first connection.
+    /// Creates a watch from its first connection.
     pub(super) fn new(start: WatchStart, endpoint: usize, first: Box<dyn WireWatch>) -> Self {
         Self {
             clock: start.clock,
@@ -69,8 +69,8 @@ impl EtcdWatch {
         }
     }
 
-    /// Reconnects after a pause, until `patience` at most. The pause takes no more than half of the
-    /// remaining time.
+    /// Reconnects after a delay, with `patience` as the deadline. The delay is at most half
+    /// of the remaining time.
     fn reconnect(&mut self, patience: Timestamp) {
         let (clock, wire) = (self.clock.clone(), self.wire.clone());
         let (endpoints, range) = (self.endpoints.clone(), self.range.clone());
@@ -105,7 +105,7 @@ impl EtcdWatch {
                 self.received.extend(fresh);
                 Ok(())
             }
-            // It is polled only after all earlier changes were delivered.
+            // The connection is polled only after all earlier changes have been delivered.
             WireEvent::Progress(revision) => {
                 self.next = self.next.max(revision.next());
                 Ok(())

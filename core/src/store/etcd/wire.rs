@@ -15,25 +15,27 @@ use crate::store::read::{Read, Reading};
 use crate::store::transaction::{Transacted, Transaction};
 use crate::store::watch::Changes;
 
-/// The future of a member's answer.
+/// The future of a member's response.
 pub type Call<'a, T> = Pin<Box<dyn Future<Output = Result<T, WireError>> + Send + 'a>>;
 
 /// Sends requests to the members of an etcd cluster. Endpoints are numbered from 0.
 ///
-/// A call is one request to one member. It is not repeated, unless the member rejected the
-/// authentication token. The caller limits its time by dropping it.
+/// Each call is one request to one member. It is retried only if the member rejects the
+/// auth token. The caller enforces timeouts by dropping the future.
 pub trait Wire: Send + Sync + fmt::Debug {
-    /// The number of endpoints. Constant, and not zero.
+    /// Returns the number of endpoints. Must be constant and nonzero.
     fn endpoints(&self) -> usize;
 
-    /// Reads the entries of a range. May be refused with [`WireRefusal::Compacted`], [`WireRefusal::Future`].
+    /// Reads the entries of a range. May fail with [`WireRefusal::Compacted`] or
+    /// [`WireRefusal::Future`].
     fn range(&self, endpoint: usize, read: Read) -> Call<'_, Reading>;
 
-    /// Runs a transaction. May be refused with [`WireRefusal::LeaseNotFound`], [`WireRefusal::Full`].
+    /// Runs a transaction. May fail with [`WireRefusal::LeaseNotFound`] or
+    /// [`WireRefusal::Full`].
     fn txn(&self, endpoint: usize, transaction: Transaction) -> Call<'_, Transacted>;
 
-    /// Grants a lease, in whole seconds. May be refused with [`WireRefusal::LeaseExists`],
-    /// [`WireRefusal::Full`].
+    /// Grants a lease with a TTL in whole seconds. May fail with
+    /// [`WireRefusal::LeaseExists`] or [`WireRefusal::Full`].
     fn lease_grant(
         &self,
         endpoint: usize,
@@ -41,18 +43,19 @@ pub trait Wire: Send + Sync + fmt::Debug {
         ttl: Duration,
     ) -> Call<'_, Granted>;
 
-    /// Renews a lease once. May be refused with [`WireRefusal::LeaseNotFound`].
+    /// Renews a lease once. May fail with [`WireRefusal::LeaseNotFound`].
     fn lease_keep_alive(&self, endpoint: usize, lease: LeaseId) -> Call<'_, Duration>;
 
-    /// Revokes a lease. Returns the revision of the store afterwards. May be refused with
-    /// [`WireRefusal::LeaseNotFound`]; always so for lease 0, which cannot exist. The member then
-    /// has applied everything that was confirmed before.
+    /// Revokes a lease and returns the resulting store revision. May fail with
+    /// [`WireRefusal::LeaseNotFound`], and always does for lease 0, which cannot exist. The
+    /// member has then applied every previously acknowledged write.
     fn lease_revoke(&self, endpoint: usize, lease: LeaseId) -> Call<'_, Revision>;
 
-    /// The remaining time and the keys of a lease. May be refused with [`WireRefusal::LeaseNotFound`].
+    /// Returns the remaining TTL and the keys of a lease. May fail with
+    /// [`WireRefusal::LeaseNotFound`].
     fn lease_time_to_live(&self, endpoint: usize, lease: LeaseId) -> Call<'_, LeaseInfo>;
 
-    /// The leases that this member knows, in any order.
+    /// Returns the leases in the member's local state, in any order.
     fn lease_leases(&self, endpoint: usize) -> Call<'_, Vec<LeaseId>>;
 
     /// Starts a watch at a revision. Completes when the member has accepted it.
@@ -63,7 +66,7 @@ pub trait Wire: Send + Sync + fmt::Debug {
         from: Revision,
     ) -> Call<'_, Box<dyn WireWatch>>;
 
-    /// Compacts the history before a revision. May be refused with [`WireRefusal::Compacted`],
+    /// Compacts the history before a revision. May fail with [`WireRefusal::Compacted`] or
     /// [`WireRefusal::Future`].
     fn compact(&self, endpoint: usize, revision: Revision) -> Call<'_, ()>;
 }
@@ -71,7 +74,8 @@ pub trait Wire: Send + Sync + fmt::Debug {
 /// A watch on one connection. It must detect a dead connection within a bounded time, and then
 /// return [`WireError::Lost`].
 pub trait WireWatch: Send {
-    /// The next event. The watch ends after an error or [`WireEvent::Compacted`].
+    /// Polls for the next event. The watch terminates after an error or
+    /// [`WireEvent::Compacted`].
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<WireEvent, WireError>>;
 }
 
@@ -82,38 +86,40 @@ pub enum WireEvent {
     Changes(Vec<Changes>),
     /// All changes up to this revision were delivered: a reconnected watch can start after it.
     Progress(Revision),
-    /// The next changes are compacted; this is the oldest revision that can be watched.
+    /// The next changes have been compacted. Carries the oldest revision that can be
+    /// watched.
     Compacted(Revision),
 }
 
 /// A request to a member failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum WireError {
-    /// The member did not accept the request and will not apply it: it could not be reached, or it
-    /// said so. Another member may accept it.
+    /// The member was unreachable or declined the request, and will not apply it. Another
+    /// member may accept it.
     #[error("the request was not accepted: {reason}")]
     NotTaken {
-        /// What happened.
+        /// A description of the cause.
         reason: String,
     },
-    /// The member may have applied the request, and its answer was lost.
+    /// The response was lost. The member may have applied the request.
     #[error("the answer was lost: {reason}")]
     Lost {
-        /// What happened.
+        /// A description of the cause.
         reason: String,
     },
-    /// The cluster refused the request, as any member would.
+    /// The cluster rejected the request; every member would do the same.
     #[error(transparent)]
     Refused(#[from] WireRefusal),
 }
 
-/// Why a cluster refused a request. It had no effect, unless the reason is [`Full`](Self::Full).
+/// The reason why a cluster rejected a request. The request had no effect, unless the
+/// reason is [`Full`](Self::Full).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum WireRefusal {
-    /// A lease that the request names does not exist.
+    /// The request refers to a lease that does not exist.
     #[error("the lease does not exist")]
     LeaseNotFound,
-    /// There is a lease with the requested identity.
+    /// A lease with the requested ID exists.
     #[error("the lease exists already")]
     LeaseExists,
     /// The revision is compacted.
@@ -122,13 +128,13 @@ pub enum WireRefusal {
     /// The revision does not exist yet.
     #[error("the revision does not exist yet")]
     Future,
-    /// The cluster is over its quota. The request was applied, or never will be.
+    /// The cluster is over its quota. The request either was applied or never will be.
     #[error("the store is full")]
     Full,
     /// Any other reason, such as missing permissions.
     #[error("{reason}")]
     Other {
-        /// What the cluster says.
+        /// The cluster's error message.
         reason: String,
     },
 }

@@ -8,7 +8,7 @@ use super::engine::{Duty, LocalEngine};
 use crate::process::{Context, ExitReason, Signal};
 use crate::runtime::Clock;
 
-/// Ends the service when the process ends, however it ends.
+/// A guard that closes the engine when the process exits for any reason.
 pub(super) struct Closing(pub(super) Arc<LocalEngine>);
 
 impl Drop for Closing {
@@ -17,7 +17,7 @@ impl Drop for Closing {
     }
 }
 
-/// Expires leases until it is asked to exit.
+/// Expires leases until the process receives an exit signal.
 pub(super) async fn run(context: Context, closing: Closing) -> ExitReason {
     context.ready();
     let engine = &*closing.0;
@@ -51,7 +51,7 @@ pub(super) async fn run(context: Context, closing: Closing) -> ExitReason {
                 engine.service.retire(context.runtime().now());
                 return reason;
             }
-            // The end of a linked process does not end the store.
+            // The exit of a linked process does not stop the store.
             Some(
                 Signal::Exit { linked: true, .. }
                 | Signal::Down { .. }

@@ -1,4 +1,4 @@
-//! The engine in memory: the state machine behind a lock.
+//! The in-memory engine: the state machine behind a lock.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -23,7 +23,7 @@ use crate::store::transaction::{Transacted, Transaction};
 use crate::store::watch::{Changes, Watch, WatchFrom, WatchSource};
 use crate::store::watchers::Watchers;
 
-/// How many leases expire in one step.
+/// The maximum number of leases expired in one step.
 const EXPIRED_AT_ONCE_MAX: usize = 256;
 
 struct State {
@@ -31,17 +31,17 @@ struct State {
     clock: LeaseClock,
     watchers: Watchers,
     open: bool,
-    /// The driver, which waits for deadlines to change.
+    /// The driver's waker, notified when deadlines change.
     driver: Option<Waker>,
 }
 
-/// What the driver has to do.
+/// The driver's next action.
 pub(super) enum Duty {
-    /// Leases are due.
+    /// Expire the leases that are due.
     Due,
-    /// Nothing before then.
+    /// Sleep until this deadline.
     Until(Timestamp),
-    /// Nothing: there are no leases.
+    /// Wait: there are no leases.
     Idle,
 }
 
@@ -70,7 +70,8 @@ impl LocalEngine {
         }
     }
 
-    /// Starts serving. All leases have their full time again. No effect if it serves already.
+    /// Starts serving and resets all leases to their full TTL. Does nothing if already
+    /// serving.
     pub(super) fn open(&self) {
         let now = self.clock.now();
         {
@@ -94,7 +95,7 @@ impl LocalEngine {
         woken.into_iter().for_each(Waker::wake);
     }
 
-    /// What the driver has to do. It is woken when that changes.
+    /// Returns the driver's next action and registers `waker` to be woken when it changes.
     pub(super) fn duty(&self, waker: &Waker) -> Duty {
         let now = self.clock.now();
         let mut state = self.lock();
@@ -106,7 +107,7 @@ impl LocalEngine {
         }
     }
 
-    /// Ends leases that are due.
+    /// Expires the leases that are due.
     pub(super) fn expire(&self) {
         let now = self.clock.now();
         let (leases, grants) = {
@@ -114,12 +115,13 @@ impl LocalEngine {
             let due = state.clock.due(now, EXPIRED_AT_ONCE_MAX);
             (due, state.machine.grants())
         };
-        // Leases that are due are not renewed any more.
+        // Due leases cannot be renewed.
         drop(self.apply(Command::Expire { leases, grants }));
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        // The machine panics only on a bug of its own; its state is then lost anyway.
+        // The state machine panics only on an internal bug, after which its state is lost
+        // anyway.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -132,7 +134,7 @@ impl LocalEngine {
         }
     }
 
-    /// Applies a command, and wakes the watchers and the driver if it concerns them.
+    /// Applies a command and wakes the affected watchers and the driver.
     fn apply(&self, command: Command) -> Result<Result<Response, Refusal>, Unavailable> {
         let now = self.clock.now();
         let (answer, woken) = {
@@ -288,7 +290,7 @@ impl fmt::Debug for LocalEngine {
     }
 }
 
-/// A watch of the local machine.
+/// A watch on the local state machine.
 struct LocalWatch {
     state: Arc<Mutex<State>>,
     number: u64,
@@ -315,7 +317,7 @@ impl WatchSource for LocalWatch {
 
     fn position(&self) -> Revision {
         let state = self.lock();
-        // The watcher exists as long as this value.
+        // The watcher is registered for the lifetime of `self`.
         state.watchers.position(self.number).unwrap_or_default()
     }
 }

@@ -1,8 +1,8 @@
-//! The engine for one node, in memory.
+//! The single-node, in-memory engine.
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
-//! | `store.rs` | starting one |
+//! | `store.rs` | the public constructors and options |
 //! | `engine.rs` | the state machine behind a lock |
 //! | `driver.rs` | the process that expires leases |
 

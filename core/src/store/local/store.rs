@@ -1,4 +1,4 @@
-//! Starting a store in memory.
+//! Construction of an in-memory store.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,13 +13,13 @@ use crate::store::limits::Limits;
 use crate::store::service::{Body, Restarts};
 use crate::supervision::ChildSpec;
 
-/// The options of a store in memory.
+/// Options for an in-memory store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LocalOptions {
     /// Limits of keys, values, leases and history.
     pub limits: Limits,
-    /// The maximum of concurrent watches.
+    /// The maximum number of concurrent watches.
     pub watches_max: usize,
 }
 
@@ -40,7 +40,7 @@ impl LocalOptions {
         self
     }
 
-    /// Sets the maximum of concurrent watches.
+    /// Sets the maximum number of concurrent watches.
     #[must_use]
     pub const fn watches_max(mut self, watches_max: usize) -> Self {
         self.watches_max = watches_max;
@@ -48,24 +48,25 @@ impl LocalOptions {
     }
 }
 
-/// A store on one node, in memory: for tests, and for programs on a single node.
+/// An in-memory store for tests and single-node programs.
 ///
-/// One process expires the leases. If it is restarted, keys and leases remain, leases have their
-/// full time again, watches end, and requests wait within their time limits. When the store has
-/// been stopped, requests fail at once with
-/// [`NotRunning`](crate::store::Unavailable::NotRunning). All data are lost when the node ends.
+/// A background process expires leases. If it restarts, keys and leases are kept, leases
+/// are reset to their full TTL, watches terminate, and requests wait up to their timeouts.
+/// After the store is stopped, requests fail immediately with
+/// [`NotRunning`](crate::store::Unavailable::NotRunning). All data is lost when the node
+/// stops.
 #[derive(Debug)]
 pub enum LocalStore {}
 
 impl LocalStore {
-    /// How long the start of a child may take.
+    /// The start timeout of the supervised child.
     const START_LIMIT: Duration = Duration::from_secs(5);
 
     /// Starts a store without a supervisor.
     ///
     /// # Errors
     ///
-    /// See [`SpawnError`].
+    /// Returns [`SpawnError`] if the store's process cannot be started.
     pub fn start<R: Runtime>(
         node: &Node<R>,
         name: impl Into<Label>,
@@ -74,8 +75,9 @@ impl LocalStore {
         start(&node.erased(), name.into(), options)
     }
 
-    /// The spec of a supervised child that runs the store, and the store. The handle remains valid
-    /// when the child is restarted; requests wait until it runs.
+    /// Returns the spec of a supervised child that runs the store, and a handle to the
+    /// store. The handle remains valid across restarts; requests wait until the child is
+    /// running.
     pub fn child_spec<R: Runtime>(
         runtime: &R,
         id: impl Into<Label>,
@@ -103,7 +105,7 @@ fn start(node: &Node, name: Label, options: LocalOptions) -> Result<Store, Spawn
     Ok(Store::new(engine))
 }
 
-/// A store, and what makes the body of its process at each start.
+/// Returns a store and a factory that creates its process body on each start.
 fn restartable(runtime: AnyRuntime, options: LocalOptions) -> (Store, Body) {
     let engine = Arc::new(LocalEngine::new(runtime, options));
     let served = engine.clone();

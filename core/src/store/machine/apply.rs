@@ -19,7 +19,7 @@ use crate::store::read::{Read, Reading};
 use crate::store::transaction::{Done, Operation, Transacted, Transaction};
 use crate::store::watch::Changes;
 
-/// The state of a store, and how commands change it.
+/// The deterministic state machine of a store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Machine {
     limits: Limits,
@@ -29,7 +29,7 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// An empty store.
+    /// Creates an empty state machine.
     #[must_use]
     pub const fn new(limits: Limits) -> Self {
         Self {
@@ -40,26 +40,27 @@ impl Machine {
         }
     }
 
-    /// The limits of the store.
+    /// Returns the limits of the store.
     #[must_use]
     pub const fn limits(&self) -> &Limits {
         &self.limits
     }
 
-    /// The newest revision.
+    /// Returns the current revision.
     #[must_use]
     pub const fn revision(&self) -> Revision {
         self.keys.revision()
     }
 
-    /// The oldest revision that can be read and watched; [`Revision::NONE`] if all can.
+    /// Returns the oldest revision that can be read and watched, or [`Revision::NONE`] if
+    /// nothing has been compacted.
     #[must_use]
     pub const fn compacted(&self) -> Revision {
         self.keys.compacted()
     }
 
-    /// Applies a proposal, whose command must be within the [`Limits`]. A refused command changes
-    /// only the answers that are kept for retries.
+    /// Applies a proposal, whose command must be within the [`Limits`]. A rejected command
+    /// changes only the responses cached for retries.
     pub fn apply(&mut self, proposal: Proposal) -> Applied {
         let before = self.revision();
         let mut leases = Vec::new();
@@ -84,58 +85,59 @@ impl Machine {
         }
     }
 
-    /// Leaves out revisions, which may have been given in another copy of this state. The history
-    /// before the new revision is compacted.
+    /// Skips revisions that another copy of this state may have issued. Compacts the
+    /// history before the new revision.
     pub fn skip_revisions(&mut self, revisions: u64) {
         self.keys.skip(revisions);
     }
 
-    /// Reads at the requested revision, or the newest.
+    /// Reads at the requested revision, or at the current one if none is given.
     ///
     /// # Errors
     ///
-    /// [`ReadError::Compacted`], [`ReadError::Future`].
+    /// Returns [`ReadError::Compacted`] or [`ReadError::Future`] if the revision is outside
+    /// the retained history.
     pub fn read(&self, read: &Read) -> Result<Reading, ReadError> {
         evaluate::read(&self.keys, read, &self.limits)
     }
 
-    /// The changes of the first revision from `from` on that has any in the range. Changes before
-    /// [`compacted`](Self::compacted) are not known.
+    /// Returns the changes of the first revision at or after `from` that affects the range.
+    /// Changes before [`compacted`](Self::compacted) are unavailable.
     #[must_use]
     pub fn next_changes(&self, range: &KeyRange, from: Revision) -> Option<Changes> {
         self.keys.next_changes(range, from)
     }
 
-    /// Whether a revision has changes in the range.
+    /// Returns `true` if a revision has changes in the range.
     #[must_use]
     pub fn touches(&self, range: &KeyRange, revision: Revision) -> bool {
         self.keys.touches(range, revision)
     }
 
-    /// All leases with their times to live, in order.
+    /// Returns all leases and their TTLs, ordered by ID.
     pub fn leases(&self) -> impl Iterator<Item = (LeaseId, Duration)> {
         self.leases.iter()
     }
 
-    /// The number of leases that were ever granted.
+    /// Returns the total number of leases ever granted.
     #[must_use]
     pub const fn grants(&self) -> u64 {
         self.leases.granted()
     }
 
-    /// The answer to the command with this stamp, if it was applied and the answer is kept.
+    /// Returns the cached response to the command with this stamp, if any.
     #[must_use]
     pub fn answer(&self, stamp: Stamp) -> Option<Result<Response, Refusal>> {
         self.sessions.answer(stamp).cloned()
     }
 
-    /// The time to live of a lease, if it exists.
+    /// Returns the TTL of a lease, if it exists.
     #[must_use]
     pub fn lease_ttl(&self, lease: LeaseId) -> Option<Duration> {
         self.leases.ttl(lease)
     }
 
-    /// The keys that are attached to a lease, in order.
+    /// Returns the keys attached to a lease, sorted.
     pub fn lease_keys(&self, lease: LeaseId) -> impl Iterator<Item = &Key> {
         self.leases.keys(lease)
     }
@@ -220,7 +222,7 @@ impl Machine {
         })
     }
 
-    /// Checks all puts before the first is applied, so that a refused transaction changes nothing.
+    /// Checks all puts before applying any, so that a rejected transaction changes nothing.
     fn check_puts(&self, operations: &[Operation]) -> Result<(), Refusal> {
         let mut bytes = self.keys.live_bytes();
         let mut puts = false;
@@ -259,7 +261,7 @@ impl Machine {
         })
     }
 
-    /// Ends a lease and deletes its keys, in one revision.
+    /// Removes a lease and deletes its keys in one revision.
     fn end(&mut self, lease: LeaseId) -> Option<Revoked> {
         let keys = self.leases.remove(lease)?;
         let mut writing = self.keys.write();

@@ -1,4 +1,4 @@
-//! Commands of the state machine, and their answers.
+//! State machine commands and their responses.
 
 use std::time::Duration;
 
@@ -15,47 +15,49 @@ pub enum Command {
     Transact(Transaction),
     /// Grants a lease.
     Grant {
-        /// Its identity. If there is none, the state machine chooses one.
+        /// The lease ID. If `None`, the state machine chooses one.
         lease: Option<LeaseId>,
-        /// Its time to live.
+        /// The time to live.
         ttl: Duration,
     },
     /// Revokes a lease.
     Revoke(LeaseId),
-    /// Ends leases that have expired. Ignores leases that do not exist, and those that were granted
-    /// later under the same identity.
+    /// Removes expired leases. Ignores leases that do not exist or were granted later with
+    /// the same ID.
     Expire {
         /// The leases.
         leases: Vec<LeaseId>,
-        /// The number of grants when they expired; see [`Machine::grants`](super::Machine::grants).
+        /// The grant count at the time of expiry; see
+        /// [`Machine::grants`](super::Machine::grants).
         grants: u64,
     },
     /// Compacts the history before a revision.
     Compact(Revision),
-    /// Opens a session, in which a client can repeat commands safely.
+    /// Opens a session, in which a client can safely retry commands.
     OpenSession,
 }
 
-/// The identity of a client session. Never reused.
+/// The ID of a client session. Never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SessionId(pub u64);
 
-/// Identifies a command, so that it is applied at most once however often it is proposed.
+/// A deduplication token, which ensures that a command is applied at most once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stamp {
     /// The session of the client.
     pub session: SessionId,
-    /// The number of the command in its session, from 1.
+    /// The command's sequence number in its session, starting at 1.
     pub serial: u64,
-    /// All commands up to this number have been answered and will not be repeated, so their answers
-    /// need not be kept.
+    /// All commands up to this number have completed and will not be retried, so their
+    /// responses can be discarded.
     pub answered: u64,
 }
 
-/// A command as it is proposed, with its stamp.
+/// A command with an optional stamp.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposal {
-    /// Without a stamp, the command takes effect each time it is proposed.
+    /// The deduplication token. Without one, the command takes effect each time it is
+    /// proposed.
     pub stamp: Option<Stamp>,
     /// The command.
     pub command: Command,
@@ -68,31 +70,31 @@ impl From<Command> for Proposal {
     }
 }
 
-/// The answer to a command.
+/// The response to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Response {
-    /// Of [`Command::Transact`].
+    /// The response to [`Command::Transact`].
     Transacted(Transacted),
-    /// Of [`Command::Grant`].
+    /// The response to [`Command::Grant`].
     Granted(Granted),
-    /// Of [`Command::Revoke`].
+    /// The response to [`Command::Revoke`].
     Revoked(Revoked),
-    /// Of [`Command::Expire`]: the number of leases that ended.
+    /// The response to [`Command::Expire`]: the number of removed leases.
     Expired(usize),
-    /// Of [`Command::Compact`].
+    /// The response to [`Command::Compact`].
     Compacted,
-    /// Of [`Command::OpenSession`].
+    /// The response to [`Command::OpenSession`].
     Opened(SessionId),
 }
 
-/// Why a command was refused. It had no effect.
+/// The reason why a command was rejected. The command had no effect.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Refusal {
     /// There is no such lease.
     LeaseNotFound(LeaseId),
-    /// There is a lease with the requested identity.
+    /// A lease with the requested ID exists.
     LeaseExists(LeaseId),
-    /// The store has the maximum of leases.
+    /// The maximum number of leases is reached.
     TooManyLeases(usize),
     /// The store is full.
     Full {
@@ -101,7 +103,7 @@ pub enum Refusal {
         /// The limit, in bytes.
         bytes_max: usize,
     },
-    /// The requested revision is compacted already.
+    /// The requested revision has already been compacted.
     Compacted {
         /// The requested revision.
         requested: Revision,
@@ -115,28 +117,28 @@ pub enum Refusal {
         /// The newest revision.
         current: Revision,
     },
-    /// The session was forgotten, so it is unknown whether an earlier proposal of the same command
-    /// was applied.
+    /// The session was evicted, so it is unknown whether an earlier proposal of the same
+    /// command was applied.
     SessionForgotten,
 }
 
-/// A change of a lease, for the deadlines at the leader.
+/// A lease change, used by the leader to track deadlines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LeaseChange {
-    /// It was granted, with this time to live.
+    /// The lease was granted with this TTL.
     Granted(LeaseId, Duration),
-    /// It ended.
+    /// The lease expired or was revoked.
     Ended(LeaseId),
 }
 
 /// The result of applying a proposal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Applied {
-    /// The answer for the client.
+    /// The response for the client.
     pub answer: Result<Response, Refusal>,
-    /// The revision of the store before. Later revisions, up to
+    /// The store revision before the proposal. Later revisions, up to
     /// [`Machine::revision`](super::Machine::revision), are new.
     pub before: Revision,
-    /// The changes of leases, in order.
+    /// The lease changes, in order.
     pub leases: Vec<LeaseChange>,
 }

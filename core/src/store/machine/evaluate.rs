@@ -9,7 +9,7 @@ use crate::store::limits::Limits;
 use crate::store::read::{Order, Read, Reading};
 use crate::store::transaction::{Compare, Operand, Relation};
 
-/// Whether the comparison is true at a revision.
+/// Returns `true` if the comparison holds at a revision.
 pub(super) fn holds(keys: &KeySpace, compare: &Compare, revision: Revision) -> bool {
     let mut entries = keys.entries_at(&compare.range, revision).peekable();
     if entries.peek().is_none() {
@@ -20,7 +20,7 @@ pub(super) fn holds(keys: &KeySpace, compare: &Compare, revision: Revision) -> b
 
 fn holds_for(compare: &Compare, entry: Option<&Entry>) -> bool {
     let found = match &compare.operand {
-        // A missing value is neither equal to any nor unequal.
+        // A missing value is neither equal nor unequal to any value.
         Operand::Value(value) => match entry {
             Some(entry) => entry.value.cmp(value),
             None => return false,
@@ -42,7 +42,7 @@ fn holds_for(compare: &Compare, entry: Option<&Entry>) -> bool {
     }
 }
 
-/// Reads at the requested revision, or the newest.
+/// Reads at the requested revision, or at the current one if none is given.
 pub(super) fn read(keys: &KeySpace, read: &Read, limits: &Limits) -> Result<Reading, ReadError> {
     let current = keys.revision();
     let requested = read.revision.unwrap_or(current);
@@ -59,7 +59,7 @@ pub(super) fn read(keys: &KeySpace, read: &Read, limits: &Limits) -> Result<Read
     Ok(read_at(keys, read, requested, limits))
 }
 
-/// Reads at a revision, which may be unfinished.
+/// Reads at a revision, which may still be in progress.
 pub(super) fn read_at(keys: &KeySpace, read: &Read, at: Revision, limits: &Limits) -> Reading {
     let mut count = 0;
     let counted = keys.entries_at(&read.range, at).inspect(|_| count += 1);
@@ -73,7 +73,7 @@ pub(super) fn read_at(keys: &KeySpace, read: &Read, at: Revision, limits: &Limit
         Order::ModRevision => entries.sort_by_key(|entry| entry.mod_revision),
     }
     if read.descending {
-        // Stable either way: entries of one revision stay in the order of their keys.
+        // The sort is stable in both directions: entries of one revision stay in key order.
         match read.order {
             Order::Key => entries.reverse(),
             Order::CreateRevision => entries.sort_by_key(|entry| Reverse(entry.create_revision)),

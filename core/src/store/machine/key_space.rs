@@ -12,7 +12,7 @@ use crate::store::limits::Limits;
 use crate::store::range::KeyRange;
 use crate::store::watch::{Change, Changes};
 
-/// A version of a key. Without a value, it is a deletion.
+/// A version of a key, or a tombstone if it has no value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Version {
     revision: Revision,
@@ -46,9 +46,9 @@ impl Version {
 
 /// All keys with their history.
 ///
-/// A key has its versions in ascending order, one for each revision that changed it.
-/// `changes` lists the keys of each revision since the last compaction, so that the
-/// history can be read in order and compacted from its old end.
+/// Each key's versions are stored in ascending order, one per revision that changed it.
+/// `changes` lists the keys of each revision since the last compaction, so that the history
+/// can be read in order and compacted oldest first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct KeySpace {
     revision: Revision,
@@ -81,18 +81,19 @@ impl KeySpace {
         self.compacted
     }
 
-    /// The size of what exists, in bytes.
+    /// Returns the total size of live keys and values, in bytes.
     pub(super) const fn live_bytes(&self) -> usize {
         self.live_bytes
     }
 
-    /// The entry of a key at a revision that is not compacted, or in the unfinished next one.
+    /// Returns the entry of a key at an uncompacted revision, or at the revision in
+    /// progress.
     pub(super) fn entry_at(&self, key: &Key, revision: Revision) -> Option<Entry> {
         let versions = self.versions.get(key)?;
         at(versions, revision).and_then(|version| version.entry(key))
     }
 
-    /// The entries of a range at a revision, ordered by key.
+    /// Returns the entries of a range at a revision, ordered by key.
     pub(super) fn entries_at<'a>(
         &'a self,
         range: &'a KeyRange,
@@ -106,7 +107,7 @@ impl KeySpace {
             })
     }
 
-    /// Begins the next revision. Without changes, there is none.
+    /// Begins the next revision, which is created only if it has changes.
     pub(super) const fn write(&mut self) -> Writing<'_> {
         let revision = self.revision.next();
         Writing {
@@ -116,7 +117,7 @@ impl KeySpace {
         }
     }
 
-    /// The changes of a revision in the range; `None` if there are none.
+    /// Returns the changes of a revision in the range, or `None` if there are none.
     pub(super) fn changes_in(&self, range: &KeyRange, revision: Revision) -> Option<Changes> {
         let keys = self.changes.get(&revision)?;
         let inside = keys.iter().filter(|key| range.contains(key));
@@ -126,13 +127,13 @@ impl KeySpace {
         (!changes.is_empty()).then_some(Changes { revision, changes })
     }
 
-    /// The changes of the first revision from `from` on that has any in the range.
+    /// Returns the changes of the first revision at or after `from` that affects the range.
     pub(super) fn next_changes(&self, range: &KeyRange, from: Revision) -> Option<Changes> {
         let mut later = self.changes.range(from..);
         later.find_map(|(revision, _)| self.changes_in(range, *revision))
     }
 
-    /// Whether the revision has changes in the range.
+    /// Returns `true` if the revision has changes in the range.
     pub(super) fn touches(&self, range: &KeyRange, revision: Revision) -> bool {
         let keys = self.changes.get(&revision);
         keys.is_some_and(|keys| keys.iter().any(|key| range.contains(key)))
@@ -189,8 +190,8 @@ impl KeySpace {
         })
     }
 
-    /// Removes the versions of a key that cannot be read any more. A deletion in the revision of the
-    /// compaction itself is kept for watches.
+    /// Removes the unreadable versions of a key. A tombstone at the compaction revision
+    /// itself is kept for watches.
     fn trim(&mut self, key: &Key) {
         let btree_map::Entry::Occupied(mut row) = self.versions.entry(key.clone()) else {
             return;
@@ -218,7 +219,7 @@ fn at(versions: &[Version], revision: Revision) -> Option<&Version> {
     later.checked_sub(1).map(|index| &versions[index])
 }
 
-/// An unfinished revision. Every key is changed at most once.
+/// A revision in progress. Each key is changed at most once.
 pub(super) struct Writing<'a> {
     keys: &'a mut KeySpace,
     revision: Revision,
@@ -226,22 +227,22 @@ pub(super) struct Writing<'a> {
 }
 
 impl Writing<'_> {
-    /// The entry of a key, including changes of this revision.
+    /// Returns the entry of a key, including changes in this revision.
     pub(super) fn entry(&self, key: &Key) -> Option<Entry> {
         self.keys.entry_at(key, self.revision)
     }
 
-    /// All keys, including changes of this revision.
+    /// Returns the key space, including changes in this revision.
     pub(super) const fn keys(&self) -> &KeySpace {
         self.keys
     }
 
-    /// The number of this revision.
+    /// Returns the number of this revision.
     pub(super) const fn revision(&self) -> Revision {
         self.revision
     }
 
-    /// Puts a value. Returns the entry before.
+    /// Puts a value. Returns the previous entry.
     pub(super) fn put(&mut self, key: &Key, value: Value, lease: Option<LeaseId>) -> Option<Entry> {
         let previous = self.entry(key);
         let (create_revision, version) = match &previous {
@@ -260,7 +261,7 @@ impl Writing<'_> {
         previous
     }
 
-    /// Deletes a key, if it exists. Returns the entry before.
+    /// Deletes a key, if it exists. Returns the previous entry.
     pub(super) fn delete(&mut self, key: &Key) -> Option<Entry> {
         let previous = self.entry(key)?;
         self.push(key, None);
@@ -289,7 +290,7 @@ impl Writing<'_> {
             self.keys.history_bytes += bytes;
             self.keys.live_bytes -= bytes;
         }
-        // A deletion counts as history at once.
+        // A tombstone counts as history immediately.
         match version.live {
             Some(_) => self.keys.live_bytes += bytes,
             None => self.keys.history_bytes += bytes,

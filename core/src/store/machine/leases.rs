@@ -11,7 +11,7 @@ use crate::store::lease::LeaseId;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Lease {
     ttl: Duration,
-    /// The number of leases that had been granted, including this one.
+    /// The grant count at the time of this grant, including it.
     number: u64,
     keys: BTreeSet<Key>,
 }
@@ -45,7 +45,7 @@ impl Leases {
         self.leases.get(&lease).map(|lease| lease.ttl)
     }
 
-    /// The keys that are attached to it, in order.
+    /// Returns the keys attached to a lease, sorted.
     pub(super) fn keys(&self, lease: LeaseId) -> impl Iterator<Item = &Key> {
         self.leases
             .get(&lease)
@@ -57,7 +57,7 @@ impl Leases {
         self.leases.iter().map(|(id, lease)| (*id, lease.ttl))
     }
 
-    /// A new identity, which no lease has.
+    /// Returns an unused lease ID.
     pub(super) fn choose(&mut self) -> LeaseId {
         loop {
             self.chosen += 1;
@@ -74,18 +74,18 @@ impl Leases {
         self.leases.insert(lease, Lease { ttl, number, keys });
     }
 
-    /// The number of leases that were ever granted.
+    /// Returns the total number of leases ever granted.
     pub(super) const fn granted(&self) -> u64 {
         self.granted
     }
 
-    /// Whether it exists and was among the first `grants` leases.
+    /// Returns `true` if the lease exists and was among the first `grants` granted.
     pub(super) fn was_granted_by(&self, lease: LeaseId, grants: u64) -> bool {
         let lease = self.leases.get(&lease);
         lease.is_some_and(|lease| lease.number <= grants)
     }
 
-    /// Removes it. Returns its keys, in order.
+    /// Removes a lease and returns its keys.
     pub(super) fn remove(&mut self, lease: LeaseId) -> Option<BTreeSet<Key>> {
         self.leases.remove(&lease).map(|lease| lease.keys)
     }

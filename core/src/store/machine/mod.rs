@@ -1,17 +1,18 @@
-//! The replicated state machine of a store: applies commands and returns answers, without I/O.
+//! The store's replicated state machine: applies commands and returns responses, without
+//! I/O.
 //!
-//! The same commands in the same order give the same state and the same answers on every replica.
-//! The state has no clock: the leader proposes [`Command::Expire`] when leases have expired.
+//! The same sequence of commands yields the same state and responses on every replica. The
+//! state has no clock: the leader proposes [`Command::Expire`] when leases expire.
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
-//! | `command.rs` | commands and their answers |
+//! | `command.rs` | commands and their responses |
 //! | `key_space.rs` | keys, their history, compaction |
 //! | `leases.rs` | leases and their keys |
-//! | `sessions.rs` | answers that are kept for retries |
+//! | `sessions.rs` | responses cached for retries |
 //! | `apply.rs` | the state machine |
 //! | `evaluate.rs` | comparisons and reads |
-//! | `snapshot.rs` | the state as bytes |
+//! | `snapshot.rs` | snapshot encoding |
 
 mod apply;
 mod command;

@@ -1,5 +1,5 @@
-//! A naive store: every revision is a whole copy of everything, and every question is
-//! answered by looking at copies.
+//! A naive reference model of the store that keeps a full copy of the state for every
+//! revision.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::store::watch::{Change, Changes};
 type Copy = BTreeMap<Key, Entry>;
 
 pub(super) struct Model {
-    /// The copy of every revision, from the empty one on.
+    /// The state at every revision, starting with the empty one.
     copies: BTreeMap<Revision, Copy>,
     /// The order in which a revision changed its keys.
     changed: BTreeMap<Revision, Vec<Key>>,
@@ -63,8 +63,7 @@ impl Model {
         inside.cloned().collect()
     }
 
-    /// Everything that changed in the range from a revision on, without what was there
-    /// before.
+    /// Returns all changes in the range starting at a revision, without previous entries.
     pub(super) fn changes(&self, range: &KeyRange, from: Revision) -> Vec<Changes> {
         let mut all = Vec::new();
         for (revision, keys) in self.changed.range(from..) {

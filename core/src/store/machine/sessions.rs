@@ -1,7 +1,7 @@
-//! Client sessions: answers that are kept for retries.
+//! Client sessions, which cache responses to deduplicate retries.
 //!
-//! As in section 6.3 of the Raft dissertation: a client opens a session, counts its
-//! commands, and a command that was applied already is answered from memory.
+//! As in section 6.3 of the Raft dissertation, a client opens a session and numbers its
+//! commands. A command that was already applied returns its cached response.
 
 use std::collections::BTreeMap;
 
@@ -15,9 +15,9 @@ type Answer = Result<Response, Refusal>;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Session {
     answers: BTreeMap<u64, Answer>,
-    /// Answers up to this serial number are not kept any more.
+    /// Responses up to this serial number have been discarded.
     forgotten: u64,
-    /// The number of its last use, among those of all sessions.
+    /// The logical time of the last use, for LRU eviction.
     used: u64,
 }
 
@@ -29,12 +29,12 @@ pub(super) struct Sessions {
     uses: u64,
 }
 
-/// Whether a stamped command was applied before.
+/// The result of the duplicate check for a stamped command.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Known {
-    /// No.
+    /// The command has not been applied.
     Fresh,
-    /// Yes, with this answer; or its session was forgotten.
+    /// The command was applied with this response, or its session was evicted.
     Answered(Answer),
 }
 
@@ -47,7 +47,7 @@ impl Sessions {
         }
     }
 
-    /// Opens a session. If there are too many, the least recently used is forgotten.
+    /// Opens a session, evicting the least recently used one if there are too many.
     pub(super) fn open(&mut self, limits: &Limits) -> SessionId {
         self.opened += 1;
         self.uses += 1;
@@ -67,7 +67,7 @@ impl Sessions {
         id
     }
 
-    /// Whether a stamped command was applied before.
+    /// Checks whether a stamped command has already been applied.
     pub(super) fn known(&mut self, stamp: Stamp) -> Known {
         self.uses += 1;
         let Some(session) = self.sessions.get_mut(&stamp.session) else {
@@ -83,7 +83,7 @@ impl Sessions {
         }
     }
 
-    /// The answer to a stamped command, if it is kept.
+    /// Returns the cached response to a stamped command, if any.
     pub(super) fn answer(&self, stamp: Stamp) -> Option<&Answer> {
         self.sessions
             .get(&stamp.session)?
@@ -91,13 +91,13 @@ impl Sessions {
             .get(&stamp.serial)
     }
 
-    /// Keeps an answer, and removes those that are not needed any more.
+    /// Caches a response and discards those that are no longer needed.
     pub(super) fn remember(&mut self, stamp: Stamp, answer: Answer, limits: &Limits) {
         let Some(session) = self.sessions.get_mut(&stamp.session) else {
             return;
         };
         session.answers.insert(stamp.serial, answer);
-        // The answer to this command itself is kept until the next one.
+        // The response to this command is kept at least until the next command.
         let answered = stamp.answered.min(stamp.serial.saturating_sub(1));
         session.forgotten = session.forgotten.max(answered);
         while session.answers.len() > limits.session_answers_max {

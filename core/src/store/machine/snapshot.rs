@@ -1,4 +1,4 @@
-//! The state as bytes: a versioned envelope with a checksum around postcard.
+//! Snapshot encoding: postcard in a versioned envelope with a checksum.
 //!
 //! | bytes | meaning |
 //! |---|---|
@@ -18,34 +18,34 @@ const MAGIC: [u8; 8] = *b"sfstore\n";
 const VERSION: u32 = 1;
 const HEADER_LEN: usize = 28;
 
-/// A snapshot cannot be read. The present state is unchanged; a retry with the same bytes cannot
-/// help.
+/// A snapshot could not be decoded. The current state is unchanged; retrying with the same
+/// bytes fails again.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SnapshotError {
     /// The bytes are not a snapshot.
     #[error("the bytes are not a snapshot of a store")]
     Foreign,
-    /// A later release wrote it.
+    /// The snapshot was written by a later release.
     #[error(
         "the snapshot has format {found}, but this release reads {VERSION}: use the release that wrote it"
     )]
     Version {
-        /// The version of its format.
+        /// The format version.
         found: u32,
     },
-    /// It is incomplete, or has additional bytes.
+    /// The snapshot is truncated or has trailing bytes.
     #[error("the snapshot is damaged: it has {len} bytes of state instead of {expected}")]
     Length {
-        /// Its length, in bytes.
+        /// The actual length, in bytes.
         len: usize,
-        /// The length in its header, in bytes.
+        /// The length in the header, in bytes.
         expected: u64,
     },
-    /// Its bytes were changed.
+    /// The checksum does not match.
     #[error("the snapshot is damaged: its checksum is wrong")]
     Checksum,
-    /// The state cannot be decoded, although the checksum is right.
+    /// The checksum matches, but the state cannot be decoded.
     #[error("the state in the snapshot cannot be read: {reason}")]
     Malformed {
         /// The error of the decoder.
@@ -54,11 +54,11 @@ pub enum SnapshotError {
 }
 
 impl Machine {
-    /// The state as bytes. The same state gives the same bytes.
+    /// Encodes the state as a snapshot. The encoding is deterministic.
     ///
     /// # Panics
     ///
-    /// Never: everything in the state can be encoded.
+    /// Does not panic in practice: every state can be encoded.
     #[must_use]
     pub fn snapshot(&self) -> Vec<u8> {
         let state = postcard::to_allocvec(self).expect("every part of the state has an encoding");
@@ -71,11 +71,12 @@ impl Machine {
         bytes
     }
 
-    /// The state from a snapshot.
+    /// Decodes a snapshot.
     ///
     /// # Errors
     ///
-    /// See [`SnapshotError`].
+    /// Returns [`SnapshotError`] if the bytes are not a valid snapshot of a supported
+    /// version.
     pub fn from_snapshot(bytes: &[u8]) -> Result<Self, SnapshotError> {
         let (header, state) = bytes
             .split_first_chunk::<HEADER_LEN>()
@@ -130,7 +131,7 @@ mod tests {
         read_damaged(std::slice::from_ref(&valid), |bytes| {
             drop(Machine::from_snapshot(bytes));
         });
-        // States that nobody wrote, with a right header.
+        // Corrupt states with a valid header.
         read_damaged(&[valid[HEADER_LEN..].to_vec()], |state| {
             let mut bytes = valid[..12].to_vec();
             bytes.extend((state.len() as u64).to_le_bytes());

@@ -1,5 +1,4 @@
-//! What operators call besides changes of members: founding a cluster, backup and restore, and
-//! removing a node.
+//! Administrative operations: bootstrap, backup, restore and node removal.
 
 use std::error::Error;
 use std::time::Duration;
@@ -14,21 +13,22 @@ use super::{admission, join};
 use crate::runtime::{AnyRuntime, NodeId, Runtime};
 use crate::store::error::Unavailable;
 
-/// Why a node does not take part in its cluster.
+/// The reason why a node cannot participate in its cluster.
 pub(crate) struct Obstacle {
     pub(crate) reason: Box<dyn Error + Send + Sync>,
-    /// Whether it remains until an operator does something.
+    /// Whether the condition persists until an operator intervenes.
     pub(crate) remains: bool,
 }
 
 impl<R: Runtime> RaftStore<R> {
-    /// Founds a cluster whose only member is the node of this runtime, which must have no files of
-    /// a store. Answers its identity. Then the node can be started; other nodes
-    /// [join](RaftOptions::join) it.
+    /// Bootstraps a cluster whose only member is this runtime's node, which must have no
+    /// store files. Returns the cluster ID. The node can then be started, and other nodes
+    /// can [join](RaftOptions::join) it.
     ///
     /// # Errors
     ///
-    /// See [`FoundError`].
+    /// Returns [`FoundError`] if store files exist, an option is invalid, or the disk
+    /// fails.
     ///
     /// # Cancel safety
     ///
@@ -38,13 +38,14 @@ impl<R: Runtime> RaftStore<R> {
         found(&AnyRuntime::new(runtime.clone()), options, None).await
     }
 
-    /// As [`bootstrap`](Self::bootstrap), with what a backup has. The cluster has an identity of its
-    /// own. Its revisions, and with them the fencing tokens, go on 10^12 above those of the
-    /// backup, so that what was given after the backup is not given again.
+    /// Like [`bootstrap`](Self::bootstrap), but starts from a backup. The cluster gets a
+    /// new ID. Its revisions, and therefore its fencing tokens, continue 10^12 above those
+    /// of the backup, so that values issued after the backup are not reissued.
     ///
     /// # Errors
     ///
-    /// See [`FoundError`].
+    /// Returns [`FoundError`] if store files exist, an option is invalid, the backup cannot
+    /// be read, or the disk fails.
     ///
     /// # Cancel safety
     ///
@@ -58,42 +59,45 @@ impl<R: Runtime> RaftStore<R> {
         found(&AnyRuntime::new(runtime.clone()), options, Some(backup)).await
     }
 
-    /// A backup of the store, with every write that was confirmed before this call. Works at any
-    /// member, while others use the store.
+    /// Creates a backup that contains every write acknowledged before this call. Works on
+    /// any member while the store is in use.
     ///
     /// # Errors
     ///
-    /// See [`Unavailable`].
+    /// Returns [`Unavailable`] if the store is not running or this node cannot catch up
+    /// with the leader within `limit`.
     pub async fn backup(&self, limit: Duration) -> Result<Backup, Unavailable> {
         backup::of_running(self.engine(), limit).await
     }
 
-    /// A backup from the files of a node whose store does not run, for clusters that have lost
-    /// too many voters to go on. Writes that the node had not received are missing; others in it
-    /// may never have been confirmed.
+    /// Creates a backup from the files of a stopped node, for clusters that have
+    /// permanently lost their quorum. The backup lacks writes that the node had not
+    /// received and may contain writes that were never acknowledged.
     ///
     /// # Errors
     ///
-    /// See [`BackupError`].
+    /// Returns [`BackupError`] if the files are missing, incomplete, corrupt or unreadable.
     pub async fn backup_stopped(runtime: &R, options: &RaftOptions) -> Result<Backup, BackupError> {
         backup::of_stopped(&AnyRuntime::new(runtime.clone()), options).await
     }
 
-    /// Removes a node from the cluster. Works at any node. A leader hands over its lead first; a
-    /// voter is replaced if another node that [joined](RaftOptions::join) can vote. Succeeds if the
-    /// node is no member.
+    /// Removes a node from the cluster. Can be called on any node. A leader transfers
+    /// leadership first; a voter is replaced if another node that
+    /// [joined](RaftOptions::join) is eligible to vote. Succeeds if the node is not a
+    /// member.
     ///
-    /// Stop the node afterwards: it can still read and write, but hears of no changes. If it
-    /// [joined](RaftOptions::join), its watches end with an error. A node without data that is
-    /// running joins again: stop it first.
+    /// Stop the node afterwards: it can still read and write, but receives no changes. If
+    /// it [joined](RaftOptions::join), its watches fail with an error. A running node
+    /// without data rejoins, so stop such a node first.
     ///
     /// # Errors
     ///
-    /// See [`ChangeMembersError`]; [`Refused`](ChangeMembersError::Refused) for the only voter.
+    /// Returns [`ChangeMembersError`] if the removal fails, in particular
+    /// [`Refused`](ChangeMembersError::Refused) if the node is the only voter.
     ///
     /// # Cancel safety
     ///
-    /// If the future is dropped, the node may be removed or not.
+    /// If the future is dropped, the node may or may not be removed.
     pub async fn remove_node(
         &self,
         node: NodeId,
@@ -102,7 +106,7 @@ impl<R: Runtime> RaftStore<R> {
         admission::remove_node(self.engine(), node, limit).await
     }
 
-    /// Why this node does not take part in its cluster, if that is known.
+    /// Returns the reason why this node cannot participate in its cluster, if known.
     pub(crate) fn obstacle(&self) -> Option<Obstacle> {
         let running = self.engine().running().ok()?;
         if let Some(problem) = join::problem(&running) {

@@ -1,7 +1,8 @@
-//! At the leader: letting nodes join, choosing which of them vote, and removing nodes.
+//! Leader-side admission of joining nodes, voter selection and node removal.
 //!
-//! A node that joins asks the leader until it is a voter, so the leader knows which learners are
-//! there and want to vote. Learners that were added by hand do not ask, and remain learners.
+//! A joining node polls the leader until it becomes a voter, so the leader knows which
+//! learners are alive and eligible to vote. Manually added learners do not poll and remain
+//! learners.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,19 +19,20 @@ use super::running::Running;
 use super::transfer::transfer;
 use crate::runtime::{BoxFuture, Clock, NodeId, Timestamp, timeout};
 
-/// How often a learner asks, in election timeouts, and after how many it counts as gone.
+/// A learner's polling interval, and the silence after which it is considered gone, in
+/// election timeouts.
 pub(super) const ASKS_AFTER: u32 = 5;
 const GONE_AFTER: u32 = 4 * ASKS_AFTER;
 
-/// How long one step of a change may take, in election timeouts. Less than the server gives a
-/// request.
+/// The timeout for one step of a membership change, in election timeouts. Shorter than the
+/// server's request timeout.
 const STEP: u32 = 2;
 
-/// Which learners want to vote. Shared by the parts of one run.
+/// The learners that have requested promotion. Shared by the processes of one run.
 #[derive(Clone)]
 pub(super) struct Candidates {
     voters_max: usize,
-    /// When they asked last.
+    /// The time of each learner's last request.
     asked: Arc<Mutex<BTreeMap<u32, Timestamp>>>,
 }
 
@@ -48,9 +50,8 @@ impl Candidates {
     }
 }
 
-/// Who votes, of those who do and of others who could: all who do, and as many others as keep
-/// their number odd and at most `max`. One more than an odd number makes the cluster survive no
-/// more failures.
+/// Selects the voters: all current ones, plus as many `others` as keep the count odd and at
+/// most `max`. Adding one voter to an odd count does not increase fault tolerance.
 fn choose_voters(voters: &BTreeSet<u32>, others: &BTreeSet<u32>, max: usize) -> BTreeSet<u32> {
     let most = (voters.len() + others.len()).min(max);
     let count = if most.is_multiple_of(2) {
@@ -66,7 +67,7 @@ fn choose_voters(voters: &BTreeSet<u32>, others: &BTreeSet<u32>, max: usize) -> 
         .collect()
 }
 
-/// The learners that asked lately to vote.
+/// Returns the learners that recently requested promotion.
 fn candidates(running: &Running) -> BTreeSet<u32> {
     let members = latest(running);
     let limit = running.timeouts.election * GONE_AFTER;
@@ -82,7 +83,7 @@ fn is_member(running: &Running, node: u32) -> bool {
     latest(running).membership().get_node(&node).is_some()
 }
 
-/// Answers a node that joins: adds it as a learner, or makes it a voter if one is missing.
+/// Handles a join request: adds the node as a learner, or promotes it if a voter is needed.
 pub(super) async fn admit(running: &Running, applicant: Applicant) -> Result<Admitted, RpcError> {
     let leader = running.leader();
     if leader != Some(running.id()) {
@@ -95,7 +96,7 @@ pub(super) async fn admit(running: &Running, applicant: Applicant) -> Result<Adm
     } = applicant;
     let runtime = running.node.runtime();
     if !is_member(running, node) {
-        // Only a leader with a majority knows all members.
+        // Only a leader with a quorum knows the current membership.
         running.read_index().await?;
         if has_data && !is_member(running, node) {
             return Ok(Admitted::Removed);
@@ -118,7 +119,7 @@ pub(super) async fn admit(running: &Running, applicant: Applicant) -> Result<Adm
         if wanted != voters {
             let limit = running.timeouts.election * STEP;
             if let Err(error) = change(running, wanted, limit).await {
-                // The learners ask again.
+                // The learners will retry.
                 running.node.failure(error).into_error();
             }
         }
@@ -130,14 +131,14 @@ pub(super) async fn admit(running: &Running, applicant: Applicant) -> Result<Adm
     })
 }
 
-/// Removes a node from the cluster. The inner error says why that is not possible.
+/// Removes a node from the cluster. The inner error is the reason for a rejection.
 pub(super) async fn remove(running: &Running, node: u32) -> Result<Result<(), String>, RpcError> {
     let host = running.host.clone();
     WithRuntime::new(host, remove_member(running, node)).await
 }
 
 async fn remove_member(running: &Running, node: u32) -> Result<Result<(), String>, RpcError> {
-    // Only a leader with a majority knows all members.
+    // Only a leader with a quorum knows the current membership.
     running.read_index().await?;
     let members = latest(running);
     let is_committed = running.shared.lock().membership.log_id() >= members.log_id();
@@ -165,7 +166,7 @@ async fn remove_member(running: &Running, node: u32) -> Result<Result<(), String
         {
             match transfer(running, NodeId(next), runtime.now() + limit, limit).await {
                 Ok(()) => return Err(RpcError::NotLeader(Some(next))),
-                // It removes itself; the others then elect a leader.
+                // The leader removes itself; the others then elect a new one.
                 Err(error) => drop(running.node.failure(error).into_error()),
             }
         }
@@ -185,7 +186,7 @@ async fn remove_member(running: &Running, node: u32) -> Result<Result<(), String
     }
 }
 
-/// The voter among these whose log is the longest, at the leader; not the leader itself.
+/// Returns the follower in `voters` with the longest replicated log. Leader only.
 fn most_advanced(running: &Running, voters: &BTreeSet<u32>) -> Option<u32> {
     let metrics = running.raft.metrics();
     let metrics = metrics.borrow();
@@ -197,7 +198,7 @@ fn most_advanced(running: &Running, voters: &BTreeSet<u32>) -> Option<u32> {
     furthest.map(|(node, _)| *node)
 }
 
-/// Removes a node, asked for at any node.
+/// Removes a node by forwarding the request to the leader.
 pub(super) fn remove_node(
     engine: &RaftEngine,
     node: NodeId,

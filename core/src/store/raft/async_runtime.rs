@@ -20,17 +20,17 @@ use crate::runtime::Timestamp;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct CurrentRuntime;
 
-/// The sender was dropped without a value: its task panicked, or the store was stopped.
+/// The sender was dropped without sending a value: its task panicked or the store stopped.
 #[derive(Debug, thiserror::Error)]
 #[error("the task ended without a value")]
 pub(super) struct SenderDropped;
 
-/// A time limit of openraft passed.
+/// An openraft timeout elapsed.
 #[derive(Debug, thiserror::Error)]
 #[error("a time limit of openraft passed")]
 pub(super) struct TimedOut;
 
-/// A reading of the node's clock.
+/// An instant on the node's clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct RaftInstant(Timestamp);
 
@@ -73,7 +73,7 @@ impl Instant for RaftInstant {
     }
 }
 
-/// A sleep. The lock is never taken: it only makes the future shareable.
+/// A sleep future. The mutex is never locked; it only makes the future `Sync`.
 pub(super) struct Sleep(Mutex<Work>);
 
 impl Sleep {
@@ -90,7 +90,7 @@ impl Future for Sleep {
     }
 }
 
-/// Work with a time limit. Work that is ready at the limit counts.
+/// A future with a timeout. If both are ready, the future wins.
 pub(super) struct WithTimeout<F> {
     work: Pin<Box<F>>,
     timer: Sleep,
@@ -108,7 +108,7 @@ impl<F: Future> Future for WithTimeout<F> {
     }
 }
 
-/// Receives one value, that of a task or of a [`Sender`]. If it is dropped, the task continues.
+/// Receives one value from a task or a [`Sender`]. Dropping it does not cancel the task.
 pub(super) struct Receiver<T>(ReplyReceiver<T>);
 
 impl<T> Future for Receiver<T> {
@@ -178,7 +178,7 @@ impl AsyncRuntime for CurrentRuntime {
         let (sender, receiver) = reply();
         current().spawn(Box::pin(async move {
             let value = future.await;
-            // The receiver may be gone.
+            // The receiver may have been dropped.
             drop(sender.send(value));
         }));
         Receiver(receiver)
@@ -213,7 +213,7 @@ impl AsyncRuntime for CurrentRuntime {
     }
 
     fn is_panic(_: &SenderDropped) -> bool {
-        // A panic ends the process of the tasks, and with it the store.
+        // A panic terminates the process that runs the tasks, and with it the store.
         false
     }
 

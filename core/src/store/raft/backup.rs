@@ -1,11 +1,11 @@
-//! Backups: everything that a store has at one revision, as bytes.
+//! Backups: the serialized state of a store at one revision.
 //!
 //! | bytes | meaning |
 //! |---|---|
 //! | 8 | magic |
 //! | 4 | version of the layout |
 //! | 8 | xxh3-64 of the rest |
-//! | | [`Header`], by postcard |
+//! | | [`Header`], encoded by postcard |
 //! | | a snapshot of the store |
 //!
 //! Numbers are little-endian.
@@ -47,34 +47,34 @@ pub struct Backup {
     state: Vec<u8>,
 }
 
-/// A backup cannot be read. A retry with the same bytes cannot help.
+/// A backup could not be read. Retrying with the same bytes fails again.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BackupError {
     /// The bytes are not a backup.
     #[error("this is not a backup of a store")]
     Foreign,
-    /// A later release wrote it.
+    /// The backup was written by a later release.
     #[error(
         "the backup has format {found}, but this release reads {VERSION}: use the release that wrote it"
     )]
     Version {
-        /// The version of its format.
+        /// The format version.
         found: u32,
     },
-    /// It is incomplete, or its bytes were changed.
+    /// The backup is truncated or corrupt.
     #[error("the backup is damaged: use another one")]
     Damaged,
-    /// The store in it cannot be read.
+    /// The snapshot in the backup cannot be decoded.
     #[error(transparent)]
     State(#[from] SnapshotError),
     /// The files of a stopped node cannot be read.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// The files of a stopped node have no store, or a damaged one.
+    /// The store files of a stopped node are missing or corrupt.
     #[error("the files of the node cannot be used: {reason}")]
     Files {
-        /// Why.
+        /// A description of the cause.
         reason: String,
     },
 }
@@ -82,23 +82,23 @@ pub enum BackupError {
 ends_a_process!(BackupError);
 
 impl Backup {
-    /// The cluster that it was made of, if that had an identity.
+    /// Returns the ID of the source cluster, if it had one.
     #[must_use]
     pub const fn cluster(&self) -> Option<ClusterId> {
         self.header.cluster
     }
 
-    /// The newest revision in it.
+    /// Returns the latest revision in the backup.
     #[must_use]
     pub const fn revision(&self) -> Revision {
         self.header.revision
     }
 
-    /// The backup as bytes.
+    /// Serializes the backup.
     ///
     /// # Panics
     ///
-    /// Never: every header has an encoding.
+    /// Does not panic in practice: every header can be encoded.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(PREFIX_LEN + 32 + self.state.len());
@@ -113,11 +113,11 @@ impl Backup {
         bytes
     }
 
-    /// The backup from bytes.
+    /// Deserializes a backup.
     ///
     /// # Errors
     ///
-    /// See [`BackupError`].
+    /// Returns [`BackupError`] if the bytes are not a valid backup of a supported version.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, BackupError> {
         let rest = bytes.strip_prefix(&MAGIC).ok_or(BackupError::Foreign)?;
         let (version, rest) = rest.split_first_chunk().ok_or(BackupError::Damaged)?;
@@ -149,7 +149,7 @@ impl fmt::Debug for Backup {
     }
 }
 
-/// A backup with every write that was confirmed before this call.
+/// Creates a backup that contains every write acknowledged before this call.
 pub(super) fn of_running(
     engine: &RaftEngine,
     limit: Duration,
@@ -172,8 +172,8 @@ pub(super) fn of_running(
     })
 }
 
-/// A backup from the files of a node that does not run: its snapshot and its whole log, also
-/// what was never confirmed.
+/// Creates a backup from a stopped node's snapshot and entire log, including uncommitted
+/// entries.
 pub(super) async fn of_stopped(
     storage: &AnyRuntime,
     options: &RaftOptions,

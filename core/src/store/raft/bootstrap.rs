@@ -1,10 +1,11 @@
-//! When voters with empty disks bootstrap a new cluster.
+//! Automatic cluster bootstrap by voters with empty disks.
 //!
-//! A disk may be empty because it is new, or because its data were lost. So a voter first asks
-//! the others. If one of them has data, it gets a snapshot (see `restore.rs`). If all disks are
-//! empty, they bootstrap a cluster at once. If a majority is empty and the rest does not answer
-//! for a while, they bootstrap one without the rest, because a voter may start late; if the
-//! rest does have data, those are of another cluster from then on.
+//! A disk may be empty because it is new or because its data was lost, so a voter first
+//! queries the others. If any of them has data, the voter receives a snapshot (see
+//! `restore.rs`). If all disks are empty, the voters bootstrap a cluster immediately. If a
+//! majority is empty and the rest do not respond before a timeout, the majority bootstraps
+//! without them, because a voter may start late. Any data that the rest hold then belongs
+//! to a different cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -21,32 +22,32 @@ use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::runtime::{Clock, Entropy, NodeId};
 
-/// For how many election timeouts to wait for voters that do not answer.
+/// The time to wait for unresponsive voters, in election timeouts.
 const ELECTIONS: u32 = 10;
 
-/// What another voter answered.
+/// Another voter's response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Answer {
-    /// Its disk is empty. It was started with these voters.
+    /// The voter's disk is empty. Carries its configured initial voters.
     Empty(BTreeSet<u32>),
-    /// It has no data, but knows that there is a cluster.
+    /// The voter has no data, but knows that a cluster exists.
     Waits,
-    /// It has data of this cluster.
+    /// The voter has data of this cluster.
     Established(ClusterId),
 }
 
-/// What a voter with an empty disk does.
+/// The next action of a voter with an empty disk.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Decision {
-    /// It bootstraps a cluster, without these voters at first.
+    /// Bootstrap a cluster, initially without these voters.
     Bootstrap(BTreeSet<u32>),
-    /// There is a cluster that it may have belonged to.
+    /// Join an existing cluster, which this node may have belonged to.
     Join,
     Wait,
 }
 
-/// What a voter does after these answers. `must_join` is whether it knows that there is a cluster;
-/// `waited`, whether the others had enough time to answer.
+/// Decides a voter's next action from the responses. `must_join` is set if it knows that a
+/// cluster exists, and `waited` if the others have had enough time to respond.
 fn decide(
     (voters, id): (&BTreeSet<u32>, u32),
     answers: &BTreeMap<u32, Answer>,
@@ -63,7 +64,7 @@ fn decide(
         None => *voter != id,
     };
     let missing: BTreeSet<u32> = voters.iter().copied().filter(is_missing).collect();
-    // A voter that does not answer may be the last one with data.
+    // An unresponsive voter may be the last one with data.
     let known = must_join || answers.values().any(|answer| *answer == Answer::Waits);
     if missing.is_empty() || (waited && !known && missing.len() * 2 < voters.len()) {
         Decision::Bootstrap(missing)
@@ -72,7 +73,7 @@ fn decide(
     }
 }
 
-/// What operators should know about a voter with an empty disk.
+/// A warning for operators about a voter with an empty disk.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum Notice {
     #[error(
@@ -122,7 +123,7 @@ pub(super) fn names(nodes: &BTreeSet<u32>) -> String {
     names.join(", ")
 }
 
-/// Asks the other voters until this node belongs to a cluster.
+/// Polls the other voters until this node belongs to a cluster.
 pub(super) async fn run(running: Running) -> ExitReason {
     let host = running.host.clone();
     WithRuntime::new(host, async move { begin(&running).await }).await
@@ -159,12 +160,12 @@ async fn begin(running: &Running) -> ExitReason {
     ExitReason::Normal
 }
 
-/// Bootstraps a cluster of all voters. Answers the exit reason of this process, if it ends.
+/// Bootstraps a cluster of all voters. Returns an exit reason if this process should exit.
 async fn bootstrap(running: &Running, without: BTreeSet<u32>) -> Option<ExitReason> {
-    // No request is answered until the log has its first entry.
+    // No request is served until the log has its first entry.
     let _change = running.identity.begin_change()?;
     let is_new = matches!(running.identity.get(), Affiliation::New { .. });
-    // openraft may have remains of lost data.
+    // openraft may still hold remnants of lost data.
     match running.raft.is_initialized().await {
         Ok(false) if is_new => {}
         Ok(_) => return None,
@@ -184,7 +185,7 @@ async fn bootstrap(running: &Running, without: BTreeSet<u32>) -> Option<ExitReas
         Err(RaftError::APIError(error)) => {
             return Some(running.node.failure(error).escalate());
         }
-        // openraft has stopped, which the store's process notices.
+        // openraft has stopped, which the store process detects.
         Err(RaftError::Fatal(_)) => return Some(ExitReason::Normal),
     }
     if !without.is_empty() {
@@ -195,7 +196,8 @@ async fn bootstrap(running: &Running, without: BTreeSet<u32>) -> Option<ExitReas
     Some(ExitReason::Normal)
 }
 
-/// Why a node without data cannot take part, if operators should know.
+/// Returns a warning that explains why a node without data cannot participate, if one
+/// applies.
 fn notice(running: &Running, answers: BTreeMap<u32, Answer>) -> Option<Notice> {
     let Affiliation::New { must_join, .. } = running.identity.get() else {
         return None;
@@ -223,7 +225,7 @@ fn notice(running: &Running, answers: BTreeMap<u32, Answer>) -> Option<Notice> {
         })
 }
 
-/// Asks all other voters at once.
+/// Queries all other voters concurrently.
 async fn ask_all(running: &Running) -> BTreeMap<u32, Answer> {
     let others = running.initial_voters.iter().copied();
     let others = others.filter(|voter| *voter != running.id());
@@ -258,7 +260,7 @@ async fn ask(running: &Running, voter: u32) -> Option<(u32, Answer)> {
     let (theirs, answer) = match answer.await {
         Ok(answer) => answer,
         Err(error) => {
-            // It is asked again.
+            // The caller retries.
             running.node.failure(error).into_error();
             return None;
         }
@@ -287,7 +289,7 @@ mod tests {
         (1..=count).collect()
     }
 
-    /// What voter 1 of so many does after these answers.
+    /// Returns the decision of voter 1 of `count` for these responses.
     fn decided(count: u32, answers: &[(u32, Answer)], must_join: bool, waited: bool) -> Decision {
         let answers = answers.iter().cloned().collect();
         decide((&voters(count), 1), &answers, must_join, waited)
@@ -320,7 +322,7 @@ mod tests {
         let (empty, data) = (Answer::Empty(voters(3)), Answer::Established(ClusterId(1)));
         let answers = [(2, empty.clone()), (3, data)];
         assert_eq!(decided(3, &answers, false, true), Decision::Join);
-        // Voter 2 knows that there were data, which the silent one may have.
+        // Voter 2 knows that data existed, and the unresponsive voter may have it.
         assert_eq!(
             decided(3, &[(2, Answer::Waits)], false, true),
             Decision::Wait
@@ -329,7 +331,7 @@ mod tests {
             decided(3, &[(2, empty.clone())], true, true),
             Decision::Wait
         );
-        // They are lost everywhere.
+        // All voters have lost their data.
         let answers = [(2, Answer::Waits), (3, empty)];
         assert_eq!(decided(3, &answers, true, false), found(&[]));
     }

@@ -1,23 +1,24 @@
-//! When a leader without a quorum stops sending: Raft's "check quorum".
+//! Raft's CheckQuorum: a leader without a quorum stops sending.
 
 use std::time::Duration;
 
 use crate::runtime::Timestamp;
 
-/// Decides whether a leader may send, by when a majority answered it last.
+/// Decides whether a leader may send, based on the time since a quorum last responded.
 ///
-/// A leader whose messages arrive but whose answers are lost prevents elections and commits
-/// nothing. openraft does not make it step down, so it stops sending for longer than the
-/// others need to elect one of them. Then it sends again, in case they were not there.
+/// A leader that can send but not receive suppresses elections while committing nothing.
+/// openraft does not make it step down, so it stops sending for long enough that the others
+/// can elect a new leader. It then resumes, in case they were down.
 pub(super) struct CheckQuorum {
-    /// How long it sends without an answer. Then it is silent for twice as long.
+    /// The time for which the leader sends without a response. It is then silent for twice
+    /// as long.
     period: Duration,
-    /// The term in which it leads, and since when.
+    /// The term of this node's leadership and the time at which it began.
     leads: Option<(u64, Timestamp)>,
 }
 
 impl CheckQuorum {
-    /// `election` is the least time without a leader after which a node starts an election.
+    /// Creates the check. `election` is the minimum election timeout.
     pub(super) fn new(election: Duration) -> Self {
         Self {
             period: (election * 2).max(Duration::from_nanos(1)),
@@ -25,13 +26,13 @@ impl CheckQuorum {
         }
     }
 
-    /// How often [`is_silent`](Self::is_silent) must be called.
+    /// Returns the interval at which [`is_silent`](Self::is_silent) must be called.
     pub(super) fn interval(&self) -> Duration {
         self.period / 4
     }
 
-    /// Whether the leader must not send now. `term` is that in which this node leads, if it
-    /// does; `answered`, how long ago a majority answered, if one did in that term.
+    /// Returns `true` if the leader must not send now. `term` is the term that this node
+    /// leads, if any; `answered` is the time since a quorum last responded in that term.
     pub(super) fn is_silent(
         &mut self,
         now: Timestamp,
@@ -65,8 +66,7 @@ mod tests {
         Timestamp::default() + Duration::from_millis(millis)
     }
 
-    /// What a leader of term 3 does at these instants, after a majority answered it so
-    /// long ago.
+    /// Evaluates `is_silent` for a leader of term 3 at the given instants.
     fn silent(millis: &[u64], answered: impl Fn(u64) -> Option<u64>) -> Vec<bool> {
         let mut quorum = CheckQuorum::new(ELECTION);
         assert!(!quorum.is_silent(at(0), Some(3), None));

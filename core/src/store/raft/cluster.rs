@@ -1,12 +1,12 @@
-//! Which cluster a node belongs to: saved in a file, and sent with every message.
+//! Cluster identity, persisted in a file and sent with every message.
 //!
-//! The first leader of a cluster chooses its identity. Every follower saves the identity before
-//! it confirms an entry of that leader, so a majority knows it once an entry is committed, and
-//! every later leader does. From then on it is final, and the node exchanges no data with nodes
-//! of other clusters.
+//! The first leader chooses the cluster ID. Every follower persists the ID before
+//! acknowledging an entry from that leader, so once an entry is committed, a majority and
+//! every later leader know it. From then on the ID is final, and the node exchanges no data
+//! with other clusters.
 //!
-//! The file is `cluster`, beside the log: an [`Affiliation`] in the format of
-//! `runtime/file_format.rs`.
+//! The file is named `cluster` and is stored next to the log. It holds an [`Affiliation`]
+//! in the format of `runtime/file_format.rs`.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,8 +19,8 @@ use crate::runtime::{AnyRuntime, EntropyStream, FileName, Storage, StorageError}
 
 const VERSION: u32 = 1;
 
-/// The identity of a cluster, chosen when it is founded and the same on all its members.
-/// Displayed as 32 hexadecimal digits.
+/// The ID of a cluster, chosen at bootstrap and shared by all members. Displayed as 32
+/// hexadecimal digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClusterId(pub u128);
 
@@ -36,36 +36,37 @@ impl fmt::Display for ClusterId {
     }
 }
 
-/// To which cluster a node belongs.
+/// The cluster that a node belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Affiliation {
-    /// To none: its disk is new, or its data were lost. It neither votes nor confirms anything,
-    /// because it may have forgotten earlier votes.
+    /// No cluster: the disk is new or its data was lost. The node neither votes nor
+    /// acknowledges entries, because it may have lost earlier votes.
     New {
         /// Identifies this start of the node.
         run: u64,
-        /// Whether it knows that there is a cluster, so that it must not bootstrap one.
+        /// Whether the node knows that a cluster exists, and therefore must not bootstrap
+        /// one.
         must_join: bool,
     },
-    /// To one that is being bootstrapped. The identity is that of the leader, until an entry is
-    /// committed.
+    /// A cluster that is being bootstrapped. Until an entry is committed, the node adopts
+    /// the leader's ID.
     Bootstrapping(ClusterId),
-    /// To one whose data are from a release without identities. The identity that the leader
-    /// proposes is final once all members have it.
+    /// A cluster whose data was written by a release without cluster IDs. The ID that the
+    /// leader proposes becomes final once all members have it.
     Upgrading(ClusterId),
-    /// To this one, finally.
+    /// A cluster whose ID is final.
     Member(ClusterId),
 }
 
-/// How the clusters of two nodes are related.
+/// The relation between the clusters of two nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Relation {
     /// Members of one cluster.
     Same,
-    /// Members of one cluster whose identity is not final: a follower takes over this one from
-    /// its leader.
+    /// Members of one cluster whose ID is not final. A follower adopts this one from its
+    /// leader.
     Unsettled(Affiliation),
-    /// The other node knows the final identity of their cluster.
+    /// The other node knows the final ID of their cluster.
     Settled(Affiliation),
     /// One of them does not belong to a cluster yet.
     Unready,
@@ -81,12 +82,12 @@ impl Affiliation {
         }
     }
 
-    /// Whether it has data that another cluster must not replace.
+    /// Returns `true` if the node has data that another cluster must not replace.
     pub(super) const fn is_established(self) -> bool {
         matches!(self, Self::Member(_) | Self::Upgrading(_))
     }
 
-    /// How a node with this affiliation is related to one with that.
+    /// Returns the relation of this affiliation to `theirs`.
     pub(super) fn relation(self, theirs: Self) -> Relation {
         match (self, theirs) {
             (Self::New { .. }, _) | (_, Self::New { .. }) => Relation::Unready,
@@ -95,14 +96,14 @@ impl Affiliation {
             (Self::Bootstrapping(_), Self::Member(_)) => Relation::Settled(theirs),
             (Self::Upgrading(ours), Self::Member(id)) if ours == id => Relation::Settled(theirs),
             (Self::Member(_), _) if self.cluster() == theirs.cluster() => Relation::Same,
-            // It will hear from the leader.
+            // The other node will receive the final ID from the leader.
             (Self::Member(_), Self::Bootstrapping(_)) => Relation::Unready,
             (Self::Bootstrapping(_) | Self::Upgrading(_) | Self::Member(_), _) => Relation::Foreign,
         }
     }
 }
 
-/// The file with the identity of the cluster cannot be used.
+/// The cluster identity file cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum IdentityError {
     #[error(transparent)]
@@ -118,7 +119,7 @@ pub(super) enum IdentityError {
     Version { file: FileName, found: u32 },
 }
 
-/// The affiliation of this node, in its file and in memory. Shared by the parts of one run.
+/// This node's affiliation, on disk and in memory. Shared by the processes of one run.
 #[derive(Clone)]
 pub(super) struct Identity {
     storage: AnyRuntime,
@@ -131,7 +132,7 @@ struct Shared {
     changes: AtomicBool,
 }
 
-/// While it exists, no other task changes the affiliation.
+/// A guard that grants exclusive permission to change the affiliation.
 pub(super) struct ChangeGuard(Arc<Shared>);
 
 impl Drop for ChangeGuard {
@@ -141,7 +142,7 @@ impl Drop for ChangeGuard {
 }
 
 impl Identity {
-    /// Of a node whose file has not been read.
+    /// Creates an identity without reading the file.
     pub(super) fn new(storage: AnyRuntime, file: FileName, run: u64) -> Self {
         let now = Mutex::new(Affiliation::New {
             run,
@@ -165,8 +166,8 @@ impl Identity {
         *self.lock()
     }
 
-    /// Reads the affiliation. It depends on the file, on whether the log has a vote, and on
-    /// whether there are any data.
+    /// Determines the affiliation from the file, from whether the log has a vote, and from
+    /// whether any data exists.
     pub(super) async fn open(
         &self,
         votes: bool,
@@ -179,7 +180,7 @@ impl Identity {
                 *self.lock() = kept;
                 return Ok(());
             }
-            // The log is gone, and with it the votes of this node.
+            // The log is lost, including this node's votes.
             Some(_) => true,
             None if votes => {
                 let id = ClusterId::random(entropy);
@@ -193,7 +194,7 @@ impl Identity {
         Ok(())
     }
 
-    /// What the file says; `None` if there is none.
+    /// Reads the file. Returns `None` if it does not exist.
     pub(super) async fn read(&self) -> Result<Option<Affiliation>, IdentityError> {
         let bytes = match self.storage.read(&self.file).await {
             Ok(bytes) => bytes,
@@ -220,7 +221,8 @@ impl Identity {
         Ok(())
     }
 
-    /// A node without data learns that there is a cluster, so it will not bootstrap one.
+    /// Records on a node without data that a cluster exists, so that it will not bootstrap
+    /// one.
     pub(super) async fn join(&self) -> Result<(), StorageError> {
         if let Affiliation::New { run, .. } = self.get() {
             self.set(Affiliation::New {
@@ -232,7 +234,7 @@ impl Identity {
         Ok(())
     }
 
-    /// An entry is committed: the identity of a new cluster is final.
+    /// Finalizes the ID of a new cluster. Called when an entry is committed.
     pub(super) async fn committed(&self) -> Result<(), StorageError> {
         if let Affiliation::Bootstrapping(id) = self.get() {
             self.set(Affiliation::Member(id)).await?;
@@ -240,7 +242,8 @@ impl Identity {
         Ok(())
     }
 
-    /// The right to change the affiliation, unless another task has it.
+    /// Acquires permission to change the affiliation, or returns `None` if another task
+    /// holds it.
     pub(super) fn begin_change(&self) -> Option<ChangeGuard> {
         let taken = self.shared.changes.swap(true, Ordering::AcqRel);
         (!taken).then(|| ChangeGuard(self.shared.clone()))
@@ -299,7 +302,7 @@ mod tests {
         Identity::new(runtime.clone(), file, run)
     }
 
-    /// What a start finds, with a vote in its log or not, and with any data or not.
+    /// Returns the affiliation found at startup, given whether a vote and data exist.
     async fn open(runtime: &AnyRuntime, votes: bool, data: bool) -> Affiliation {
         let found = identity(runtime, 8);
         let mut entropy = runtime.stream("cluster");
@@ -337,7 +340,7 @@ mod tests {
                 run: 8,
                 must_join: true,
             };
-            // Of a release without this file, a snapshot is left.
+            // Only a snapshot is left, written by a release without this file.
             assert_eq!(open(runtime, false, true).await, must_join);
             let kept = identity(runtime, 7);
             kept.set(Affiliation::Member(A)).await.unwrap();

@@ -27,7 +27,7 @@ impl RaftTypeConfig for Types {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Batch(pub(super) Vec<Proposal>);
 
-/// The result of applying one entry: an answer to each of its proposals.
+/// The result of applying one entry: a response to each of its proposals.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Reply(pub(super) Vec<Result<Response, Refusal>>);
 

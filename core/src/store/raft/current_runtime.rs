@@ -1,9 +1,10 @@
 //! The runtime that openraft's code runs on.
 //!
-//! openraft asks for time, tasks and random numbers through static functions, so a
-//! thread-local has to say which node they are for. Every future of openraft is polled
-//! inside a [`WithRuntime`], which sets it for the length of the poll and restores the value
-//! before. Nodes may therefore share a thread, and tasks may move between threads.
+//! openraft obtains time, tasks and random numbers through static functions, so a
+//! thread-local identifies the current node. Every openraft future is polled inside a
+//! [`WithRuntime`], which sets the thread-local for the duration of the poll and then
+//! restores the previous value. Nodes can therefore share a thread, and tasks can move
+//! between threads.
 
 use std::cell::RefCell;
 use std::future::Future;
@@ -15,35 +16,34 @@ use crate::runtime::{BoxFuture, Timestamp};
 
 pub(super) type Work = BoxFuture<'static, ()>;
 
-/// What openraft needs of its node.
+/// The node services that openraft requires.
 pub(super) trait Host: Send + Sync {
-    /// The node's clock.
+    /// Returns the current time on the node's clock.
     fn now(&self) -> Timestamp;
     /// Completes once the clock has reached a deadline.
     fn sleep_until(&self, deadline: Timestamp) -> Work;
     /// Starts a task of openraft, polled in a [`WithRuntime`].
     fn spawn(&self, work: Work);
-    /// Starts work that computes for long, in a process of its own, so that it delays
-    /// nothing else.
+    /// Spawns CPU-bound work in a separate process, so that it does not delay other tasks.
     fn spawn_cpu_bound(&self, work: Work);
-    /// The next random number.
+    /// Returns the next random number.
     fn random(&self) -> u64;
 }
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<dyn Host>>> = const { RefCell::new(None) };
-    /// The subscriber of `tracing` without the log of openraft, during a poll.
+    /// The `tracing` subscriber used during a poll, which filters out openraft's log.
     static SUBSCRIBER: RefCell<Option<tracing::Dispatch>> = const { RefCell::new(None) };
 }
 
-/// The node whose future is being polled.
+/// Returns the node whose future is being polled.
 pub(super) fn current() -> Arc<dyn Host> {
     CURRENT
         .with_borrow(Clone::clone)
         .expect("openraft's futures are polled inside a `WithRuntime`")
 }
 
-/// Restores the value before, also if the poll panics.
+/// A guard that restores the previous value, even if the poll panics.
 struct Restore(Option<Arc<dyn Host>>);
 
 impl Drop for Restore {

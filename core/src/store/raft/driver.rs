@@ -33,7 +33,7 @@ use crate::runtime::{
     Requester, Timestamp,
 };
 
-/// Ends the service when the process ends, however it ends.
+/// A guard that closes the engine when the process exits for any reason.
 pub(super) struct Closing(pub(super) Arc<RaftEngine>);
 
 impl Drop for Closing {
@@ -42,7 +42,7 @@ impl Drop for Closing {
     }
 }
 
-/// Gives openraft time, tasks and random numbers: see [`Host`].
+/// Provides openraft with time, tasks and random numbers; see [`Host`].
 struct StoreHost {
     context: Arc<Context>,
     tasks: Tasks,
@@ -70,11 +70,11 @@ impl Host for StoreHost {
             return;
         };
         let work = WithRuntime::new(host as Arc<dyn Host>, work);
-        // System processes must not compute for long.
+        // System processes must not run CPU-bound work.
         let spec = ProcessSpec::new("apart").system(false);
         match self.context.spawn_child(spec, |_context| work) {
-            // Refused only while the store ends. The work is then dropped, and its receiver gets
-            // an error.
+            // Spawning fails only during shutdown. The work is then dropped, and its
+            // receiver gets an error.
             Ok(_) | Err(_) => {}
         }
     }
@@ -85,7 +85,8 @@ impl Host for StoreHost {
     }
 }
 
-/// Two stores would write over each other's files. A retry helps once the other has ended.
+/// Two stores would overwrite each other's files. A retry succeeds once the other has
+/// stopped.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "another store of this node uses the files `{files}`: set different `files` for each store"
@@ -94,7 +95,7 @@ struct FilesTaken {
     files: Label,
 }
 
-/// Runs the store until it is asked to exit, or openraft fails.
+/// Runs the store until it receives an exit signal or openraft fails.
 pub(super) async fn run(context: Context, closing: Closing) -> ExitReason {
     let engine = &*closing.0;
     let files = engine.options.files.clone();
@@ -131,10 +132,10 @@ pub(super) async fn run(context: Context, closing: Closing) -> ExitReason {
     supervise(&context, engine, &running, quorum, &events).await
 }
 
-/// The body of a process of a run.
+/// The body of one of a run's child processes.
 type Part = Pin<Box<dyn Future<Output = ExitReason> + Send>>;
 
-/// What was opened from the node's files.
+/// The state loaded from the node's files.
 struct Found {
     identity: Identity,
     machine: StateMachine,
@@ -175,7 +176,7 @@ async fn start(
 ) -> Result<Running, ExitReason> {
     let (runtime, options) = (context.runtime().clone(), &engine.options);
     context.track_failure(options.check())?;
-    // Before the files: another store with the same port may use them, too.
+    // Bind the port first: another store with the same port may also use the same files.
     let requester = requester(context, engine)?;
     let Found {
         identity,
@@ -221,7 +222,7 @@ async fn start(
         port: options.port,
         timeouts: Timeouts::of(options),
     };
-    // The last run ended while it bootstrapped a cluster.
+    // The previous run stopped while bootstrapping a cluster.
     if matches!(running.identity.get(), Affiliation::Bootstrapping(_))
         && !context.track_failure(running.raft.is_initialized().await)?
     {
@@ -272,7 +273,8 @@ async fn run_elections(running: Running) -> ExitReason {
     pre_vote::run(running).await
 }
 
-/// Opened once for all runs: requests of an earlier one may still wait for answers.
+/// Returns the requester, which is shared by all runs: requests from an earlier run may
+/// still be in flight.
 fn requester(context: &Context, engine: &RaftEngine) -> Result<Requester<AnyRuntime>, ExitReason> {
     let mut kept = engine
         .requester

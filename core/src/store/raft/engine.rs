@@ -1,4 +1,4 @@
-//! Requests of one node to the store: forwarding to the leader, repetition, time limits.
+//! Client-side request handling: forwarding to the leader, retries and timeouts.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -21,8 +21,8 @@ use crate::store::error::{Unavailable, Unknown};
 use crate::store::machine::{self, Command, Proposal, Refusal, SessionId, Stamp};
 use crate::store::service::Service;
 
-/// After how many election timeouts without a leader this node asks the other members for it:
-/// most elections are over by then.
+/// The number of election timeouts without a leader after which this node queries other
+/// members for it. Most elections have finished by then.
 const SEARCH_AFTER: u32 = 2;
 
 /// The session of one node, so that each of its proposals is applied at most once.
@@ -33,7 +33,7 @@ struct Session {
     open: BTreeSet<u64>,
 }
 
-/// Why a request failed, or has an unknown outcome.
+/// The cause of a failed or indeterminate request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Failed {
     Unavailable(Unavailable),
@@ -46,8 +46,8 @@ impl From<Unavailable> for Failed {
     }
 }
 
-/// The engine as its handles hold it. With the plain type, every crate that drops a handle would
-/// compile the destructors of openraft.
+/// The type-erased engine held by handles. With the concrete type, every crate that drops a
+/// handle would compile openraft's destructors.
 pub(super) trait DynRaftEngine: Engine + UnwindSafe + RefUnwindSafe {
     fn engine(&self) -> &RaftEngine;
 }
@@ -85,7 +85,7 @@ impl Drop for Permit<'_> {
     }
 }
 
-/// The serial number of an unanswered proposal. Dropping it withdraws the proposal.
+/// The serial number of a pending proposal. Dropping it withdraws the proposal.
 struct Serial<'a> {
     session: &'a Mutex<Session>,
     serial: u64,
@@ -130,8 +130,8 @@ impl RaftEngine {
         lock(&self.running).clone().ok_or(Unavailable::NotRunning)
     }
 
-    /// The present run of the store. While the store starts or is restarted by a supervisor,
-    /// this waits for it until the deadline.
+    /// Returns the current run of the store. If the store is starting or restarting, waits
+    /// for it until the deadline.
     pub(super) async fn ready(&self, deadline: Timestamp) -> Result<Running, Unavailable> {
         loop {
             if let Ok(running) = self.running() {
@@ -152,7 +152,7 @@ impl RaftEngine {
         Ok(place)
     }
 
-    /// Proposes a command, which is applied at most once however often it is sent.
+    /// Proposes a command, which is applied at most once regardless of retries.
     pub(super) async fn propose(
         &self,
         command: Command,
@@ -182,13 +182,13 @@ impl RaftEngine {
         answer
     }
 
-    /// The session of this node; opens one if there is none.
+    /// Returns this node's session, opening one if necessary.
     async fn session(&self, deadline: Timestamp, limit: Duration) -> Result<SessionId, Failed> {
         if let Some(session) = lock(&self.session).id {
             return Ok(session);
         }
         let proposal = Proposal::from(Command::OpenSession);
-        // The store forgets sessions that are not used.
+        // Retries may open extra sessions; the store evicts unused ones.
         let opened = self.propose_until(&proposal, deadline, limit).await;
         match opened {
             Ok(Ok(machine::Response::Opened(opened))) => {
@@ -207,7 +207,8 @@ impl RaftEngine {
         }
     }
 
-    /// `None` if another request found that the store has forgotten the session.
+    /// Allocates a serial number. Returns `None` if another request found the session
+    /// evicted.
     fn next_serial(&self, id: SessionId) -> Option<(Serial<'_>, u64)> {
         let mut session = lock(&self.session);
         if session.id != Some(id) {
@@ -243,7 +244,7 @@ impl RaftEngine {
         }
     }
 
-    /// The answer to an applied proposal, from the state of this node.
+    /// Looks up the response to an applied proposal in this node's state.
     async fn own_answer(
         &self,
         proposal: &Proposal,
@@ -258,7 +259,7 @@ impl RaftEngine {
         answer.ok_or(Failed::Unknown(Unknown::Forgotten))
     }
 
-    /// Sends a request to the leader, repeatedly, until it answers.
+    /// Sends a request to the leader, retrying until it responds or the deadline passes.
     pub(super) async fn at_leader<T>(
         &self,
         request: impl Fn() -> Request + Send + Sync,
@@ -321,14 +322,14 @@ impl RaftEngine {
         })
     }
 
-    /// Waits before the next attempt, at most until there is another leader.
+    /// Waits before the next attempt, returning early if the leader changes.
     async fn pause(&self, running: Running, limit: Duration) {
         let mut metrics = running.raft.server_metrics();
         let before = metrics.borrow_and_update().current_leader;
         // A handle of openraft must not outlive its run.
         drop(running);
         let led = async {
-            // When the run ends, the metrics do not change any more.
+            // The metrics stop changing when the run ends.
             while metrics.changed().await.is_ok() {
                 let leader = metrics.borrow_and_update().current_leader;
                 if leader.is_some() && leader != before {
@@ -337,7 +338,7 @@ impl RaftEngine {
             }
             std::future::pending::<()>().await;
         };
-        // Either way there is another attempt.
+        // The caller retries in either case.
         timeout(&self.runtime, limit, led).await.unwrap_or(());
     }
 
@@ -351,8 +352,8 @@ impl RaftEngine {
         if leader == running.id() {
             return self.attempt_here(running, request, rest).await;
         }
-        // A leader that is gone, or a lost message, must not use up the time limit: every
-        // request can be repeated.
+        // A failed leader or a lost message must not consume the whole timeout: every
+        // request is safe to retry.
         let limit = rest.min(self.options.election);
         let request = encode(&request);
         let answer = running
@@ -360,7 +361,7 @@ impl RaftEngine {
             .request(NodeId(leader), self.options.port, request, limit);
         match answer.await {
             Ok(answer) => decode(&answer).ok_or(RpcError::Unknown),
-            // The caller gets an error of the whole operation.
+            // The caller receives an error for the operation as a whole.
             Err(error) => {
                 let error = running.node.failure(error).into_error();
                 let unsent = matches!(
@@ -379,8 +380,8 @@ impl RaftEngine {
         }
     }
 
-    /// Sends a request to this node itself, for as long as it believes to be the leader: its disk
-    /// may be stalled, and another node be the leader by now.
+    /// Serves a request locally for as long as this node considers itself the leader. Its
+    /// disk may stall while another node takes over.
     async fn attempt_here(
         &self,
         running: &Running,
@@ -402,7 +403,7 @@ impl RaftEngine {
         }
     }
 
-    /// Waits until this node has applied every write that was confirmed before this call.
+    /// Waits until this node has applied every write acknowledged before this call.
     async fn caught_up(&self, deadline: Timestamp, limit: Duration) -> Result<(), Unavailable> {
         match self.catches_up(deadline, limit, limit).await {
             Ok(true) => Ok(()),
@@ -411,8 +412,8 @@ impl RaftEngine {
         }
     }
 
-    /// As [`caught_up`](Self::caught_up), but waits no longer than `max_wait` for this node to
-    /// apply the entries. Whether it has.
+    /// Like [`caught_up`](Self::caught_up), but waits at most `max_wait` for this node to
+    /// apply the entries. Returns whether it did.
     pub(super) async fn catches_up(
         &self,
         deadline: Timestamp,
@@ -446,8 +447,8 @@ impl RaftEngine {
         }
     }
 
-    /// Calls `look` with the state of this node once it serves; if `linearizable`, once it has
-    /// applied every write that was confirmed before this call.
+    /// Calls `look` with this node's state once it is serving and, if `linearizable`, has
+    /// applied every write acknowledged before this call.
     pub(super) async fn look<T>(
         &self,
         linearizable: bool,

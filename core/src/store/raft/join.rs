@@ -1,7 +1,8 @@
-//! A node that joins a cluster. It never founds one.
+//! Joining an existing cluster. A joining node never bootstraps one.
 //!
-//! Without data, it asks its seeds until the leader has added it as a learner. Then it gets a
-//! snapshot (see `restore.rs`), and asks the leader until it is a voter (see `admission.rs`).
+//! A node without data polls its seeds until the leader adds it as a learner. It then
+//! receives a snapshot (see `restore.rs`) and polls the leader until it is promoted to
+//! voter (see `admission.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,24 +19,25 @@ use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::runtime::{Clock, NodeId};
 
-/// After how many election timeouts without a cluster operators are told.
+/// The number of election timeouts without a cluster after which a warning is reported.
 const NOTICE_AFTER: u32 = 15;
 
-/// After how many election timeouts without a leader a node asks whether it is still a member.
+/// The number of election timeouts without a leader after which a node checks that it is
+/// still a member.
 const LONELY_AFTER: u32 = 10;
 
-/// How a node joins. Shared by the parts of one run.
+/// The state of a joining node. Shared by the processes of one run.
 #[derive(Debug, Clone)]
 pub(super) struct Joining {
-    /// Whom it asks.
+    /// The nodes to contact.
     seeds: BTreeSet<u32>,
     may_vote: bool,
-    /// What the seeds said of themselves.
+    /// The affiliations that the seeds reported.
     heard: Arc<Mutex<BTreeMap<u32, Affiliation>>>,
 }
 
 impl Joining {
-    /// `None` if the node does not join.
+    /// Returns `None` if the node is not configured to join.
     pub(super) fn of(options: &RaftOptions, node: NodeId) -> Option<Self> {
         let seeds = options.seeds.iter().map(|seed| seed.0);
         (!options.seeds.is_empty()).then(|| Self {
@@ -51,7 +53,7 @@ impl Joining {
     }
 }
 
-/// Why a node that joins does not take part.
+/// The reason why a joining node cannot participate.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum JoinProblem {
     #[error(
@@ -61,9 +63,9 @@ pub(super) enum JoinProblem {
     )]
     NoCluster {
         node: NodeId,
-        /// The seeds that do not answer.
+        /// The seeds that do not respond.
         silent: BTreeSet<u32>,
-        /// Those without data.
+        /// The seeds without data.
         empty: BTreeSet<u32>,
     },
     #[error(
@@ -95,7 +97,7 @@ fn absent(silent: &BTreeSet<u32>, empty: &BTreeSet<u32>) -> String {
     }
 }
 
-/// Why a node that joins has no data yet; `None` if it has.
+/// Returns the reason why a joining node has no data yet, or `None` if it has data.
 pub(super) fn problem(running: &Running) -> Option<JoinProblem> {
     let joining = running.joining.as_ref()?;
     if !is_new(running) {
@@ -129,7 +131,7 @@ fn is_new(running: &Running) -> bool {
     matches!(running.identity.get(), Affiliation::New { .. })
 }
 
-/// Asks until this node is what it can be in its cluster.
+/// Sends join requests whenever this node lacks data, a vote or a leader.
 pub(super) async fn run(running: Running, joining: Joining) -> ExitReason {
     let host = running.host.clone();
     WithRuntime::new(host, async move { join(&running, &joining).await }).await
@@ -177,7 +179,8 @@ async fn join(running: &Running, joining: &Joining) -> ExitReason {
     ExitReason::Normal
 }
 
-/// Whether this node lacks data or a vote, or may have been removed: it hears no leader.
+/// Returns `true` if this node lacks data or a vote, or has lost contact with the leader
+/// and may have been removed.
 async fn asks(running: &Running, joining: &Joining) -> bool {
     if is_new(running) || (joining.may_vote && !running.is_voter(running.id())) {
         return true;
@@ -186,7 +189,8 @@ async fn asks(running: &Running, joining: &Joining) -> bool {
     running.leader() != Some(running.id()) && running.time_since_leader().await > Some(lonely)
 }
 
-/// The node to ask: the leader and, in case that is gone, the seeds and the other voters in turn.
+/// Returns the next node to contact, alternating between the leader and, in case it is
+/// down, the seeds and other voters.
 fn next(running: &Running, joining: &Joining, turn: usize) -> Option<u32> {
     let leader = running.leader().filter(|_| turn.is_multiple_of(2));
     if leader.is_some() {
@@ -222,7 +226,7 @@ async fn ask(
             }
         }
         Err(error) => {
-            // Another node is asked next.
+            // The next attempt contacts another node.
             running.node.failure(error).into_error();
             None
         }

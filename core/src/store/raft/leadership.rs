@@ -1,5 +1,5 @@
-//! What one node knows of the leader besides openraft: whether leadership is being
-//! transferred, and who leads while openraft cannot say.
+//! Leadership state kept outside openraft: transfers in progress, and leaders that openraft
+//! has not yet observed.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,25 +10,25 @@ use crate::runtime::Timestamp;
 
 #[derive(Default)]
 struct Known {
-    /// To whom this node, the leader, transfers leadership.
+    /// The target of this leader's leadership transfer.
     transferee: Option<u32>,
-    /// The vote of the leader that this node replaces at its request, and until when it may
-    /// refer to that.
+    /// The vote of the leader that is transferring leadership to this node, and the
+    /// deadline for citing it.
     replaces: Option<(Vote, Timestamp)>,
-    /// The highest vote of a leader from which a message came.
+    /// The highest vote received from a leader.
     observed: Option<Vote>,
-    /// The leader that another node named, and the one that openraft knew at that time.
+    /// The leader known to openraft when a hint was received, and the hinted leader.
     hint: Option<(Option<u32>, u32)>,
 }
 
-/// What a node knows of the leader. Shared by the parts of one run.
+/// A node's view of leadership. Shared by the processes of one run.
 #[derive(Clone, Default)]
 pub(super) struct Leadership(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
     known: Mutex<Known>,
-    /// By how much openraft's clock is ahead of the node's, in nanoseconds.
+    /// The offset of openraft's clock from the node's, in nanoseconds.
     clock_offset: AtomicU64,
 }
 
@@ -39,25 +39,25 @@ impl Leadership {
         known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// By how much openraft's clock is ahead of the node's.
+    /// Returns how far openraft's clock is ahead of the node's.
     pub(super) fn clock_offset(&self) -> Duration {
         Duration::from_nanos(self.0.clock_offset.load(Ordering::Acquire))
     }
 
-    /// Advances openraft's clock. The lease of the leader that it follows ends with that, so
-    /// that it may vote for another node.
+    /// Advances openraft's clock. This expires the current leader's lease, so that the node
+    /// can vote for another candidate.
     pub(super) fn advance_clock(&self, time: Duration) {
         let nanos = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         self.0.clock_offset.fetch_add(nanos, Ordering::AcqRel);
     }
 
-    /// To whom leadership is being transferred.
+    /// Returns the target of the transfer in progress, if any.
     pub(super) fn transferee(&self) -> Option<u32> {
         self.lock().transferee
     }
 
-    /// Begins a transfer, which lasts until the guard is dropped. If one is going on already,
-    /// the error is its transferee.
+    /// Begins a transfer, which lasts until the guard is dropped. If one is already in
+    /// progress, returns its target as the error.
     pub(super) fn begin_transfer(&self, to: u32) -> Result<TransferGuard, u32> {
         let mut known = self.lock();
         if let Some(other) = known.transferee {
@@ -67,12 +67,12 @@ impl Leadership {
         Ok(TransferGuard(self.clone()))
     }
 
-    /// This node replaces the leader with this vote, at its request.
+    /// Records that the leader with this vote is transferring leadership to this node.
     pub(super) fn replace(&self, leader: Vote, until: Timestamp) {
         self.lock().replaces = Some((leader, until));
     }
 
-    /// The vote of the leader that this node replaces now.
+    /// Returns the vote of the leader that this node is currently replacing.
     pub(super) fn replaces(&self, now: Timestamp) -> Option<Vote> {
         let replaces = self.lock().replaces;
         replaces
@@ -80,7 +80,7 @@ impl Leadership {
             .map(|(vote, _)| vote)
     }
 
-    /// A message came from the leader with this vote.
+    /// Records a message from the leader with this vote.
     pub(super) fn observe(&self, vote: Vote) {
         let mut known = self.lock();
         if known.observed.is_none_or(|observed| vote > observed) {
@@ -88,19 +88,20 @@ impl Leadership {
         }
     }
 
-    /// The highest vote of a leader from which a message came. openraft knows it only once it
-    /// is saved, which a stalled disk delays.
+    /// Returns the highest vote received from a leader. openraft reports a vote only after
+    /// persisting it, which a stalled disk delays.
     pub(super) fn observed(&self) -> Option<Vote> {
         self.lock().observed
     }
 
-    /// Remembers the leader that another node named, for as long as openraft knows no other
-    /// leader than now.
+    /// Stores a leader hint from another node. It is valid while openraft's known leader is
+    /// unchanged.
     pub(super) fn set_hint(&self, known: Option<u32>, leader: Option<u32>) {
         self.lock().hint = leader.map(|leader| (known, leader));
     }
 
-    /// The leader that another node named, if openraft still knows the same as then.
+    /// Returns the leader hint, if openraft's known leader has not changed since it was
+    /// stored.
     pub(super) fn hint(&self, known: Option<u32>) -> Option<u32> {
         let hint = self.lock().hint;
         let (_, leader) = hint.filter(|(then, _)| *then == known)?;
@@ -108,7 +109,7 @@ impl Leadership {
     }
 }
 
-/// While it exists, leadership is being transferred and nothing new is proposed.
+/// A guard that marks a leadership transfer in progress and blocks new proposals.
 pub(super) struct TransferGuard(Leadership);
 
 impl Drop for TransferGuard {

@@ -1,4 +1,4 @@
-//! The process that expires leases while its node leads.
+//! The process that expires leases while its node is the leader.
 
 use std::pin::pin;
 use std::task::Poll;
@@ -12,20 +12,20 @@ use crate::runtime::{Clock, Timestamp, timeout};
 use crate::store::lease_clock::LeaseClock;
 use crate::store::machine::Command;
 
-/// How many leases expire in one entry of the log.
+/// The maximum number of leases expired by one log entry.
 const EXPIRED_AT_ONCE_MAX: usize = 256;
 
-/// Why the process wakes.
+/// The reason for a wake-up.
 enum Wake {
     /// Leases are due.
     Due,
-    /// Whether this node leads may have changed.
+    /// Leadership may have changed.
     Changed,
     /// openraft has stopped.
     Stopped,
 }
 
-/// Keeps the deadlines of leases while this node leads, until openraft stops.
+/// Tracks lease deadlines while this node is the leader, until openraft stops.
 pub(super) async fn run(running: Running, pause: Duration) -> ExitReason {
     let host = running.host.clone();
     WithRuntime::new(host, async move { expire_leases(&running, pause).await }).await
@@ -45,8 +45,8 @@ async fn expire_leases(running: &Running, pause: Duration) -> ExitReason {
                 if begin(running, pause).await {
                     active_term = term;
                 } else {
-                    // Its own request changed the metrics: without a pause it would try again
-                    // at once, for as long as no node answers.
+                    // The request itself changed the metrics. Without a delay, this would
+                    // be a busy loop for as long as no node responds.
                     running.node.runtime().sleep(pause).await;
                 }
             }
@@ -70,8 +70,8 @@ async fn expire_leases(running: &Running, pause: Duration) -> ExitReason {
     }
 }
 
-/// Gives every lease its full time, once everything that was committed before this node
-/// became the leader is applied here.
+/// Resets every lease to its full TTL, once all entries committed before this node became
+/// the leader are applied locally.
 async fn begin(running: &Running, pause: Duration) -> bool {
     let runtime = running.node.runtime();
     let confirmed = async {
@@ -88,12 +88,12 @@ async fn begin(running: &Running, pause: Duration) -> bool {
     true
 }
 
-/// Waits until leases are due, or this node should try again to begin.
+/// Waits until leases are due or `begin` should be retried.
 async fn wait(running: &Running, is_active: bool, leads: bool) -> Wake {
     let runtime = running.node.runtime();
     if !is_active {
         if leads {
-            // The pause after the last attempt is over.
+            // The retry delay has already elapsed.
             return Wake::Changed;
         }
         return std::future::pending().await;
@@ -119,8 +119,8 @@ async fn wait(running: &Running, is_active: bool, leads: bool) -> Wake {
     .await
 }
 
-/// Proposes the end of leases that are due. If that fails, this node is not the leader any
-/// more, or tries again.
+/// Proposes the expiry of due leases. On failure, this node has lost leadership or retries
+/// later.
 async fn expire(running: &Running, pause: Duration) {
     let runtime = running.node.runtime();
     let (leases, grants) = {
@@ -139,7 +139,7 @@ async fn expire(running: &Running, pause: Duration) {
     }
     let expire = Command::Expire { leases, grants };
     let proposed = running.raft.client_write(Batch(vec![expire.into()]));
-    // Leases that are due are not renewed any more.
+    // Due leases cannot be renewed.
     if !matches!(timeout(runtime, pause * 10, proposed).await, Ok(Ok(_))) {
         runtime.sleep(pause).await;
     }

@@ -9,7 +9,7 @@ use crate::label::Label;
 use crate::process::Node;
 use crate::runtime::NodeId;
 
-/// Announces the events of one store.
+/// Emits the log events of one store.
 #[derive(Clone)]
 pub(super) struct LogEvents {
     store: Label,
@@ -41,7 +41,8 @@ impl LogEvents {
     }
 
     pub(super) fn voted(&self, vote: &Vote) {
-        // A committed vote is not one of this node: it follows a leader that others elected.
+        // A committed vote was not cast by this node: it records a leader that others
+        // elected.
         let candidate = vote.leader_id().voted_for();
         let Some(candidate) = candidate.filter(|_| !vote.is_committed()) else {
             return;
@@ -58,7 +59,7 @@ impl LogEvents {
         self.announce(StoreEvent::Led { store, term });
     }
 
-    /// Announces the leader that the node follows, unless it is the `last` one.
+    /// Reports the leader that the node follows, unless it equals `last`.
     pub(super) fn follow(
         &self,
         own: u32,
@@ -109,7 +110,7 @@ fn position(log_id: LogId) -> LogPosition {
     }
 }
 
-/// An entry as events name it.
+/// Converts an entry to its representation in events.
 pub(super) fn log_entry(entry: &Entry) -> LogEntry {
     let bytes = postcard::to_allocvec(&entry.payload).expect("every entry has an encoding");
     let voters = match &entry.payload {

@@ -1,4 +1,4 @@
-//! Reading the log while it is written.
+//! Read access to the log, concurrent with writes.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -10,7 +10,7 @@ use openraft::{EntryPayload, OptionalSend, RaftLogReader};
 use super::consensus::{Entry, LogId, RaftStorageError, Types, Vote};
 use super::record::Content;
 
-/// How many bytes of entries one read returns; one entry at least.
+/// The maximum size of one read, in bytes. At least one entry is always returned.
 const READ_BYTES_MAX: usize = 1 << 18;
 
 /// Reads the log of a node from memory.
@@ -22,7 +22,7 @@ impl LogReader {
         Self(content)
     }
 
-    /// The latest vote that this node saved.
+    /// Returns the latest vote that this node saved.
     pub(super) fn vote(&self) -> Option<Vote> {
         self.lock().vote
     }
@@ -31,13 +31,13 @@ impl LogReader {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The last entry that this node knows to be committed.
+    /// Returns the last entry that this node knows to be committed.
     pub(super) fn committed(&self) -> Option<LogId> {
         self.lock().committed
     }
 
-    /// The voters of every membership entry from an index on, also of those that are still being
-    /// written.
+    /// Returns the voters of every membership entry at or after `index`, including entries
+    /// still being written.
     pub(super) fn voters_since(&self, index: u64) -> Vec<Vec<BTreeSet<u32>>> {
         let content = self.lock();
         let entries = content.entries.range(index..).map(|(_, entry)| entry);
@@ -48,7 +48,8 @@ impl LogReader {
         changes.collect()
     }
 
-    /// The entries of a range, as many as fit into so many bytes, and one at least.
+    /// Returns the entries of a range that fit into `bytes_max`, and at least one if any
+    /// exist.
     pub(super) fn entries(&self, range: impl RangeBounds<u64>, bytes_max: usize) -> Vec<Entry> {
         let content = self.lock();
         let start = range.start_bound().cloned();
@@ -80,7 +81,7 @@ fn is_empty(start: Bound<u64>, end: Bound<u64>) -> bool {
     }
 }
 
-/// How long an entry is as bytes.
+/// Returns the encoded size of an entry.
 fn size(entry: &Entry) -> usize {
     postcard::experimental::serialized_size(entry).unwrap_or(usize::MAX / 2)
 }

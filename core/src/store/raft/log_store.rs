@@ -18,14 +18,14 @@ use crate::runtime::{AnyRuntime, FileName, Storage, StorageError};
 /// The file is rewritten when it is larger than twice its content plus this, in bytes.
 const SLACK_BYTES: usize = 1 << 16;
 
-/// Why the log could not be opened.
+/// The log could not be opened.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum OpenLogError {
     #[error(transparent)]
     Storage(#[from] StorageError),
     #[error(transparent)]
     Damaged(#[from] Damaged),
-    /// A snapshot that had been synced is gone. A retry cannot help.
+    /// A synced snapshot is missing. Not retryable.
     #[error(
         "the snapshot up to entry {purged} is missing: restore it, or remove all files of the store \
          at this node, which then gets a snapshot from the others"
@@ -33,7 +33,7 @@ pub(super) enum OpenLogError {
     MissingSnapshot { purged: u64 },
 }
 
-/// Why entries could not be added.
+/// Entries could not be appended.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum AddError {
     #[error(transparent)]
@@ -42,24 +42,24 @@ enum AddError {
     MissingSnapshot { purged: u64 },
 }
 
-/// The log of one node. All writes are synced before they are answered.
+/// The log of one node. All writes are synced before they are acknowledged.
 pub(super) struct LogStore {
     storage: AnyRuntime,
     file: FileName,
     content: Arc<Mutex<Content>>,
     file_len: usize,
-    /// Records that are written together with the next one that must be durable.
+    /// Records buffered until the next durable write.
     unwritten: Vec<u8>,
-    /// A purge for which no snapshot is on disk yet: the file still has the entries.
+    /// A purge whose snapshot is not on disk yet. The file still contains the entries.
     pending_purge: Option<LogId>,
     snapshots: SavedSnapshots,
-    /// Why a write failed. Nothing is appended after a write that may be incomplete.
+    /// The error of a failed write. Nothing is appended after a possibly torn write.
     broken: Option<StorageError>,
     events: LogEvents,
 }
 
 impl LogStore {
-    /// Opens the log: removes an incomplete write at its end, purges a log that ends before the
+    /// Opens the log: truncates a torn write at its end, purges a log that ends before the
     /// snapshot, and makes the rest durable.
     pub(super) async fn open(
         storage: AnyRuntime,
@@ -83,7 +83,8 @@ impl LogStore {
             Record::Purged(snapshot).encode(&mut bytes);
             content.take(Record::Purged(snapshot));
         }
-        // Always: what an earlier run failed to sync can be read and still be lost.
+        // Always rewrite: data that an earlier run failed to sync may be readable but not
+        // durable.
         if !bytes.is_empty() {
             storage.replace(&file, &bytes).await?;
             storage.sync(&file).await?;
@@ -109,12 +110,12 @@ impl LogStore {
         LogReader::new(self.content.clone())
     }
 
-    /// The last entry, also if only a snapshot has it.
+    /// Returns the last entry, even if it exists only in a snapshot.
     pub(super) fn last(&self) -> Option<LogId> {
         self.lock().last()
     }
 
-    /// Announces the log that was opened. `snapshot` is the last entry in a snapshot.
+    /// Emits the event for the opened log. `snapshot` is the last entry in a snapshot.
     pub(super) fn announce(&self, snapshot: Option<LogId>) {
         let (vote, entries) = {
             let content = self.lock();
@@ -147,8 +148,8 @@ impl LogStore {
         self.write().await
     }
 
-    /// Adds entries. If a purge waits for its snapshot, they wait, too: the file would have a
-    /// gap before them.
+    /// Appends entries. If a purge is pending, waits for its snapshot first; otherwise the
+    /// file would have a gap.
     async fn add(&mut self, entries: impl IntoIterator<Item = Entry>) -> Result<(), AddError> {
         if let Some(LogId { index: purged, .. }) = self.pending_purge {
             if !self.snapshots.wait_for(purged).await {
@@ -166,8 +167,9 @@ impl LogStore {
         Ok(())
     }
 
-    /// Purges. openraft does that while the snapshot with these entries is still being
-    /// installed, which may fail: the file keeps the entries until it is saved.
+    /// Purges entries. openraft purges while the covering snapshot is still being
+    /// installed, which may fail, so the file keeps the entries until the snapshot is
+    /// saved.
     async fn remove(&mut self, log_id: LogId) -> Result<(), StorageError> {
         self.lock().take(Record::Purged(log_id));
         self.pending_purge = Some(log_id);
@@ -177,7 +179,7 @@ impl LogStore {
         Ok(())
     }
 
-    /// Carries out in the file a purge that waited.
+    /// Applies a pending purge to the file.
     async fn purge_file(&mut self) -> Result<(), StorageError> {
         if let Some(purged) = self.pending_purge.take() {
             self.record(Record::Purged(purged)).await?;
@@ -247,7 +249,7 @@ impl RaftLogStorage<Types> for LogStore {
         let Some(committed) = committed else {
             return Ok(());
         };
-        // Need not be durable: a node that restarts learns it again.
+        // Need not be durable: a restarted node recovers the commit index.
         self.note(Record::Committed(committed));
         Ok(())
     }
@@ -278,7 +280,7 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn truncate(&mut self, log_id: LogId) -> Result<(), RaftStorageError> {
-        // Announced first: a record whose sync fails may survive all the same.
+        // Emit the event first: the record may survive even if its sync fails.
         self.events.truncated(log_id.index);
         let truncated = self.record(Record::Truncated(log_id.index)).await;
         truncated.map_err(|error| write_fault(&error))
@@ -325,7 +327,7 @@ mod tests {
         saved
     }
 
-    /// A start of the node's part: what it has on disk.
+    /// Opens the log and snapshots from disk, as on startup.
     async fn start(node: &Node) -> Result<(LogStore, SnapshotFiles), OpenLogError> {
         let storage = node.runtime().clone();
         let files = SnapshotFiles::new(storage.clone(), "snapshot-".to_owned());
@@ -336,7 +338,7 @@ mod tests {
         Ok((log, files))
     }
 
-    /// The last entry that is purged, and the indexes of the others.
+    /// Returns the last purged entry and the indexes of the remaining ones.
     fn content(log: &LogStore) -> (Option<LogId>, Vec<u64>) {
         let content = log.lock();
         (content.purged, content.entries.keys().copied().collect())
@@ -350,7 +352,7 @@ mod tests {
             log.add((0..6).map(|index| entry(1, index))).await.unwrap();
             log.remove(log_id(1, 4)).await.unwrap();
             assert_eq!(content(&log), (Some(log_id(1, 4)), vec![5]));
-            // Whatever else is written meanwhile.
+            // An unrelated write must not persist the purge.
             log.record(Record::Vote(Vote::new(2, 1))).await.unwrap();
             let (log, _files) = start(&node).await.unwrap();
             assert_eq!(content(&log), (None, (0..6).collect()));
@@ -399,7 +401,7 @@ mod tests {
         run(0, async |node| {
             let node = node.erased();
             let (mut log, files) = start(&node).await.unwrap();
-            // Of a later term than the snapshot, and yet never committed.
+            // An uncommitted entry with a later term than the snapshot.
             log.add([entry(1, 0), entry(5, 1)]).await.unwrap();
             log.remove(log_id(4, 3)).await.unwrap();
             files.save(&snapshot(log_id(4, 3))).await.unwrap();

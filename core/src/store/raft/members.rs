@@ -1,8 +1,8 @@
-//! Changing the members of a replicated store.
+//! Membership changes of a replicated store.
 //!
-//! A change of voters has two steps (joint consensus): first, a majority of the old voters and
-//! one of the new must agree; then, only one of the new. The caller may be gone before the
-//! second step, so the leader takes it.
+//! A voter change has two phases (joint consensus): the first requires majorities of both
+//! the old and the new voters, the second only a majority of the new. The caller may be
+//! gone before the second phase, so the leader completes it.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -23,27 +23,27 @@ use crate::process::ExitReason;
 use crate::runtime::{BoxFuture, Clock, Elapsed, Identity, NodeId, Timestamp, timeout};
 use crate::store::error::{Unavailable, Unknown};
 
-/// How often new voters are asked for an answer before the change is refused.
+/// The number of times that new voters are probed before the change is rejected.
 const ROUNDS_MAX: usize = 5;
 
-/// openraft's result of a change of members.
+/// openraft's result of a membership change.
 type Changed = Result<ClientWriteResponse<Types>, RaftError<u32, ClientWriteError<u32, EmptyNode>>>;
 
-/// A change of members failed. It had no effect, unless the error is [`Unknown`] or
+/// A membership change failed. It had no effect, unless the error is [`Unknown`] or
 /// [`Unfinished`](Self::Unfinished).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ChangeMembersError {
-    /// This node is not the leader, or its store does not run. No effect.
+    /// This node is not the leader, or its store is not running. No effect.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
-    /// The change may have happened, or may still happen.
+    /// The change may have been applied, or may still be.
     #[error(transparent)]
     Unknown(#[from] Unknown),
-    /// The change has begun and continues. Until it is complete, a majority of the old voters
-    /// and one of the new must agree; the leader completes it as soon as both answer. No retry
-    /// is needed: [`RaftStatus::changing_to`] shows when it is complete. To undo the change,
-    /// change the voters back.
+    /// The change is still in progress. Until it completes, decisions require majorities of
+    /// both the old and the new voters; the leader completes it as soon as both respond. No
+    /// retry is needed: [`RaftStatus::changing_to`] shows when it is complete. To undo the
+    /// change, change the voters back.
     ///
     /// [`RaftStatus::changing_to`]: super::RaftStatus::changing_to
     #[error(
@@ -54,14 +54,14 @@ pub enum ChangeMembersError {
     Unfinished {
         /// The new voters.
         voters: BTreeSet<NodeId>,
-        /// The limit that was set.
+        /// The timeout.
         limit: Duration,
     },
-    /// The change is not allowed: another one is in progress, no voter would be left, a new
-    /// voter is not a learner yet, or most of the new voters do not answer. No effect.
+    /// The change was rejected: another one is in progress, no voter would be left, a new
+    /// voter is not yet a learner, or no majority of the new voters responds. No effect.
     #[error("the change of members is refused: {reason}")]
     Refused {
-        /// Why.
+        /// The reason for the rejection.
         reason: String,
     },
 }
@@ -136,8 +136,7 @@ pub(super) async fn change(
     let change = running.raft.change_membership(voters.clone(), false);
     let changed = timeout(runtime, deadline.since(runtime.now()), change).await;
     let outcome = outcome(running, changed, limit);
-    // The change may continue all the same: an earlier call began it, or a new leader completes
-    // it.
+    // The change may still proceed: an earlier call began it, or a new leader completes it.
     if outcome.is_err() && progress(running, &voters) != Progress::None {
         let mut metrics = running.raft.metrics();
         while progress(running, &voters) != Progress::Complete {
@@ -160,16 +159,15 @@ pub(super) async fn change(
     }
 }
 
-/// The members by the latest entry of this node's log, which may be uncommitted.
+/// Returns the latest membership in this node's log, which may be uncommitted.
 pub(super) fn latest(running: &Running) -> Arc<Membership> {
     let metrics = running.raft.server_metrics();
     let metrics = metrics.borrow();
     metrics.membership_config.clone()
 }
 
-/// At the leader: waits until it replicates to all learners among these nodes. Whether that is
-/// so within the limit. A node that becomes a voter before it has data could leave the others
-/// without a majority.
+/// Waits on the leader until it replicates to all learners in `nodes`. Returns `false` on
+/// timeout. Promoting a node before it has data could leave the cluster without a quorum.
 async fn learners_follow(running: &Running, nodes: &BTreeSet<u32>, limit: Duration) -> bool {
     let mut metrics = running.raft.metrics();
     let followed = async {
@@ -192,8 +190,8 @@ async fn learners_follow(running: &Running, nodes: &BTreeSet<u32>, limit: Durati
         .is_ok()
 }
 
-/// The new voters that do not answer, if the others are no majority. `None` also if no majority
-/// of the old voters answers: this node may be disconnected itself.
+/// Returns the unresponsive new voters if the rest are not a majority. Returns `None` if no
+/// majority of the old voters responds either, because this node may itself be partitioned.
 async fn absent_majority(
     running: &Running,
     voters: &BTreeSet<u32>,
@@ -216,14 +214,14 @@ async fn absent_majority(
     is_majority(old, &present).then(|| voters - &present)
 }
 
-/// How far a change of voters has come.
+/// The progress of a voter change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Progress {
     /// There is no such change.
     None,
-    /// It is in this node's log, uncommitted.
+    /// The change is in this node's log, uncommitted.
     Proposed,
-    /// The first step is committed.
+    /// The first phase is committed.
     Begun,
     /// Only the new voters are left.
     Complete,
@@ -235,7 +233,7 @@ fn progress(running: &Running, voters: &BTreeSet<u32>) -> Progress {
     let sets = latest.membership().get_joint_config();
     match (sets.as_slice(), is_committed) {
         ([only], true) if only == voters => Progress::Complete,
-        // The first step is committed, or there would be no second.
+        // The second phase is proposed only after the first is committed.
         ([only], false) if only == voters => Progress::Begun,
         ([.., last], true) if last == voters => Progress::Begun,
         ([.., last], false) if last == voters => Progress::Proposed,
@@ -270,7 +268,7 @@ pub(super) fn outcome(
     }
 }
 
-/// Why no other change is possible now, and what to do.
+/// Describes the change that blocks a new one, and the remedy.
 fn under_way(running: &Running) -> String {
     let latest = latest(running);
     match changing_to(latest.membership()) {
@@ -283,7 +281,7 @@ fn under_way(running: &Running) -> String {
     }
 }
 
-/// The new voters of a change that is in progress.
+/// Returns the new voters of the change in progress, if any.
 pub(super) fn changing_to(members: &openraft::Membership<u32, EmptyNode>) -> Option<BTreeSet<u32>> {
     match members.get_joint_config().as_slice() {
         [] | [_] => None,
@@ -300,7 +298,7 @@ fn list(nodes: &BTreeSet<NodeId>) -> impl fmt::Display + use<> {
     nodes.join(", ")
 }
 
-/// Completes changes of voters while this node leads, until openraft stops.
+/// Completes voter changes while this node is the leader, until openraft stops.
 pub(super) async fn run(running: Running) -> ExitReason {
     let host = running.host.clone();
     WithRuntime::new(host, async move { complete(&running).await }).await
@@ -332,7 +330,8 @@ async fn complete(running: &Running) -> ExitReason {
     }
 }
 
-/// Asks a member for the leader. A removed node gets no messages that would tell it.
+/// Queries a member for the current leader. A removed node receives no messages that
+/// identify it.
 pub(super) async fn find_leader(running: &Running, turn: usize, limit: Duration) -> Option<u32> {
     let members = latest(running);
     let others = members.voter_ids().filter(|voter| *voter != running.id());
@@ -350,7 +349,7 @@ pub(super) async fn find_leader(running: &Running, turn: usize, limit: Duration)
             Some(_) | None => None,
         },
         Err(error) => {
-            // Another member is asked next.
+            // The next attempt contacts another member.
             running.node.failure(error).into_error();
             None
         }

@@ -1,4 +1,4 @@
-//! Requests of openraft to other nodes.
+//! openraft's RPCs to other nodes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,14 +26,14 @@ use crate::runtime::{Clock, NodeId, Port, RequestError};
 
 type Fault<E = openraft::error::Infallible> = RPCError<u32, EmptyNode, RaftError<u32, E>>;
 
-/// Makes the clients for other nodes.
+/// A factory for peer clients.
 #[derive(Clone)]
 pub(super) struct Peers {
     pub(super) node: Node,
     pub(super) requester: PeerClient,
     pub(super) port: Port,
     pub(super) pause: Duration,
-    /// Whether this node sends nothing as a leader.
+    /// Whether this node's leader RPCs are suppressed.
     pub(super) silent: Arc<AtomicBool>,
     pub(super) leadership: Leadership,
     pub(super) log: LogReader,
@@ -43,7 +43,7 @@ pub(super) struct Peers {
 pub(super) struct Peer {
     peers: Peers,
     target: NodeId,
-    /// Whether it was reported that nothing can be sent there, and nothing could since.
+    /// Whether a send failure has been reported since the last successful request.
     is_reported: AtomicBool,
 }
 
@@ -59,12 +59,12 @@ impl RaftNetworkFactory<Types> for Peers {
     }
 }
 
-/// The response belongs to another kind of request.
+/// The response does not match the request type.
 #[derive(Debug, thiserror::Error)]
 #[error("the response of {0} belongs to another kind of request")]
 struct Stray(NodeId);
 
-/// Nothing is sent, so that another node can be elected.
+/// The request was suppressed so that another node can be elected.
 #[derive(Debug, thiserror::Error)]
 #[error("this leader has no majority, so it sends nothing for a while")]
 struct Silent;
@@ -98,8 +98,8 @@ impl Peer {
         decode(&answer).ok_or_else(|| self.stray())
     }
 
-    /// Reports once that nothing can be sent there, until there is a response again. openraft
-    /// handles all other errors and retries.
+    /// Reports a send failure once until the peer responds again. openraft handles all
+    /// other errors by retrying.
     fn settle(&self, error: RequestError) {
         let severity = match error {
             RequestError::NoConnection { .. } | RequestError::QueueFull { .. } => Severity::Warning,
@@ -120,7 +120,7 @@ impl Peer {
         }
     }
 
-    /// As [`request`](Self::request), for requests that only a leader sends.
+    /// Like [`request`](Self::request), for requests that only a leader sends.
     async fn request_as_leader<E: std::error::Error>(
         &self,
         request: &Request,
@@ -133,7 +133,7 @@ impl Peer {
         self.request(request, entries, limit).await
     }
 
-    /// The latest vote of this node, if it is higher than that of a request.
+    /// Returns this node's latest vote if it is higher than `than`.
     ///
     /// openraft does not stop the replication tasks of an earlier term. They would still send
     /// the log, which another leader may have changed, with the vote of that term.

@@ -1,8 +1,8 @@
-//! Founding a cluster of one node on request, empty or from a backup. Other nodes join it (see
-//! `join.rs`).
+//! Explicit bootstrap of a single-node cluster, empty or from a backup. Other nodes then
+//! join it (see `join.rs`).
 //!
-//! The files are those of an only voter that has made a snapshot and removed its log. The identity
-//! is written last, so that a directory with one is complete.
+//! The files are those of a sole voter that has taken a snapshot and purged its log. The
+//! identity is written last, so a directory that contains one is complete.
 
 use std::collections::BTreeSet;
 
@@ -18,26 +18,25 @@ use crate::process::{SpawnError, ends_a_process};
 use crate::runtime::{AnyRuntime, Entropy, FileName, Identity as _, Storage, StorageError};
 use crate::store::machine::Machine;
 
-/// How many revisions are left out when a backup is restored: what was given after the backup,
-/// such as fencing tokens, is not given again. Ten thousand writes a second use them up in three
-/// years.
+/// The number of revisions skipped on restore, so that values issued after the backup, such
+/// as fencing tokens, are not reissued. At 10,000 writes per second, they last three years.
 pub(super) const REVISIONS_SKIPPED: u64 = 1_000_000_000_000;
 
-/// No cluster was founded.
+/// Bootstrapping a cluster failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum FoundError {
-    /// The node has data of a cluster, which were not changed.
+    /// The node already has data of a cluster. The data was not modified.
     #[error(
         "the directory has data of cluster {cluster}: start the node on it, or found a new cluster on \
          an empty directory"
     )]
     Exists {
-        /// The cluster.
+        /// The ID of the existing cluster.
         cluster: ClusterId,
     },
-    /// The node has files of a store that are not complete: it had begun to join a cluster, or to
-    /// found one. They were not changed.
+    /// The node has incomplete store files from an interrupted join or bootstrap. They were
+    /// not modified.
     #[error(
         "the directory has {file}, but no complete data of a cluster: use an empty directory, or \
          remove the files of the store first"
@@ -46,7 +45,7 @@ pub enum FoundError {
         /// One of the files.
         file: FileName,
     },
-    /// An option cannot work.
+    /// An option is invalid.
     #[error(transparent)]
     Options(#[from] SpawnError),
     /// The backup cannot be read.
@@ -59,7 +58,7 @@ pub enum FoundError {
 
 ends_a_process!(FoundError);
 
-/// Founds a cluster, whose only member is the node of this storage.
+/// Bootstraps a cluster whose only member is the node that owns `storage`.
 pub(super) async fn found(
     storage: &AnyRuntime,
     options: &RaftOptions,
@@ -69,7 +68,7 @@ pub(super) async fn found(
     let named = |name: &str| FileName::new(format!("{}/{name}", options.files));
     let identity = Identity::new(storage.clone(), named("cluster")?, 0);
     if let Some(file) = storage.list(&format!("{}/", options.files)).await?.pop() {
-        // A damaged identity is none.
+        // A corrupt identity is treated as missing.
         let found = identity.read().await.ok().flatten();
         return Err(match found.and_then(Affiliation::cluster) {
             Some(cluster) => FoundError::Exists { cluster },

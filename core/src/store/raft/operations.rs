@@ -35,7 +35,7 @@ macro_rules! failures {
 
 failures!(TransactError, LeaseError, CompactError);
 
-/// The state of this node, if it serves. It may be behind.
+/// Locks this node's state if it is serving. The state may be stale.
 fn serving(shared: &Shared) -> Result<std::sync::MutexGuard<'_, super::state::State>, Unavailable> {
     let state = shared.lock();
     if state.open {
@@ -46,8 +46,8 @@ fn serving(shared: &Shared) -> Result<std::sync::MutexGuard<'_, super::state::St
 }
 
 impl RaftEngine {
-    /// Reads at the leader, in a transaction, because this node is too far behind: its disk is
-    /// stalled, or it was removed.
+    /// Reads through a transaction at the leader. Used when this node lags too far because
+    /// its disk is stalled or it was removed.
     async fn read_at_leader(&self, read: Read, limit: Duration) -> Result<Reading, ReadError> {
         let command = Command::Transact(Transaction::of([Operation::Read(read)]));
         let late = Unavailable::TimedOut { limit };
@@ -58,14 +58,14 @@ impl RaftEngine {
         };
         let done = settle::transacted(answer).map(|transacted| transacted.done.into_iter().next());
         let Ok(Some(Done::Read(reading))) = done else {
-            // The store forgot this node's session. A retry has a new one.
+            // This node's session was evicted. A retry opens a new one.
             return Err(late.into());
         };
         Ok(reading)
     }
 
-    /// Sends a request about a lease to the leader. It is safe to repeat, so a lost answer does
-    /// not make the outcome unknown.
+    /// Sends a lease request to the leader. The request is idempotent, so it is retried if
+    /// the response is lost.
     async fn about_lease<T>(
         &self,
         request: fn(LeaseId) -> Request,
@@ -173,7 +173,7 @@ impl Engine for RaftEngine {
     fn watch(&self, from: WatchFrom, limit: Duration) -> Pending<'_, Watch, WatchError> {
         Box::pin(async move {
             let (range, most) = (from.range, self.options.watches_max);
-            // Linearizable: the watch begins after every write that was confirmed before.
+            // Linearizable: the watch starts after every previously acknowledged write.
             let begun = self.look(true, limit, |state| {
                 let (watchers, machine) = (&mut state.watchers, &state.machine);
                 watchers.begin(machine, range, from.revision, most)
@@ -192,7 +192,7 @@ impl Engine for RaftEngine {
     }
 }
 
-/// A watch of the machine of this node.
+/// A watch on this node's state machine.
 struct RaftWatch {
     shared: Shared,
     number: u64,
@@ -218,7 +218,7 @@ impl WatchSource for RaftWatch {
 
     fn position(&self) -> Revision {
         let state = self.shared.lock();
-        // The watcher exists as long as this value.
+        // The watcher is registered for the lifetime of `self`.
         state.watchers.position(self.number).unwrap_or_default()
     }
 }

@@ -10,52 +10,54 @@ use crate::process::SpawnError;
 use crate::runtime::{FileName, NodeId, Port};
 use crate::store::limits::Limits;
 
-/// The options of a replicated store. All its nodes need the same `limits`, `port` and `voters`.
+/// Options for a replicated store. All nodes must use the same `limits`, `port` and
+/// `voters`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RaftOptions {
-    /// The voters at the very first start, as etcd's `--initial-cluster`. Ignored once the store
-    /// has data; empty at a node that joins later. If there are `seeds`: the nodes that may become
-    /// voters, any if it is empty.
+    /// The initial voters, like etcd's `--initial-cluster`. Ignored once the store has
+    /// data; empty on a node that joins later. If `seeds` is set, lists the nodes that may
+    /// become voters; empty means any.
     pub voters: BTreeSet<NodeId>,
-    /// The nodes that this one asks to let it join their cluster while it has no data. If there are
-    /// any, the own one included, it never founds a cluster; see [`join`](Self::join).
+    /// The nodes that this node contacts to join their cluster while it has no data. If
+    /// there are any, even only this node, it never bootstraps a cluster; see
+    /// [`join`](Self::join).
     pub seeds: BTreeSet<NodeId>,
-    /// The port for requests of other nodes. Answers arrive at the next one.
+    /// The port for requests from other nodes. Responses arrive on the next port.
     pub port: Port,
-    /// The prefix of the names of its files.
+    /// The prefix of the store's file names.
     pub files: Label,
     /// Limits of keys, values, leases and history.
     pub limits: Limits,
-    /// The interval of the leader's heartbeats, and how long it waits for their answers. Must be
-    /// longer than the round trip between any two nodes of a majority. A leader without answers
-    /// from a majority stops sending, so that another one can be elected.
+    /// The leader's heartbeat interval, and the timeout for heartbeat responses. Must
+    /// exceed the round-trip time between any two nodes of a quorum. A leader without
+    /// responses from a quorum stops sending, so that another can be elected.
     pub heartbeat: Duration,
-    /// The election timeout: a node that has not heard a leader for this time, or up to half as
-    /// long again, starts an election if a majority would vote for it.
+    /// The election timeout. A node that has no contact with a leader for 1 to 1.5 times
+    /// this duration starts an election if a majority would vote for it.
     pub election: Duration,
-    /// The number of log entries after which a snapshot is made.
+    /// The number of log entries after which a snapshot is taken.
     pub snapshot_after: u64,
-    /// The number of log entries that are kept after a snapshot, for nodes that are behind.
+    /// The number of log entries retained after a snapshot, for lagging nodes.
     pub log_kept: u64,
-    /// The maximum of concurrent requests of this node.
+    /// The maximum number of concurrent requests from this node.
     pub in_flight_max: usize,
-    /// The maximum of concurrent watches at this node.
+    /// The maximum number of concurrent watches on this node.
     pub watches_max: usize,
 }
 
-/// Longer durations count as this one, so that multiples of it do not overflow.
+/// Upper bound for durations, so that their multiples do not overflow.
 const LONGEST: Duration = Duration::from_secs(365 * 86_400);
 
-/// The same for a number of entries.
+/// Upper bound for entry counts, for the same reason.
 const MOST_ENTRIES: u64 = u64::MAX / 4;
 
-/// How much longer than the heartbeat the election timeout must be at least: the time after
-/// which a node votes again lies between the two.
+/// The minimum margin between the heartbeat interval and the election timeout. The leader
+/// lease must fit between the two.
 const ELECTION_MARGIN: Duration = Duration::from_millis(3);
 
 impl RaftOptions {
-    /// The default options, with these voters.
+    /// Creates default options with the given initial voters.
     pub fn new(voters: impl IntoIterator<Item = NodeId>) -> Self {
         Self {
             voters: voters.into_iter().collect(),
@@ -72,11 +74,11 @@ impl RaftOptions {
         }
     }
 
-    /// The default options of a node that joins a cluster, which it asks these nodes for. It becomes
-    /// a member by itself, and a voter if there are fewer than [`VOTERS_MAX`](Self::VOTERS_MAX) and
-    /// their number remains odd. A cluster that nodes can join is founded by
-    /// [`RaftStore::bootstrap`](super::RaftStore::bootstrap), or by nodes with
-    /// [`new`](Self::new).
+    /// Creates default options for a node that joins a cluster through the given seeds. The
+    /// node becomes a member automatically, and a voter if there are fewer than
+    /// [`VOTERS_MAX`](Self::VOTERS_MAX) and the count remains odd. The cluster must have
+    /// been bootstrapped by [`RaftStore::bootstrap`](super::RaftStore::bootstrap) or by
+    /// nodes configured with [`new`](Self::new).
     pub fn join(seeds: impl IntoIterator<Item = NodeId>) -> Self {
         Self {
             seeds: seeds.into_iter().collect(),
@@ -84,7 +86,8 @@ impl RaftOptions {
         }
     }
 
-    /// Up to how many nodes that join become voters. More voters make every write slower.
+    /// The number of voters up to which joining nodes are promoted. More voters slow down
+    /// every write.
     pub const VOTERS_MAX: usize = 5;
 
     /// Sets the limits of keys, values, leases and history.
@@ -94,7 +97,8 @@ impl RaftOptions {
         self
     }
 
-    /// Sets the number of log entries after which a snapshot is made, and how many are kept then.
+    /// Sets the number of log entries after which a snapshot is taken, and the number
+    /// retained afterwards.
     #[must_use]
     pub const fn snapshot_after(mut self, entries: u64, kept: u64) -> Self {
         self.snapshot_after = entries;
@@ -102,18 +106,18 @@ impl RaftOptions {
         self
     }
 
-    /// Sets the maximum of concurrent requests of this node.
+    /// Sets the maximum number of concurrent requests from this node.
     #[must_use]
     pub const fn in_flight_max(mut self, in_flight_max: usize) -> Self {
         self.in_flight_max = in_flight_max;
         self
     }
 
-    /// Checks the options. Starting a store does this, too.
+    /// Validates the options. Starting a store also validates them.
     ///
     /// # Errors
     ///
-    /// [`SpawnError::InvalidOption`] with the name of the first invalid option.
+    /// Returns [`SpawnError::InvalidOption`] with the name of the first invalid option.
     pub fn check(&self) -> Result<(), SpawnError> {
         let snapshot = FileName::new(format!("{}/snapshot-{:020}", self.files, 0));
         let (heartbeat, election) = (self.heartbeat.min(LONGEST), self.election.min(LONGEST));
@@ -150,7 +154,7 @@ impl RaftOptions {
         }
     }
 
-    /// The same options without numbers that could overflow.
+    /// Clamps values that could overflow.
     pub(super) fn bounded(mut self) -> Self {
         self.heartbeat = self.heartbeat.min(LONGEST);
         self.election = self.election.min(LONGEST);
@@ -159,8 +163,9 @@ impl RaftOptions {
         self
     }
 
-    /// The leader's lease: how long after a message of the leader no vote is given. Shorter than
-    /// any election timeout, because nodes hear the leader at different times.
+    /// Returns the leader lease: the time after a leader's message during which no vote is
+    /// granted. It is shorter than any election timeout because nodes receive messages at
+    /// different times.
     pub(super) fn lease(&self) -> Duration {
         Duration::from_millis(self.config().election_timeout_max)
     }
@@ -173,7 +178,7 @@ impl RaftOptions {
             heartbeat_interval: millis(self.heartbeat),
             // Elections are started by `pre_vote`.
             enable_elect: false,
-            // openraft waits for votes as long as the first, and the second is the leader's
+            // openraft uses the minimum as its vote timeout and the maximum as the leader
             // lease.
             election_timeout_min: shortest,
             election_timeout_max: millis(self.election)
@@ -194,7 +199,7 @@ impl RaftOptions {
 mod tests {
     use super::*;
 
-    /// The option that is refused after a change, if one is.
+    /// Returns the option that is invalid after `change`, if any.
     fn refused(change: impl FnOnce(&mut RaftOptions)) -> Option<&'static str> {
         let mut options = RaftOptions::new([NodeId(1)]);
         change(&mut options);

@@ -3,9 +3,9 @@
 //!
 //! | bytes | meaning |
 //! |---|---|
-//! | 1 | marker, with which no message of a release without identities begins |
-//! | | the sender's [`Affiliation`], by postcard |
-//! | | the message; nothing if a request was refused |
+//! | 1 | marker that no message from a release without cluster IDs starts with |
+//! | | the sender's [`Affiliation`], encoded by postcard |
+//! | | the message; empty if a request was rejected |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,7 +20,7 @@ use crate::runtime::{AnyRuntime, NodeId, Port, RequestError, Requester};
 
 const MARKER: u8 = 0x7f;
 
-/// Why no data are exchanged with another node.
+/// The reason why no data is exchanged with a peer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum PeerMismatch {
     #[error(
@@ -44,13 +44,13 @@ pub(super) enum PeerMismatch {
 struct Known {
     /// The latest known affiliations of other nodes.
     peers: BTreeMap<NodeId, Affiliation>,
-    /// What was reported about them.
+    /// The last mismatch reported for each peer.
     reported: BTreeMap<NodeId, PeerMismatch>,
     /// The task that waits for nodes without data.
     waiting: Option<Waker>,
 }
 
-/// Sends requests to other nodes. Shared by the parts of one run.
+/// A client for requests to other nodes. Shared by the processes of one run.
 #[derive(Clone)]
 pub(super) struct PeerClient {
     node: Node,
@@ -75,7 +75,7 @@ impl PeerClient {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A message with its header.
+    /// Prepends the header to a message.
     pub(super) fn wrap(&self, message: &[u8]) -> Vec<u8> {
         let bytes = postcard::to_extend(&self.identity.get(), vec![MARKER]);
         let mut bytes = bytes.expect("it has an encoding");
@@ -83,8 +83,8 @@ impl PeerClient {
         bytes
     }
 
-    /// The affiliation of the sender, and the message without its header. `None` if there is no
-    /// header: the sender runs an older release.
+    /// Splits a message into the sender's affiliation and the body. Returns `None` if there
+    /// is no header, which means that the sender runs an older release.
     pub(super) fn open<'a>(
         &self,
         from: NodeId,
@@ -100,7 +100,7 @@ impl PeerClient {
         Some((theirs, message))
     }
 
-    /// Remembers the affiliation of another node.
+    /// Records the affiliation of a peer.
     fn remember(&self, peer: NodeId, theirs: Affiliation) {
         let waiting = {
             let mut known = self.lock();
@@ -119,8 +119,8 @@ impl PeerClient {
         }
     }
 
-    /// Why this node cannot take part in its cluster, which has these voters: so many of them have
-    /// data of another cluster that the rest is no majority.
+    /// Returns a mismatch if so many of `voters` belong to another cluster that the rest
+    /// are not a majority.
     pub(super) fn outnumbered(&self, voters: &[BTreeSet<u32>]) -> Option<PeerMismatch> {
         let ours = self.identity.get();
         let mut rest: BTreeSet<u32> = voters.iter().flatten().copied().collect();
@@ -137,7 +137,7 @@ impl PeerClient {
         mismatch.filter(|_| !is_majority(voters, &rest))
     }
 
-    /// Reports a mismatch once, until there is another one with that node.
+    /// Reports a mismatch, unless it repeats the last one for that peer.
     fn report_once(&self, peer: NodeId, mismatch: PeerMismatch) {
         let known = self.lock().reported.insert(peer, mismatch.clone());
         if known.as_ref() != Some(&mismatch) {
@@ -145,12 +145,13 @@ impl PeerClient {
         }
     }
 
-    /// The latest known affiliation of another node.
+    /// Returns the latest known affiliation of a peer.
     pub(super) fn affiliation(&self, peer: NodeId) -> Option<Affiliation> {
         self.lock().peers.get(&peer).copied()
     }
 
-    /// Waits for a node without data, the next one after `after`. Answers with its run.
+    /// Polls for the next node after `after` that has no data. Returns the node and its run
+    /// ID.
     pub(super) fn poll_without_data(&self, after: NodeId, waker: &Waker) -> Poll<(NodeId, u64)> {
         let mut known = self.lock();
         let (until, since) = known
@@ -168,12 +169,12 @@ impl PeerClient {
             known.waiting = Some(waker.clone());
             return Poll::Pending;
         };
-        // Its next message will say so again.
+        // The peer's next message adds it again.
         known.peers.remove(&peer);
         Poll::Ready((peer, run))
     }
 
-    /// Sends a request. Answers with the affiliation of the other node and its response.
+    /// Sends a request. Returns the peer's affiliation and response.
     pub(super) async fn ask(
         &self,
         peer: NodeId,
@@ -185,13 +186,13 @@ impl PeerClient {
         drop(message);
         let answer = self.requester.request(peer, port, bytes, limit).await?;
         match self.open(peer, &answer) {
-            // It does not answer nodes of other clusters.
+            // Peers do not serve nodes of other clusters.
             Some((_, [])) | None => Err(RequestError::Declined { peer }),
             Some((theirs, message)) => Ok((theirs, message.to_vec())),
         }
     }
 
-    /// As [`ask`](Self::ask), without the affiliation.
+    /// Like [`ask`](Self::ask), but returns only the response.
     pub(super) async fn request(
         &self,
         peer: NodeId,

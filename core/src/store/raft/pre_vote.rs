@@ -1,13 +1,13 @@
-//! When a node starts an election: Raft's pre-vote.
+//! Election timing and Raft's pre-vote.
 //!
-//! openraft raises its term before it asks for votes, which ends the term of the present
-//! leader. A node that rarely hears the others would do so again and again. So it first asks
-//! whether it would get the votes (section 9.6 of Ongaro's dissertation); nodes that hear a
-//! leader say no.
+//! openraft increments its term before requesting votes, which deposes the current leader.
+//! A poorly connected node would do so repeatedly. A node therefore first checks whether it
+//! would win (section 9.6 of Ongaro's dissertation); nodes in contact with a leader reject
+//! the pre-vote.
 //!
-//! If this node alone cannot hear the leader, that serves it badly for as long as the leader
-//! stays. So a node whose pre-votes fail often enough starts an election all the same: a node
-//! between the two may then win. Each time, the number of failures that it takes doubles.
+//! A node that alone cannot reach the leader stays degraded for as long as that leader
+//! remains. After enough rejected pre-votes it therefore starts an election anyway, which a
+//! node connected to both may win. The required number of rejections doubles each time.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -22,14 +22,14 @@ use super::running::Running;
 use crate::process::ExitReason;
 use crate::runtime::{Clock, NodeId, Timestamp};
 
-/// How long a node waits for what.
+/// Timeouts for elections and RPCs.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Timeouts {
-    /// The leader's lease: how long after a message of a leader no vote is given.
+    /// The leader lease: the time after a leader's message during which no vote is granted.
     pub(super) lease: Duration,
-    /// The least time without a leader after which this node asks for pre-votes.
+    /// The minimum time without a leader before this node requests pre-votes.
     pub(super) election: Duration,
-    /// How long it waits for an answer.
+    /// The response timeout.
     pub(super) answer: Duration,
 }
 
@@ -42,31 +42,31 @@ impl Timeouts {
         }
     }
 
-    /// The time without a leader after which this node asks for pre-votes, at most one and a
-    /// half times the least, so that two nodes rarely ask at once.
+    /// Returns an election timeout of 1 to 1.5 times the minimum, randomized so that two
+    /// nodes rarely start at once.
     fn election_timeout(&self, random: u64) -> Duration {
         self.election + part(self.election / 2, random)
     }
 
-    /// The pause after a pre-vote that failed.
+    /// Returns the delay after a failed pre-vote.
     fn retry_timeout(&self, random: u64) -> Duration {
         self.election / 2 + part(self.election / 2, random)
     }
 }
 
-/// A part of a whole, evenly drawn.
+/// Returns a uniformly distributed fraction of `whole`.
 fn part(whole: Duration, random: u64) -> Duration {
     let nanos = u64::try_from(whole.as_nanos()).unwrap_or(u64::MAX);
     Duration::from_nanos(random % nanos.max(1))
 }
 
-/// Counts refused pre-votes, to decide when an election is started all the same.
+/// Counts rejected pre-votes to decide when to start an election anyway.
 struct Refusals {
     count: u32,
-    /// How many of them it takes.
+    /// The number of rejections that triggers an election.
     needed: u32,
     last: Timestamp,
-    /// After how long without a refusal counting starts over.
+    /// The time without a rejection after which the count resets.
     reset_after: Duration,
 }
 
@@ -82,7 +82,7 @@ impl Refusals {
         }
     }
 
-    /// Adds one. Answers whether to start an election.
+    /// Records a rejection. Returns `true` if an election should start.
     fn add(&mut self, now: Timestamp) -> bool {
         if now.since(self.last) >= self.reset_after {
             (self.count, self.needed) = (0, Self::NEEDED);
@@ -102,36 +102,36 @@ impl Refusals {
 enum PreVote {
     /// A majority would vote for this node.
     Won,
-    /// A majority answered, and too many would not.
+    /// A majority responded, but no majority would vote for this node.
     Refused,
-    /// No majority answered in time, or this node is no voter.
+    /// No majority responded in time, or this node is not a voter.
     NoQuorum,
 }
 
-/// What decides how a node answers a pre-vote.
+/// The state that determines a node's response to a pre-vote.
 pub(super) struct Voter {
-    /// Whether it is the leader, and sends.
+    /// Whether the node is the leader and is not silenced.
     pub(super) leads: bool,
-    /// How long ago it heard a leader, or voted.
+    /// The time since the node last received a leader's message or voted.
     pub(super) since_leader: Duration,
     /// The last entry of its log.
     pub(super) last: Option<LogId>,
 }
 
 impl Voter {
-    /// Whether it would vote for a node whose log ends with this entry.
+    /// Returns `true` if the node would vote for a candidate whose log ends with `last`.
     pub(super) fn would_vote(&self, lease: Duration, last: Option<LogId>) -> bool {
         !self.leads && self.since_leader > lease && last >= self.last
     }
 }
 
-/// Whether these nodes are a majority of every set of voters.
+/// Returns `true` if `nodes` is a majority of every voter set.
 pub(super) fn is_majority(voters: &[BTreeSet<u32>], nodes: &BTreeSet<u32>) -> bool {
     let majority = |set: &BTreeSet<u32>| set.intersection(nodes).count() * 2 > set.len();
     voters.iter().all(majority)
 }
 
-/// Whether the others are a majority without a node.
+/// Returns `true` if the voters form a majority without `node`.
 pub(super) fn is_majority_without(voters: &[BTreeSet<u32>], node: u32) -> bool {
     let mut others: BTreeSet<u32> = voters.iter().flatten().copied().collect();
     others.remove(&node);
@@ -164,7 +164,8 @@ async fn run_elections(running: &Running) -> ExitReason {
             continue;
         }
         let starts = match pre_vote(running).await {
-            // Meanwhile it may have voted for another node, whose term it would end.
+            // This node may meanwhile have voted for another candidate, whose term it would
+            // disrupt.
             PreVote::Won => running.time_since_leader().await >= Some(timeouts.election),
             PreVote::Refused => refusals.add(runtime.now()),
             PreVote::NoQuorum => false,
@@ -178,7 +179,7 @@ async fn run_elections(running: &Running) -> ExitReason {
     }
 }
 
-/// Asks all voters whether they would vote for this node.
+/// Requests pre-votes from all voters.
 async fn pre_vote(running: &Running) -> PreVote {
     let voters: Vec<BTreeSet<u32>> = {
         let metrics = running.raft.server_metrics();
@@ -204,7 +205,7 @@ async fn pre_vote(running: &Running) -> PreVote {
     .await
 }
 
-/// Which of these nodes answer, this one included. Returns as soon as they are `enough`.
+/// Returns the nodes that respond, including this one, as soon as they satisfy `enough`.
 pub(super) async fn who_answers(
     running: &Running,
     nodes: BTreeSet<u32>,
@@ -215,8 +216,8 @@ pub(super) async fn who_answers(
     poll_voters(running, nodes, conclude).await
 }
 
-/// Asks nodes for pre-votes, until `conclude` has a result. It is given which nodes answered,
-/// which of them would vote for this one, and whether no more answers will come.
+/// Requests pre-votes until `conclude` returns a result. Its arguments are the nodes that
+/// responded, those that granted the pre-vote, and whether all requests have completed.
 async fn poll_voters<T>(
     running: &Running,
     nodes: BTreeSet<u32>,
@@ -244,7 +245,8 @@ async fn poll_voters<T>(
     .await
 }
 
-/// Asks one node. Answers with it and whether it would vote, if it answers.
+/// Requests a pre-vote from one node. Returns its ID and whether it granted it, or `None`
+/// without a response.
 async fn ask(running: &Running, voter: u32, request: Vec<u8>) -> Option<(u32, bool)> {
     let limit = running.timeouts.answer;
     let answer = running
@@ -256,7 +258,7 @@ async fn ask(running: &Running, voter: u32, request: Vec<u8>) -> Option<(u32, bo
             Some(_) | None => None,
         },
         Err(error) => {
-            // It is asked again, for as long as there is no leader.
+            // Pre-votes are retried for as long as there is no leader.
             running.node.failure(error).into_error();
             None
         }
@@ -327,10 +329,10 @@ mod tests {
         assert!(!is_majority_without(&voters(&[&[1, 2]]), 1));
         assert!(is_majority_without(&voters(&[&[1, 2, 3]]), 1));
         assert!(is_majority_without(&voters(&[&[2, 3]]), 1));
-        // While members change, one of both majorities is enough to need it.
+        // During a membership change, a node is required if either majority needs it.
         assert!(!is_majority_without(&voters(&[&[1, 2, 3], &[1]]), 1));
         assert!(is_majority_without(&voters(&[&[1, 2, 3], &[2]]), 1));
-        // Who takes part is not known yet.
+        // The membership is not known yet.
         assert!(is_majority_without(&[], 1));
     }
 

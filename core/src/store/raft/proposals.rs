@@ -1,8 +1,8 @@
 //! Writes proposals into the log, in batches.
 //!
-//! An entry costs a write, a sync and a message to every other node, however small it is, so
-//! proposals that wait at the same time share one. A proposal never waits for others: the first
-//! is written at once, and those that come meanwhile share the next entry.
+//! Every entry, however small, costs a write, an fsync and a message to every other node,
+//! so concurrently queued proposals share one. A proposal is never delayed to fill a batch:
+//! the first is written immediately, and those that arrive meanwhile share the next entry.
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -21,19 +21,19 @@ use crate::process::reply::{ReplySender, reply};
 use crate::runtime::timeout;
 use crate::store::machine::{self, Proposal, Refusal};
 
-/// How many proposals wait to be written.
+/// The maximum number of queued proposals.
 const WAITING_MAX: usize = 1_024;
 
-/// How many proposals share one entry, and how many bytes they have, unless the first
-/// alone has more.
+/// The maximum number of proposals and bytes per entry. A single proposal may exceed the
+/// byte limit.
 const BATCH_LEN_MAX: usize = 256;
 const BATCH_BYTES_MAX: usize = 1 << 17;
 
-/// How many entries are written at once.
+/// The maximum number of entries in flight.
 const ENTRIES_MAX: usize = 3;
 
-/// After how many election timeouts an uncommitted entry is given up: a leader without a
-/// majority for so long has probably been replaced.
+/// The timeout for committing an entry, in election timeouts. A leader without a quorum for
+/// that long has probably been replaced.
 const ELECTIONS_MAX: u32 = 5;
 
 /// The outcome of a proposal.
@@ -51,12 +51,12 @@ struct Queue {
     writer: Option<Waker>,
 }
 
-/// The proposals of one run. Shared by its parts.
+/// The proposal queue. Shared by the processes of one run.
 #[derive(Clone)]
 pub(super) struct Proposals(Arc<Mutex<Queue>>);
 
 impl Proposals {
-    /// An empty queue, which accepts proposals before its writer runs.
+    /// Creates an empty queue, which accepts proposals before its writer runs.
     pub(super) fn new() -> Self {
         Self(Arc::new(Mutex::new(Queue {
             open: true,
@@ -74,7 +74,7 @@ impl Proposals {
     ///
     /// # Cancel safety
     ///
-    /// If the future is dropped, the proposal may be applied or not.
+    /// If the future is dropped, the proposal may or may not be applied.
     pub(super) async fn propose(&self, proposal: Proposal) -> Answer {
         let bytes = postcard::experimental::serialized_size(&proposal);
         let bytes = bytes.unwrap_or(BATCH_BYTES_MAX);
@@ -111,7 +111,7 @@ impl Proposals {
                 queue.waiting.push_front(next);
                 break;
             }
-            // If its receiver is gone, the proposal was withdrawn.
+            // A proposal whose receiver was dropped has been withdrawn.
             if next.answer.is_awaited() {
                 proposals.push(next.proposal);
                 answers.push(next.answer);
@@ -124,7 +124,7 @@ impl Proposals {
         Poll::Ready((proposals, answers))
     }
 
-    /// Refuses all proposals from now on, and those that wait.
+    /// Rejects all queued and future proposals.
     fn close(&self) {
         let waiting = {
             let mut queue = self.lock();
@@ -137,19 +137,19 @@ impl Proposals {
     }
 }
 
-/// Sends an answer to each receiver.
+/// Sends a result to each receiver.
 fn answer_all<T>(
     answers: impl IntoIterator<Item = ReplySender<Answer>>,
     answer: impl Fn(T) -> Answer,
     values: impl Iterator<Item = T>,
 ) {
     for (receiver, value) in answers.into_iter().zip(values) {
-        // The receiver may be gone.
+        // The receiver may have been dropped.
         drop(receiver.send(answer(value)));
     }
 }
 
-/// Closes the queue when its writer ends, however it ends.
+/// A guard that closes the queue when its writer exits for any reason.
 struct Closing(Proposals);
 
 impl Drop for Closing {
@@ -158,7 +158,7 @@ impl Drop for Closing {
     }
 }
 
-/// The write of one entry. Answers whether openraft still runs.
+/// The write of one entry. Resolves to whether openraft is still running.
 type Entry = Pin<Box<dyn Future<Output = bool> + Send>>;
 
 /// Writes proposals into the log until openraft stops.
@@ -217,7 +217,7 @@ async fn write(
         answer_all(answers, |()| Err(RpcError::Busy), std::iter::repeat(()));
         return true;
     }
-    // If another leader's snapshot replaced the entry, openraft never answers.
+    // openraft never responds if another leader's snapshot replaced the entry.
     let limit = running.timeouts.election * ELECTIONS_MAX;
     let written = running.raft.client_write(Batch(proposals));
     let Ok(written) = timeout(running.node.runtime(), limit, written).await else {

@@ -1,4 +1,4 @@
-//! The file of the log: records with checksums, and reading them after a crash.
+//! The log file format: checksummed records, and their recovery after a crash.
 //!
 //! | bytes | meaning |
 //! |---|---|
@@ -32,7 +32,7 @@ pub(super) enum Record {
 }
 
 impl Record {
-    /// Adds the record to bytes.
+    /// Appends the encoded record to `bytes`.
     pub(super) fn encode(&self, bytes: &mut Vec<u8>) {
         let header = bytes.len();
         bytes.resize(header + HEADER_LEN, 0);
@@ -47,7 +47,7 @@ impl Record {
     }
 }
 
-/// The log after all records.
+/// The log state after replaying all records.
 #[derive(Debug, Default)]
 pub(super) struct Content {
     pub(super) vote: Option<Vote>,
@@ -79,7 +79,7 @@ impl Content {
         last.map(|entry| entry.log_id).or(self.purged)
     }
 
-    /// The same content in the fewest records.
+    /// Encodes the content in the fewest records.
     pub(super) fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         let purged = self.purged.map(Record::Purged);
@@ -95,8 +95,8 @@ impl Content {
     }
 }
 
-/// The file is damaged before its end: data that had been synced are lost. The store does not
-/// start; a retry cannot help.
+/// The file is corrupt before its end, so synced data was lost. The store does not start;
+/// not retryable.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the log is damaged from byte {at} to {again}: restore the file, or remove all files of the store \
@@ -107,8 +107,8 @@ pub(super) struct Damaged {
     again: usize,
 }
 
-/// Reads the records of a file. Answers the content and its length in bytes; what follows is an
-/// incomplete write that was never confirmed.
+/// Replays the records of a file. Returns the content and its length in bytes. Any
+/// remaining bytes are a torn write that was never acknowledged.
 pub(super) fn replay(bytes: &[u8]) -> Result<(Content, usize), Damaged> {
     let mut content = Content::default();
     let mut at = 0;
@@ -204,7 +204,7 @@ mod tests {
                 (vec![1, 2], whole.len()),
                 "{len}"
             );
-            // Some disks leave garbage where the write was to go.
+            // Some disks leave garbage in place of a torn write.
             let mut garbage = bytes[..len].to_vec();
             garbage.resize(bytes.len() + 40, 0x5a);
             let (content, kept) = replay(&garbage).unwrap();
@@ -222,7 +222,7 @@ mod tests {
         let more = [Record::Truncated(2), Record::Purged(log_id(1))];
         let valid = [file(&records), file(&more)];
         read_damaged(&valid, |bytes| drop(replay(bytes)));
-        // Payloads that nobody wrote, with a right checksum.
+        // Corrupt payloads with a valid checksum.
         let payloads = valid.map(|file| file[HEADER_LEN..].to_vec());
         read_damaged(&payloads, |payload| {
             let mut record = [MARKER, (payload.len() as u32).to_le_bytes()].concat();

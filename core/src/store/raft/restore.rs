@@ -1,13 +1,13 @@
-//! Nodes without data get a snapshot of the store from the leader.
+//! Recovery of nodes without data from the leader's snapshot.
 //!
-//! A node that lost its disk may have voted in a term that it does not remember, and may have
-//! confirmed entries that were committed thanks to it. So it neither votes nor confirms
-//! anything until it has a snapshot up to an entry that was written after it had said that it
-//! has no data, and that the others committed without it. A candidate that still holds an old
-//! vote of the node lacks that entry and cannot win with it any more, and everything that the
-//! node had confirmed is before that entry.
+//! A node that lost its disk may have voted in a term that it no longer remembers, and may
+//! have acknowledged entries whose commit depended on it. It therefore neither votes nor
+//! acknowledges entries until it has a snapshot that includes a barrier entry: one written
+//! after the node reported that it has no data, and committed without it. A candidate that
+//! still holds an old vote from the node lacks that entry and cannot win, and everything
+//! the node had acknowledged precedes that entry.
 //!
-//! If the others have no majority without it, the node waits: it may have been the only one
+//! If the others have no quorum without the node, it waits: it may have been the only one
 //! that knew of a committed entry.
 
 use std::time::Duration;
@@ -23,13 +23,13 @@ use super::state_machine::Checkpoint;
 use crate::process::ExitReason;
 use crate::runtime::{Clock, NodeId, timeout};
 
-/// How many bytes of a snapshot go in one message.
+/// The size of a snapshot chunk, in bytes.
 const PART_LEN: usize = 1 << 18;
 
-/// How often a part is sent before the snapshot is given up.
+/// The maximum number of attempts per chunk before the transfer is abandoned.
 const ATTEMPTS_MAX: u32 = 8;
 
-/// Sends snapshots to nodes without data while this node leads, one after the other.
+/// Sends snapshots to nodes without data, one at a time, while this node is the leader.
 pub(super) async fn run(running: Running) -> ExitReason {
     let host = running.host.clone();
     let restore = async move {
@@ -41,7 +41,7 @@ pub(super) async fn run(running: Running) -> ExitReason {
             let (node, run) = std::future::poll_fn(next).await;
             last = node;
             if restore(&running, node, run).await.is_none() {
-                // There is no majority without that node, or it is gone again.
+                // There is no quorum without that node, or it is unreachable again.
                 let pause = running.timeouts.election;
                 running.node.runtime().sleep(pause).await;
             }
@@ -50,7 +50,7 @@ pub(super) async fn run(running: Running) -> ExitReason {
     WithRuntime::new(host, restore).await
 }
 
-/// Sends a snapshot to a node, if it is a member and this node leads.
+/// Sends a snapshot to a node if it is a member and this node is the leader.
 async fn restore(running: &Running, node: NodeId, run: u64) -> Option<()> {
     let is_member = {
         let metrics = running.raft.server_metrics();
@@ -89,7 +89,7 @@ async fn restore(running: &Running, node: NodeId, run: u64) -> Option<()> {
     }
 }
 
-/// Sends a part of a snapshot until it is accepted.
+/// Sends a snapshot chunk, retrying until it is accepted.
 async fn send(
     running: &Running,
     node: NodeId,
@@ -109,7 +109,7 @@ async fn send(
                 };
                 return (taken.vote <= *vote).then_some(());
             }
-            // The node itself says whether it still needs a snapshot.
+            // The node's affiliation shows whether it still needs a snapshot.
             Err(error) => {
                 running.node.failure(error).into_error();
             }
@@ -127,8 +127,8 @@ async fn send(
     None
 }
 
-/// Accepts a part of a snapshot, if this node is still in the run that asked for it. With the
-/// last part it joins the cluster of the sender.
+/// Accepts a snapshot chunk if this node is still in the run that requested it. After the
+/// last chunk, the node joins the sender's cluster.
 pub(super) async fn take_part(
     running: &Running,
     theirs: Affiliation,
@@ -142,7 +142,7 @@ pub(super) async fn take_part(
     if own != run || !theirs.is_established() {
         return None;
     }
-    // From here on, the node has data that are not its own.
+    // From here on, the node holds data of an existing cluster.
     running.stored(running.identity.join().await)?;
     let (vote, last, done) = (part.vote, part.meta.last_log_id, part.done);
     let taken = running.raft.install_snapshot(part).await.ok()?;

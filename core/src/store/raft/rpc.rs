@@ -22,32 +22,33 @@ use crate::store::machine::{self, Proposal, Refusal};
 #[derive(Serialize, Deserialize)]
 pub(super) enum Request {
     Append(AppendEntriesRequest<Types>),
-    /// For its vote. With the vote of the leader that the candidate replaces at its request.
+    /// Requests a vote. During a leadership transfer, carries the vote of the outgoing
+    /// leader.
     Vote(VoteRequest<u32>, Option<Vote>),
     Snapshot(InstallSnapshotRequest<Types>),
-    /// From the leader with this vote to a voter with the whole log: start an election now.
+    /// From the leader with this vote to an up-to-date voter: start an election now.
     TimeoutNow(Vote),
-    /// To the leader: add this to the log.
+    /// To the leader: append this proposal to the log.
     Propose(Proposal),
-    /// To the leader: the entry that a linearizable read must wait for.
+    /// To the leader: return the index that a linearizable read must wait for.
     ReadIndex,
     /// To the leader: renew a lease.
     KeepAlive(LeaseId),
-    /// To the leader: the state of a lease.
+    /// To the leader: return the state of a lease.
     Lease(LeaseId),
-    /// Whether it would vote for a node whose log ends with this entry.
+    /// Requests a pre-vote for a candidate whose log ends with this entry.
     PreVote(Option<LogId>),
-    /// From a node without data: the voters that the other was started with.
+    /// From a node without data: return the configured initial voters.
     InitialVoters,
-    /// To a node without data, in the run that it named: a part of a snapshot.
+    /// To a node without data, in the given run: a snapshot chunk.
     Restore(u64, InstallSnapshotRequest<Types>),
-    /// To the leader, from a node that joins: let it take part.
+    /// To the leader: admit a joining node.
     Join(Applicant),
     /// To the leader: remove this node.
     Remove(u32),
 }
 
-/// A node that joins.
+/// A joining node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Applicant {
     pub(super) node: u32,
@@ -57,17 +58,17 @@ pub(super) struct Applicant {
     pub(super) may_vote: bool,
 }
 
-/// What a node that joins is in the cluster.
+/// The role of a joining node in the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Admitted {
     Learner,
     Voter,
-    /// It was a member, and was removed.
+    /// The node was a member and has been removed.
     Removed,
 }
 
 impl Request {
-    /// The vote of the leader that sent it, if only a leader sends such a request.
+    /// Returns the sender's vote if this is a request that only a leader sends.
     pub(super) const fn leader_vote(&self) -> Option<&Vote> {
         match self {
             Self::Append(rpc) => Some(&rpc.vote),
@@ -87,7 +88,7 @@ impl Request {
     }
 }
 
-/// The response to a request. One that cannot be answered is declined.
+/// The response to a request. A request that cannot be served is declined instead.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Response {
     Append(AppendEntriesResponse<u32>),
@@ -101,31 +102,31 @@ pub(super) enum Response {
     PreVote(bool),
     InitialVoters(BTreeSet<u32>),
     Joined(Result<Admitted, RpcError>),
-    /// The text says why the node cannot be removed.
+    /// The inner error is the reason why the node cannot be removed.
     Removed(Result<Result<(), String>, RpcError>),
 }
 
-/// Why a request to the leader was not answered.
+/// The failure of a request to the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum RpcError {
-    /// The node is not the leader, as far as it knows, and did nothing. With the leader that
-    /// it knows.
+    /// The node does not consider itself the leader and did nothing. Carries the leader
+    /// known to it.
     NotLeader(Option<u32>),
-    /// It may have happened, or may yet.
+    /// The request may have been applied, or may still be.
     Unknown,
-    /// The node has too much to do, and did nothing.
+    /// The node is overloaded and did nothing.
     Busy,
-    /// It was applied, but the answer is too long for a message. The asking node has the
-    /// answer itself once it has applied the same entry.
+    /// The request was applied, but the response exceeds the message size limit. The
+    /// requester can look it up locally after applying the same entry.
     Applied,
 }
 
-/// A message as bytes.
+/// Encodes a message.
 pub(super) fn encode(message: &impl Serialize) -> Vec<u8> {
     postcard::to_allocvec(message).expect("every message has an encoding")
 }
 
-/// A message from bytes; `None` if they are none.
+/// Decodes a message. Returns `None` if it is malformed.
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     postcard::from_bytes(bytes).ok()
 }

@@ -1,4 +1,4 @@
-//! One run of the store on its node, and how it answers requests.
+//! One run of the store on its node, and its request handlers.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -29,11 +29,11 @@ use crate::runtime::{Clock, Identity as _, NodeId, Port, StorageError, timeout};
 use crate::store::lease::{LeaseId, LeaseInfo};
 use crate::store::machine::Proposal;
 
-/// How many entries of the log may be uncommitted or unapplied. A leader with a majority has
-/// only the few that are being written.
+/// The maximum number of uncommitted or unapplied log entries. A leader with a quorum has
+/// only the few that are in flight.
 const BACKLOG_MAX: u64 = 64;
 
-/// What exists from a start of the store's process to its end.
+/// The state of one run: the time from a start of the store process to its exit.
 #[derive(Clone)]
 pub(super) struct Running {
     pub(super) node: Node,
@@ -41,17 +41,17 @@ pub(super) struct Running {
     pub(super) host: Arc<dyn Host>,
     pub(super) requester: PeerClient,
     pub(super) identity: Identity,
-    /// The voters at the very first start.
+    /// The configured initial voters.
     pub(super) initial_voters: Arc<BTreeSet<u32>>,
-    /// How this node joins a cluster, if it does.
+    /// The join state, if this node is configured to join a cluster.
     pub(super) joining: Option<Joining>,
-    /// At the leader: which learners want to vote.
+    /// On the leader: the learners that have requested promotion.
     pub(super) candidates: Candidates,
     pub(super) shared: Shared,
     pub(super) proposals: Proposals,
     /// The last entry of the log when this run began.
     pub(super) inherited: Option<LogId>,
-    /// Whether this node sends nothing as a leader.
+    /// Whether this node's leader RPCs are suppressed.
     pub(super) silent: Arc<AtomicBool>,
     pub(super) leadership: Leadership,
     pub(super) log: LogReader,
@@ -61,18 +61,18 @@ pub(super) struct Running {
 }
 
 impl Running {
-    /// This node's number in openraft.
+    /// Returns this node's ID in openraft.
     pub(super) fn id(&self) -> u32 {
         self.node.runtime().node().0
     }
 
-    /// The leader, as far as this node knows.
+    /// Returns the leader known to this node.
     pub(super) fn leader(&self) -> Option<u32> {
         let (_, leader) = self.term_and_leader();
         leader
     }
 
-    /// The latest term that this node knows, and its leader.
+    /// Returns the latest term known to this node, and its leader.
     pub(super) fn term_and_leader(&self) -> (u64, Option<u32>) {
         let observed = self.leadership.observed();
         let metrics = self.raft.server_metrics();
@@ -81,20 +81,21 @@ impl Running {
         if let Some(Vote { leader_id, .. }) = observed.filter(|vote| *vote > metrics.vote) {
             return (leader_id.term, Some(leader_id.node_id));
         }
-        // A leader that was removed is none any more, though it has not seen a later vote.
+        // A removed leader steps down without seeing a higher vote.
         let steps_down = metrics.state != ServerState::Leader;
         let leader = metrics.current_leader;
         let leader = leader.filter(|leader| *leader != self.id() || !steps_down);
         (metrics.vote.leader_id.term, leader)
     }
 
-    /// Whether it is a leader without a majority, and sends nothing.
+    /// Returns `true` if this node is a leader that has stopped sending for lack of a
+    /// quorum.
     fn is_silent(&self) -> bool {
         self.silent.load(Ordering::Acquire)
     }
 
-    /// Whether so many entries are uncommitted that no more may be added: the log of a leader
-    /// without a majority would grow for as long as that lasts.
+    /// Returns `true` if too many entries are uncommitted to append more. Without this
+    /// limit, the log of a leader without a quorum would grow indefinitely.
     pub(super) fn is_backlogged(&self) -> bool {
         let metrics = self.raft.data_metrics();
         let metrics = metrics.borrow();
@@ -103,8 +104,8 @@ impl Running {
         last.saturating_sub(applied) >= BACKLOG_MAX
     }
 
-    /// Answers a request of another node, if both belong to one cluster. `None` if not, or if
-    /// the request cannot be answered.
+    /// Handles a request from another node. Returns `None` if the node belongs to a
+    /// different cluster or the request cannot be served.
     pub(super) async fn answer(&self, theirs: Affiliation, request: Request) -> Option<Response> {
         if matches!(request, Request::InitialVoters) {
             return Some(Response::InitialVoters((*self.initial_voters).clone()));
@@ -124,7 +125,8 @@ impl Running {
         match ours.relation(theirs) {
             Relation::Same => self.serve(request).await,
             Relation::Unsettled(theirs) => {
-                // One after the other: this node takes the identity of the leader it follows.
+                // Serialize these requests: this node adopts the ID of the leader it
+                // follows.
                 let votes = matches!(
                     request,
                     Request::Append(_) | Request::Snapshot(_) | Request::Vote(..)
@@ -165,9 +167,9 @@ impl Running {
         }
     }
 
-    /// At the leader of a cluster whose data are from a release without identities: makes the
-    /// new identity final once all members have it. Any earlier, a member that is away would
-    /// belong to no cluster when it comes back.
+    /// On the leader of a cluster upgraded from a release without cluster IDs, finalizes
+    /// the new ID once all members have it. If finalized earlier, an offline member would
+    /// belong to no cluster on its return.
     pub(super) async fn settle_identity(&self) -> Result<(), StorageError> {
         let Affiliation::Upgrading(id) = self.identity.get() else {
             return Ok(());
@@ -191,7 +193,7 @@ impl Running {
         Ok(())
     }
 
-    /// Reports an error of the disk. The other node sends its request again.
+    /// Reports a storage error. The peer retries its request.
     pub(super) fn stored(&self, written: Result<(), StorageError>) -> Option<()> {
         match written {
             Ok(()) => Some(()),
@@ -202,7 +204,7 @@ impl Running {
         }
     }
 
-    /// Answers a request of a member of the cluster; `None` if that is not possible.
+    /// Serves a request from a cluster member. Returns `None` if it cannot be served.
     pub(super) async fn serve(&self, request: Request) -> Option<Response> {
         let raft = &self.raft;
         Some(match request {
@@ -246,7 +248,7 @@ impl Running {
             Request::Remove(node) => {
                 Response::Removed(Box::pin(admission::remove(self, node)).await)
             }
-            // Answered before: they may come from nodes that belong to no cluster yet.
+            // Handled in `answer`, because the sender may not belong to a cluster yet.
             Request::InitialVoters | Request::Restore(..) | Request::Join(_) => return None,
         })
     }
@@ -262,7 +264,7 @@ impl Running {
         self.proposals.propose(proposal).await
     }
 
-    /// The entry that a linearizable read which begins now must wait for.
+    /// Returns the index that a linearizable read starting now must wait for.
     pub(super) async fn read_index(&self) -> Result<u64, RpcError> {
         let confirmed = WithRuntime::new(self.host.clone(), self.raft.get_read_log_id());
         let (mut confirmed, runtime) = (pin!(confirmed), self.node.runtime());
@@ -294,7 +296,8 @@ impl Running {
         }
     }
 
-    /// How long ago this node heard a leader or voted; `None` if openraft has stopped.
+    /// Returns the time since this node received a leader's message or voted, or `None` if
+    /// openraft has stopped.
     pub(super) async fn time_since_leader(&self) -> Option<Duration> {
         let time = self.raft.with_raft_state(|state| {
             let heard = state.vote_last_modified();
@@ -303,9 +306,9 @@ impl Running {
         time.await.ok()
     }
 
-    /// The last committed entry without asking openraft, which does not answer while it waits
-    /// for a stalled disk. Known only at a leader without which there is no majority: no other
-    /// leader can have been elected, because this node has voted for none since.
+    /// Returns the last committed entry without calling openraft, which blocks on a stalled
+    /// disk. Available only on a leader that every quorum includes: no other leader can
+    /// have been elected, because this node has not voted for one since.
     fn committed_if_indispensable(&self) -> Option<LogId> {
         let (vote, last, members) = {
             let metrics = self.raft.metrics();
@@ -327,12 +330,13 @@ impl Running {
         {
             return None;
         }
-        // Until it has committed an entry of its own, a leader does not know what else is.
+        // A leader does not know the commit index until it has committed an entry of its
+        // own.
         let committed = self.log.committed();
         committed.filter(|committed| committed.leader_id == *vote.leader_id())
     }
 
-    /// The last entry of this node's log.
+    /// Returns the last entry of this node's log.
     pub(super) fn last(&self) -> Option<LogId> {
         self.raft.data_metrics().borrow().last_log
     }
@@ -344,7 +348,7 @@ impl Running {
         voters.any(|voter| voter == node)
     }
 
-    /// Calls `look` with the deadlines of leases, once it is certain that this node leads.
+    /// Calls `look` with the lease deadlines after confirming this node's leadership.
     async fn with_lease_clock<T>(
         &self,
         look: impl FnOnce(&mut crate::store::lease_clock::LeaseClock) -> T + Send,
@@ -372,8 +376,8 @@ impl Running {
     }
 }
 
-/// The entry that a read must wait for, of the one that openraft names and the last one that
-/// this run found in its log.
+/// Returns the index that a read must wait for, given openraft's read index and the last
+/// entry that this run found in its log.
 ///
 /// A leader that restarts within its term remains the leader, and openraft then knows of no
 /// commits after the last one that was saved. The rest of the log may have been acknowledged

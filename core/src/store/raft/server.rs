@@ -1,4 +1,4 @@
-//! The process that answers other nodes.
+//! The process that serves requests from other nodes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -8,21 +8,21 @@ use super::running::Running;
 use crate::process::ExitReason;
 use crate::runtime::{AnyRuntime, Network, Port, Request, Responder, timeout};
 
-/// How many requests are answered at once; more are declined.
+/// The maximum number of requests served concurrently. Further requests are declined.
 const WORK_MAX: usize = 256;
 
-/// After how many election timeouts a request is given up: no node waits longer for an answer,
-/// and while a disk is stalled there is none.
+/// The request timeout, in election timeouts. No node waits longer for a response, and a
+/// stalled disk would block one indefinitely.
 const ELECTIONS_MAX: u32 = 5;
 
-/// More than all headers of a message, in bytes.
+/// An upper bound on the total size of a message's headers, in bytes.
 const ENVELOPE_LEN_MAX: usize = 64;
 
-/// A permit to answer a request.
+/// A permit to serve one request.
 struct Permit(Arc<AtomicUsize>);
 
 impl Permit {
-    /// A permit, if there is one.
+    /// Acquires a permit, if one is available.
     fn among(taken: &Arc<AtomicUsize>) -> Option<Self> {
         // Only one task takes permits.
         if taken.load(Ordering::Acquire) >= WORK_MAX {
@@ -39,7 +39,7 @@ impl Drop for Permit {
     }
 }
 
-/// Answers requests until the runtime closes the port. Each is answered by a task of its own.
+/// Serves requests, each in its own task, until the runtime closes the port.
 pub(super) async fn run(running: Running, port: Port) -> ExitReason {
     let opened = Responder::open(running.node.runtime(), port, WORK_MAX);
     let mut responder = match opened.map_err(|error| running.node.failure(error)) {
@@ -81,11 +81,11 @@ async fn answer(running: Running, request: Request<AnyRuntime>, _permit: Permit)
         }
         answer
     });
-    // Also without a response: the other node learns the affiliation of this one.
+    // Reply even without a response, so that the peer receives this node's affiliation.
     settle(&running, request.answer(&peers.wrap(&answer)));
 }
 
-/// An answer that could not be sent is reported. The other node sends its request again.
+/// Reports a response that could not be sent. The peer retries its request.
 fn settle(running: &Running, sent: Result<(), crate::runtime::SendError>) {
     if let Err(error) = sent {
         let failure = running.node.failure(error);

@@ -12,7 +12,7 @@ use crate::runtime::{AnyRuntime, FileName, Storage, StorageError};
 pub(super) enum SnapshotFileError {
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// Data that had been synced are lost.
+    /// Synced data was lost.
     #[error(
         "the snapshot {file} is damaged: restore it, or remove all files of the store at this node, \
          which then gets a snapshot from the others"
@@ -31,7 +31,7 @@ pub(super) struct Saved {
     pub(super) state: Vec<u8>,
 }
 
-/// Encodes bytes at once. The format is that of a list of bytes.
+/// Serializes a byte vector in bulk, in the same format as a sequence of bytes.
 mod whole {
     use std::fmt;
 
@@ -80,13 +80,13 @@ impl<S: Storage> SnapshotFiles<S> {
         }
     }
 
-    /// Up to which entry snapshots are saved.
+    /// Returns a handle that tracks the last entry covered by a saved snapshot.
     pub(super) fn progress(&self) -> SavedSnapshots {
         self.progress.subscribe()
     }
 
-    /// The newest snapshot, if there is one. It is saved again, because what an earlier run
-    /// failed to sync can be read and still be lost.
+    /// Loads the newest snapshot, if any, and saves it again: data that an earlier run
+    /// failed to sync may be readable but not durable.
     pub(super) async fn open(&self) -> Result<Option<Saved>, SnapshotFileError> {
         let found = self.load().await?;
         if let Some(found) = &found {
@@ -95,7 +95,7 @@ impl<S: Storage> SnapshotFiles<S> {
         Ok(found)
     }
 
-    /// The newest snapshot, if there is one.
+    /// Loads the newest snapshot, if any.
     pub(super) async fn load(&self) -> Result<Option<Saved>, SnapshotFileError> {
         let Some(file) = self.storage.list(&self.prefix).await?.pop() else {
             return Ok(None);
@@ -109,7 +109,7 @@ impl<S: Storage> SnapshotFiles<S> {
     /// Makes a snapshot durable, then removes older ones.
     pub(super) async fn save(&self, saved: &Saved) -> Result<(), SnapshotFileError> {
         let index = saved.meta.last_log_id.map_or(0, |log_id| log_id.index);
-        // In the order of names the newest is the last.
+        // Zero-padded, so that the newest file sorts last.
         let file = FileName::new(format!("{}{index:020}", self.prefix))?;
         self.storage.replace(&file, &encode(saved)).await?;
         self.storage.sync(&file).await?;
@@ -148,7 +148,7 @@ mod tests {
     use crate::runtime::StorageOperation;
     use crate::testing::{read_damaged, run};
 
-    /// A disk whose first sync fails, and what it covered is lost in the next crash.
+    /// A disk whose first sync fails. The affected data is lost in the next crash.
     #[derive(Default)]
     struct Failing {
         seen: Mutex<BTreeMap<FileName, Vec<u8>>>,

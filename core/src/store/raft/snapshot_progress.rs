@@ -1,4 +1,5 @@
-//! Up to which entry snapshots are on disk: the log may remove entries only up to there.
+//! Tracks the last entry covered by a durable snapshot. The log may be purged only up to
+//! there.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
@@ -23,12 +24,13 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
     state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The side that saves snapshots. Once all clones are dropped, no more are saved.
+/// The writer side, held by the code that saves snapshots. Once all clones are dropped, no
+/// more snapshots are saved.
 #[derive(Clone, Default)]
 pub(super) struct SnapshotProgress(Arc<Mutex<State>>);
 
 impl SnapshotProgress {
-    /// A snapshot up to an entry is on disk.
+    /// Records that a snapshot up to `to` is durable.
     pub(super) fn advance(&self, to: LogId) {
         let reached = {
             let mut state = lock(&self.0);
@@ -54,20 +56,20 @@ impl SnapshotProgress {
     }
 }
 
-/// The side of the log.
+/// The reader side, held by the log.
 pub(super) struct SavedSnapshots(Weak<Mutex<State>>);
 
 impl SavedSnapshots {
-    /// The last entry in a snapshot on disk.
+    /// Returns the last entry in a durable snapshot.
     pub(super) fn last(&self) -> Option<LogId> {
         lock(&*self.0.upgrade()?).last
     }
 
-    /// Waits for a snapshot up to an entry; `false` if there will be none.
+    /// Waits for a snapshot up to `index`. Returns `false` if none will be saved.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future withdraws the wait.
+    /// This method is cancel safe.
     pub(super) async fn wait_for(&self, index: u64) -> bool {
         let saved = {
             let Some(state) = self.0.upgrade() else {

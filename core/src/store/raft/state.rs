@@ -1,5 +1,4 @@
-//! The state that the parts of one node's store share: the machine, and the tasks that wait
-//! for it.
+//! State shared by a store's processes on one node: the state machine and its waiters.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,9 +20,9 @@ pub(super) struct State {
     pub(super) clock: Option<LeaseClock>,
     pub(super) watchers: Watchers,
     pub(super) open: bool,
-    /// Whether this node was removed from the cluster, so that it hears of no changes.
+    /// Whether this node was removed from the cluster and therefore receives no changes.
     pub(super) removed: bool,
-    /// Tasks that wait until the entry at an index is applied, by number.
+    /// Tasks waiting for an index to be applied, keyed by waiter number.
     waiting: BTreeMap<u64, (u64, Waker)>,
     waits: u64,
     /// The task that waits for deadlines to change.
@@ -74,7 +73,8 @@ impl Shared {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
-        // The machine panics only on a bug of its own; its state is then lost anyway.
+        // The state machine panics only on an internal bug, after which its state is lost
+        // anyway.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -152,7 +152,8 @@ impl Shared {
         woken.into_iter().for_each(Waker::wake);
     }
 
-    /// Notes whether this node was removed from the cluster. Its watches end then.
+    /// Records whether this node was removed from the cluster, which terminates its
+    /// watches.
     pub(super) fn set_removed(&self, removed: bool) {
         let woken = {
             let mut state = self.lock();
@@ -164,11 +165,12 @@ impl Shared {
         woken.into_iter().for_each(Waker::wake);
     }
 
-    /// Waits until the entry at an index is applied here; `false` if the store stopped.
+    /// Waits until the entry at `index` is applied locally. Returns `false` if the store
+    /// stopped.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future withdraws the wait.
+    /// This method is cancel safe.
     pub(super) async fn applied(&self, index: u64) -> bool {
         let mut wait = Wait {
             shared: self,

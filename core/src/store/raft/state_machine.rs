@@ -1,4 +1,4 @@
-//! The state machine of openraft: applies entries in order, and makes and installs snapshots.
+//! The openraft state machine: applies entries in order, and builds and installs snapshots.
 
 use std::io::Cursor;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub(super) struct StateMachine {
     events: LogEvents,
 }
 
-/// Why the state could not be loaded.
+/// The state could not be loaded.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum OpenStateError {
     #[error(transparent)]
@@ -91,7 +91,7 @@ impl RaftStateMachine<Types> for StateMachine {
             let decided = self.identity.committed().await;
             decided.map_err(|error| fault(&error))?;
         }
-        // Announced before any waiting task is woken.
+        // Emit the event before waking any waiter.
         if let (Some(first), Some(last)) = (entries.first(), entries.last()) {
             self.events.applied(first.log_id, last.log_id);
         }
@@ -130,7 +130,7 @@ impl RaftStateMachine<Types> for StateMachine {
         current().spawn_cpu_bound(Box::pin(async move {
             let machine = Machine::from_snapshot(&read);
             drop(read);
-            // The receiver is gone if the store ends.
+            // The receiver is dropped if the store stops.
             drop(giver.send(machine));
         }));
         let machine = machine.await.ok_or_else(|| fault(&Interrupted))?;
@@ -167,7 +167,7 @@ fn snapshot(saved: Saved) -> Snapshot<Types> {
     }
 }
 
-/// The store ended while a snapshot was made or read.
+/// The store stopped while a snapshot was being encoded or decoded.
 #[derive(Debug, thiserror::Error)]
 #[error("the store ended while a snapshot was made or read")]
 pub(super) struct Interrupted;
@@ -192,17 +192,17 @@ impl Checkpoint {
         }
     }
 
-    /// The revision of the store.
+    /// Returns the store revision.
     pub(super) fn revision(&self) -> Revision {
         self.machine.revision()
     }
 
-    /// The state as bytes, encoded by a process of its own.
+    /// Encodes the state in a separate process.
     pub(super) async fn encode(&self) -> Result<Saved, Interrupted> {
         let (giver, state) = reply();
         let machine = self.machine.clone();
         current().spawn_cpu_bound(Box::pin(async move {
-            // The receiver is gone if the store ends.
+            // The receiver is dropped if the store stops.
             drop(giver.send(machine.snapshot()));
         }));
         Ok(Saved {
@@ -216,7 +216,7 @@ impl Checkpoint {
     }
 }
 
-/// Makes a snapshot.
+/// Builds a snapshot.
 pub(super) struct Builder {
     checkpoint: Checkpoint,
     files: SnapshotFiles,

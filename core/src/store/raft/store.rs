@@ -1,4 +1,4 @@
-//! Starting a replicated store, and the handle of one node's part of it.
+//! Construction of a replicated store, and the handle to the local member.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -20,8 +20,7 @@ use crate::store::handle::Store;
 use crate::store::service::{Body, Restarts};
 use crate::supervision::{Backoff, ChildSpec};
 
-/// This node's member of a store that is replicated over several nodes by Raft. Cheap to
-/// clone.
+/// A handle to the local member of a Raft-replicated store. Cheap to clone.
 pub struct RaftStore<R: Runtime = AnyRuntime>(Arc<dyn DynRaftEngine>, PhantomData<fn() -> R>);
 
 impl<R: Runtime> Clone for RaftStore<R> {
@@ -34,16 +33,17 @@ impl<R: Runtime> Clone for RaftStore<R> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RaftStatus {
-    /// The leader, as far as this node knows.
+    /// The leader known to this node.
     pub leader: Option<NodeId>,
-    /// The latest term that this node knows. A term may have several leaders, one after the
-    /// other; of two leaders of one term, the one with the higher number is the later one.
+    /// The latest term known to this node. A term may have several successive leaders; the
+    /// one with the higher node ID is the later one.
     pub term: u64,
-    /// The voters, as far as this node knows; during a change, the old and the new ones.
+    /// The voters known to this node. During a change, both the old and the new ones.
     pub voters: BTreeSet<NodeId>,
-    /// The new voters while a change of voters is not complete. Until it is, a majority of
-    /// the old voters and one of the new must agree. The leader completes the change as soon
-    /// as both majorities answer; if it does not end, bring nodes of these back.
+    /// The new voters while a voter change is in progress. Until it completes, decisions
+    /// require majorities of both the old and the new voters. The leader completes the
+    /// change as soon as both majorities respond; if it is stuck, bring the missing voters
+    /// back online.
     pub changing_to: Option<BTreeSet<NodeId>>,
     /// The learners: members that replicate the log and do not vote.
     pub learners: BTreeSet<NodeId>,
@@ -56,19 +56,19 @@ pub struct RaftStatus {
     pub replicated: BTreeMap<NodeId, Option<u64>>,
     /// The last entry in a snapshot.
     pub snapshot_index: Option<u64>,
-    /// The last entry that was removed from the log because a snapshot has it.
+    /// The last entry purged from the log because a snapshot covers it.
     pub purged_index: Option<u64>,
-    /// The identity of the cluster, the same on all members; `None` until the cluster has
+    /// The cluster ID, which is the same on all members. `None` until the cluster has
     /// committed its first entry, or while this node has no data.
     pub cluster: Option<ClusterId>,
 }
 
 impl<R: Runtime> RaftStore<R> {
-    /// How long the start of a child may take.
+    /// The start timeout of the supervised child.
     const START_LIMIT: Duration = Duration::from_secs(10);
 
-    /// How long a child waits before it is started again: a disk that is full or fails
-    /// stays so for a while.
+    /// The restart backoff of the supervised child. A full or failing disk rarely recovers
+    /// immediately.
     const BACKOFF: Backoff = Backoff {
         base: Duration::from_millis(20),
         factor: 2.0,
@@ -77,31 +77,32 @@ impl<R: Runtime> RaftStore<R> {
         reset_after: Duration::from_secs(5),
     };
 
-    /// Starts this node's member, without a supervisor. The store can be used at once:
-    /// requests wait, within their time limits, until the member runs and there is a leader.
+    /// Starts this node's member without a supervisor. The store can be used immediately:
+    /// requests wait, up to their timeouts, until the member is running and there is a
+    /// leader.
     ///
-    /// # The first start
+    /// # Bootstrap
     ///
-    /// Voters with empty disks found a cluster once all of them answer, or once a majority
-    /// does and the others have not answered for ten election timeouts (two seconds by
-    /// default). A node with [`RaftOptions::join`] founds none: it joins one that was founded so,
-    /// or by [`bootstrap`](Self::bootstrap).
+    /// Voters with empty disks bootstrap a cluster once all of them respond, or once a
+    /// majority does and the others have not responded for ten election timeouts (two
+    /// seconds by default). A node configured with [`RaftOptions::join`] never bootstraps:
+    /// it joins a cluster created in that way or by [`bootstrap`](Self::bootstrap).
     ///
     /// # Lost disks
     ///
-    /// A node whose files are gone gets a copy from the others before it votes again, so that
-    /// no confirmed write is lost as long as a majority keeps its files. If too many nodes
-    /// lost their files, the store waits for those that have data, and reports that; no new
-    /// cluster is founded in their place. Only if no voter has data any more is the store
-    /// founded anew: it is then empty, and the tokens of its locks start again.
+    /// A node that has lost its files receives a snapshot from the others before it votes
+    /// again, so no acknowledged write is lost while a majority keeps its files. If too
+    /// many nodes lose their files, the store reports this and waits for the nodes that
+    /// have data instead of bootstrapping a new cluster. It bootstraps again only if no
+    /// voter has data; the store is then empty, and fencing tokens restart.
     ///
     /// Nodes of different clusters do not exchange data. A node that was started on the
     /// directory of another cluster reports an incident.
     ///
     /// # Errors
     ///
-    /// See [`SpawnError`]; [`InvalidOption`](SpawnError::InvalidOption) if an option cannot
-    /// work.
+    /// Returns [`SpawnError`] if the process cannot be started, in particular
+    /// [`InvalidOption`](SpawnError::InvalidOption) if an option is invalid.
     pub fn start(
         node: &Node<R>,
         name: impl Into<Label>,
@@ -111,13 +112,13 @@ impl<R: Runtime> RaftStore<R> {
         Ok(Self(engine, PhantomData))
     }
 
-    /// The spec of a supervised child that runs this node's member, and its handle; see
-    /// [`start`](Self::start). The handle remains valid when the child is restarted, which
-    /// happens after a growing pause of at most one second; requests wait meanwhile. With an
-    /// option that cannot work, the child does not start.
+    /// Returns the spec of a supervised child that runs this node's member, and a handle to
+    /// it; see [`start`](Self::start). The handle remains valid across restarts, which use
+    /// exponential backoff of up to one second; requests wait meanwhile. The child fails to
+    /// start if an option is invalid.
     ///
-    /// The port for answers stays bound as long as a handle exists, a [`Store`] included: drop
-    /// them before another member with the same port starts on this node.
+    /// The response port stays bound while any handle exists, including a [`Store`]. Drop
+    /// them before starting another member with the same port on this node.
     pub fn child_spec(
         runtime: &R,
         id: impl Into<Label>,
@@ -136,34 +137,35 @@ impl<R: Runtime> RaftStore<R> {
         self.0.engine()
     }
 
-    /// The same handle, for code that does not name the type of the runtime.
+    /// Returns the same handle with the runtime type erased.
     #[must_use]
     pub fn erased(&self) -> RaftStore {
         RaftStore(self.0.clone(), PhantomData)
     }
 
-    /// The key-value store, as this node serves it.
+    /// Returns a handle to the key-value store served by this node.
     #[must_use]
     pub fn store(&self) -> Store {
         Store::new(self.0.clone())
     }
 
-    /// The state of this node's member; `None` while it does not run.
+    /// Returns the status of this node's member, or `None` if it is not running.
     #[must_use]
     pub fn status(&self) -> Option<RaftStatus> {
         status(self.engine())
     }
 
-    /// Adds a learner: a member that replicates the log and does not vote. Only the leader
-    /// can do this.
+    /// Adds a learner: a member that replicates the log but does not vote. Must be called
+    /// on the leader.
     ///
     /// # Errors
     ///
-    /// See [`ChangeMembersError`].
+    /// Returns [`ChangeMembersError`] if this node is not the leader, the change is
+    /// rejected, or its outcome is unknown.
     ///
     /// # Cancel safety
     ///
-    /// If the future is dropped, the learner may be added or not.
+    /// If the future is dropped, the learner may or may not be added.
     pub async fn add_learner(
         &self,
         node: NodeId,
@@ -172,15 +174,16 @@ impl<R: Runtime> RaftStore<R> {
         members::add_learner(self.engine(), node, limit).await
     }
 
-    /// Removes a learner. It must not be a voter. Only the leader can do this.
+    /// Removes a learner. The node must not be a voter. Must be called on the leader.
     ///
     /// # Errors
     ///
-    /// See [`ChangeMembersError`].
+    /// Returns [`ChangeMembersError`] if this node is not the leader, the change is
+    /// rejected, or its outcome is unknown.
     ///
     /// # Cancel safety
     ///
-    /// If the future is dropped, the learner may be removed or not.
+    /// If the future is dropped, the learner may or may not be removed.
     pub async fn remove_learner(
         &self,
         node: NodeId,
@@ -189,20 +192,21 @@ impl<R: Runtime> RaftStore<R> {
         members::remove_learner(self.engine(), node, limit).await
     }
 
-    /// Replaces the set of voters. New voters must be learners before. Only the leader can
-    /// do this.
+    /// Replaces the set of voters. New voters must already be learners. Must be called on
+    /// the leader.
     ///
-    /// During the change, a majority of the old voters and one of the new must agree. The
-    /// leader completes a change that has begun even if this call has ended; calling it again
-    /// with the same voters waits for that.
+    /// During the change, decisions require majorities of both the old and the new voters.
+    /// Once begun, the leader completes the change even after this call returns; calling it
+    /// again with the same voters waits for completion.
     ///
     /// # Errors
     ///
-    /// See [`ChangeMembersError`].
+    /// Returns [`ChangeMembersError`] if this node is not the leader, or the change is
+    /// rejected or does not complete within `limit`.
     ///
     /// # Cancel safety
     ///
-    /// If the future is dropped, the change may happen or not.
+    /// If the future is dropped, the change may or may not be applied.
     pub async fn change_voters(
         &self,
         voters: impl IntoIterator<Item = NodeId>,
@@ -212,20 +216,21 @@ impl<R: Runtime> RaftStore<R> {
         members::change_voters(self.engine(), voters, limit).await
     }
 
-    /// Transfers leadership to another voter. Only the leader can do this; if it is given
-    /// itself, the call succeeds at once.
+    /// Transfers leadership to another voter. Must be called on the leader. Succeeds
+    /// immediately if `to` is the leader itself.
     ///
-    /// Writes are delayed meanwhile. If the other node is not elected within the limit, this
-    /// node remains the leader.
+    /// Writes are delayed during the transfer. If the target is not elected within `limit`,
+    /// this node remains the leader.
     ///
     /// # Errors
     ///
-    /// See [`TransferError`].
+    /// Returns [`TransferError`] if this node is not the leader, the target is not a voter,
+    /// another transfer is in progress, or the transfer times out.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future ends the attempt, unless the other node was already asked to
-    /// start an election.
+    /// Dropping the future cancels the transfer, unless the request to start an election
+    /// has already been sent.
     pub async fn transfer_lead(&self, to: NodeId, limit: Duration) -> Result<(), TransferError> {
         transfer::transfer_lead(self.engine(), to, limit).await
     }
@@ -247,7 +252,7 @@ fn start(
     Ok(engine)
 }
 
-/// An engine, and what makes the body of its process at each start.
+/// Returns an engine and a factory that creates its process body on each start.
 fn restartable(runtime: AnyRuntime, options: RaftOptions) -> (Arc<dyn DynRaftEngine>, Body) {
     let engine = Arc::new(RaftEngine::new(runtime, options));
     let served = engine.clone();

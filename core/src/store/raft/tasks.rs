@@ -1,8 +1,8 @@
-//! Runs the tasks of openraft in one process, as `FuturesUnordered` would; but it polls new tasks
+//! Runs openraft's tasks in one process. Unlike `FuturesUnordered`, it polls new tasks
 //! first, and recorded traces depend on that order.
 //!
-//! openraft starts several tasks for each read, which would be expensive as processes of their
-//! own. A task is polled only when it was woken, in the order of the wake-ups.
+//! openraft spawns several tasks per read, which would be expensive as separate processes.
+//! Tasks are polled only when woken, in wake-up order.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
@@ -13,7 +13,7 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use super::current_runtime::Work;
 
-/// After how many polls the other tasks of the thread have their turn.
+/// The number of polls after which the runner yields to other tasks on its thread.
 const TURN: usize = 64;
 
 struct Queue {
@@ -33,7 +33,7 @@ pub(super) struct Tasks(Arc<Mutex<Queue>>);
 /// Wakes one task.
 struct TaskWaker {
     number: u64,
-    /// Whether the task is in the queue of those that were woken.
+    /// Whether the task is in the ready queue.
     queued: AtomicBool,
     tasks: Weak<Mutex<Queue>>,
 }
@@ -73,7 +73,7 @@ impl Tasks {
         })))
     }
 
-    /// Starts a task. If the process has ended, the task is dropped.
+    /// Starts a task. If the process has exited, the task is dropped.
     pub(super) fn start(&self, work: Work) {
         let (runner, refused) = {
             let mut queue = lock(&self.0);
@@ -92,7 +92,7 @@ impl Tasks {
         }
     }
 
-    /// Runs all tasks, for as long as it is polled. Dropping it drops them.
+    /// Returns a future that runs all tasks. Dropping it drops them.
     pub(super) fn run(&self) -> Runner {
         Runner {
             tasks: self.clone(),
@@ -114,7 +114,7 @@ pub(super) struct Runner {
 }
 
 impl Runner {
-    /// What to poll next; remembers whom to wake if there is nothing.
+    /// Returns the next task to poll. If there is none, registers `waker`.
     fn next(&mut self, waker: &Waker) -> Option<u64> {
         let mut queue = lock(&self.tasks.0);
         if let Some((number, work)) = queue.new.pop_front() {
@@ -148,7 +148,7 @@ impl Future for Runner {
             let Some(number) = self.next(context.waker()) else {
                 return Poll::Pending;
             };
-            // A task may have been woken and have ended.
+            // A woken task may have completed since.
             let Some(task) = self.running.get_mut(&number) else {
                 continue;
             };
@@ -221,7 +221,7 @@ mod tests {
         poll(&mut runner);
         assert_eq!(one.0.load(Ordering::Relaxed), 1);
         assert_eq!(other.0.load(Ordering::Relaxed), 2);
-        // Waking a task that has ended has no effect.
+        // Waking a completed task has no effect.
         waker.wake();
         poll(&mut runner);
         assert_eq!(runner.running.len(), 1);

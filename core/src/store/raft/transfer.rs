@@ -1,9 +1,9 @@
-//! Transferring leadership to another node.
+//! Leadership transfer.
 //!
-//! The leader stops proposing, waits until the transferee has the whole log, and asks it to
-//! start an election. The others would not vote while the leader's lease lasts; but the
-//! request for their votes names the leader that is replaced, and those that follow it then
-//! ignore the lease. If the transferee is not elected, the leader continues.
+//! The leader stops proposing, waits until the target has the whole log, and sends it a
+//! request to start an election. Other nodes normally grant no vote during the leader
+//! lease, but the vote request identifies the outgoing leader, whose followers then ignore
+//! the lease. If the target is not elected, the leader resumes.
 
 use std::time::Duration;
 
@@ -25,36 +25,36 @@ use crate::store::error::Unavailable;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TransferError {
-    /// This node is not the leader, its store does not run, or a third node was elected. Retry at
-    /// the leader.
+    /// This node is not the leader, its store is not running, or a third node was elected.
+    /// Retry at the leader.
     #[error(transparent)]
     Unavailable(#[from] Unavailable),
-    /// The other node is not a voter: it is unknown, removed or a learner. Make it a voter first.
+    /// The target is not a voter: it is unknown, removed or a learner. Promote it first.
     #[error("{node} is not a voter, so it cannot become the leader")]
     NoVoter {
-        /// The node.
+        /// The target node.
         node: NodeId,
     },
     /// Another transfer is in progress. Retry later.
     #[error("leadership is being transferred to {heir} already: try again later")]
     UnderWay {
-        /// The node to which it is being transferred.
+        /// The target of the transfer in progress.
         heir: NodeId,
     },
-    /// The other node did not catch up or was not elected within the limit. It may still be
-    /// elected. A retry may help.
+    /// The target did not catch up or was not elected before the timeout. It may still be
+    /// elected. A retry may succeed.
     #[error("{node} did not become the leader within {limit:?}")]
     TimedOut {
-        /// The node.
+        /// The target node.
         node: NodeId,
-        /// The limit that was set.
+        /// The timeout.
         limit: Duration,
     },
 }
 
 ends_a_process!(TransferError);
 
-/// How far a transfer is.
+/// The progress of a transfer.
 enum Step {
     /// The transferee has the whole log.
     Ready,
@@ -112,7 +112,7 @@ pub(super) async fn transfer(
     let rest = deadline.since(running.node.runtime().now());
     let request = encode(&Request::TimeoutNow(vote));
     let answer = running.requester.request(to, running.port, request, rest);
-    // Without an answer it may start an election all the same.
+    // The target may start an election even if no response arrives.
     if let Err(error) = answer.await {
         running.node.failure(error).into_error();
     }
@@ -149,7 +149,8 @@ fn step(running: &Running, transferee: u32) -> Step {
     }
 }
 
-/// Waits until the transfer is far enough; `None` if the deadline passes or openraft stops.
+/// Waits until the transfer's progress satisfies `enough`. Returns `None` if the deadline
+/// passes or openraft stops.
 async fn wait_until(
     running: &Running,
     transferee: u32,
@@ -183,8 +184,8 @@ pub(super) async fn timeout_now(running: &Running, leader: Vote) -> Option<Respo
     Some(Response::TimeoutNow)
 }
 
-/// Lets this node vote for a candidate that replaces its leader, or itself, at that leader's
-/// request.
+/// Allows this node to vote for the target of a leadership transfer by its leader, which
+/// may be this node.
 pub(super) fn release_leader(running: &Running, rpc: &VoteRequest<u32>, leader: Vote) {
     let (followed, last) = {
         let metrics = running.raft.metrics();
@@ -196,6 +197,6 @@ pub(super) fn release_leader(running: &Running, rpc: &VoteRequest<u32>, leader: 
     if followed != leader || !next || behind {
         return;
     }
-    // As long as the leader's lease lasts, openraft would not vote.
+    // openraft grants no vote during the leader lease.
     running.leadership.advance_clock(running.timeouts.election);
 }

@@ -1,4 +1,4 @@
-//! Converts answers of `etcd-client`.
+//! Conversion of `etcd-client` responses.
 
 use std::time::Duration;
 
@@ -73,7 +73,7 @@ pub(super) fn transacted(answer: &TxnResponse) -> Result<Transacted, WireError> 
     })
 }
 
-/// The remaining time and the keys of a lease; `None` if it has ended.
+/// Returns the remaining TTL and the keys of a lease, or `None` if it no longer exists.
 pub(super) fn info(answer: &LeaseTimeToLiveResponse) -> Option<LeaseInfo> {
     (answer.ttl() >= 0).then(|| LeaseInfo {
         lease: lease(answer.id()),
@@ -83,7 +83,7 @@ pub(super) fn info(answer: &LeaseTimeToLiveResponse) -> Option<LeaseInfo> {
     })
 }
 
-/// The changes of a watch, by revision.
+/// Groups watch events by revision.
 pub(super) fn changes(events: &[Event]) -> Result<Vec<Changes>, WireError> {
     let mut told: Vec<Changes> = Vec::new();
     for event in events {

@@ -1,14 +1,16 @@
-//! Addresses, user and TLS of an etcd cluster.
+//! Endpoints, credentials and TLS settings of an etcd cluster.
 
 use std::fmt;
 use std::time::Duration;
 
 use etcd_client::{Certificate, ConnectOptions, Identity, TlsOptions};
 
-/// Longer durations count as this one: the client adds them to instants, which would overflow.
+/// Upper bound for durations. The client adds them to instants, which could otherwise
+/// overflow.
 const LONGEST: Duration = Duration::from_secs(365 * 86_400);
 
-/// How to connect to an etcd cluster: endpoints, user and TLS. Needs etcd 3.4 or later.
+/// Connection settings for an etcd cluster: endpoints, credentials and TLS. Requires etcd
+/// 3.4 or later.
 ///
 /// ```
 /// use steadfast::store::etcd::{EtcdCluster, EtcdTls};
@@ -29,12 +31,12 @@ pub struct EtcdCluster {
 }
 
 impl EtcdCluster {
-    /// A cluster with these endpoints, such as `http://10.0.0.1:2379`. The first is used as long as
-    /// it answers, then the next.
+    /// Creates settings with the given endpoints, such as `http://10.0.0.1:2379`. The
+    /// client uses the first until it fails, then fails over to the next.
     ///
     /// # Panics
     ///
-    /// If there are no endpoints.
+    /// Panics if `endpoints` is empty.
     pub fn new<E: Into<String>>(endpoints: impl IntoIterator<Item = E>) -> Self {
         let endpoints: Vec<_> = endpoints.into_iter().map(Into::into).collect();
         assert!(!endpoints.is_empty(), "a cluster has an endpoint");
@@ -47,33 +49,33 @@ impl EtcdCluster {
         }
     }
 
-    /// Sets user and password. The token is renewed automatically. A cluster without
-    /// authentication is used without them.
+    /// Sets the user name and password. The auth token is refreshed automatically. The
+    /// credentials are ignored if the cluster has authentication disabled.
     #[must_use]
     pub fn user(mut self, name: impl Into<String>, password: impl Into<String>) -> Self {
         self.user = Some((name.into(), password.into()));
         self
     }
 
-    /// Sets up TLS, for endpoints that begin with `https://`.
+    /// Configures TLS for `https://` endpoints.
     #[must_use]
     pub fn tls(mut self, tls: EtcdTls) -> Self {
         self.tls = Some(tls);
         self
     }
 
-    /// Sets the time limit for connecting, one second by default. As in [`probe`](Self::probe),
-    /// more than a year counts as a year.
+    /// Sets the connect timeout. Defaults to one second. As in [`probe`](Self::probe),
+    /// values are capped at one year.
     #[must_use]
     pub const fn connect_limit(mut self, connect_limit: Duration) -> Self {
         self.connect_limit = connect_limit;
         self
     }
 
-    /// Sets interval and time limit of keep-alive probes on connections with pending requests, 10
-    /// and 5 seconds by default. Their sum is how long a watch may take to notice a dead
-    /// connection. Members close connections that are probed more often than they allow, every 5
-    /// seconds by default.
+    /// Sets the interval and timeout of keep-alive probes on connections with pending
+    /// requests. Defaults to 10 and 5 seconds. A watch may take their sum to detect a dead
+    /// connection. Members close connections that probe more often than they allow, by
+    /// default every 5 seconds.
     #[must_use]
     pub const fn probe(mut self, interval: Duration, limit: Duration) -> Self {
         self.probe = (interval, limit);
@@ -86,7 +88,8 @@ impl EtcdCluster {
             .with_connect_timeout(self.connect_limit.min(LONGEST))
             .with_keep_alive(interval.min(LONGEST), limit.min(LONGEST))
             .with_keep_alive_while_idle(false)
-            // A member that lost its cluster must not let its watches wait.
+            // A member that is partitioned from its cluster must fail its watches, not
+            // stall them.
             .with_require_leader(true);
         if let Some(tls) = &self.tls {
             options = options.with_tls(tls.options());
@@ -115,7 +118,8 @@ pub struct EtcdTls {
 }
 
 impl EtcdTls {
-    /// Checks the certificates of members against this certificate authority, in PEM.
+    /// Creates settings that verify member certificates against the given PEM-encoded CA
+    /// certificate.
     pub fn new(authority: impl AsRef<[u8]>) -> Self {
         Self {
             authority: authority.as_ref().to_vec(),
@@ -132,7 +136,8 @@ impl EtcdTls {
         self
     }
 
-    /// Sets the domain name that the certificates of members must have, instead of their address.
+    /// Sets the domain name to verify member certificates against, instead of the member's
+    /// address.
     #[must_use]
     pub fn domain(mut self, domain: impl Into<String>) -> Self {
         self.domain = Some(domain.into());

@@ -1,14 +1,15 @@
-//! The client of a real etcd cluster, by the crate `etcd-client` (feature `etcd`).
+//! The client for a real etcd cluster, built on `etcd-client` (feature `etcd`).
 //!
-//! That crate has its own connections and tasks, which run on the executor of the production runtime
-//! and end with the store. It cannot be simulated, so this module only translates.
+//! That crate manages its own connections and tasks, which run on the production runtime's
+//! executor and stop with the store. It cannot be simulated, so this module only translates
+//! requests and responses.
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
-//! | `cluster.rs` | addresses, user and TLS |
+//! | `cluster.rs` | endpoints, credentials and TLS |
 //! | `wire.rs` | connections and calls |
-//! | `request.rs`, `answer.rs` | translation, in both directions |
-//! | `refusal.rs` | whether a failed request was applied |
+//! | `request.rs`, `answer.rs` | conversion of requests and responses |
+//! | `refusal.rs` | error classification |
 //! | `renewed.rs` | a shared client and its token |
 //! | `watch.rs` | a watch on one stream |
 

@@ -1,8 +1,8 @@
-//! Whether a failed request was applied.
+//! Classification of etcd errors by whether the request may have been applied.
 //!
-//! That is decided by the texts of etcd's `rpctypes`, not by the gRPC codes: releases differ in the
-//! codes, and errors that a member does not translate have the code "unknown". [`MEANINGS`] has
-//! every text whose meaning is not that of its code.
+//! Errors are classified by the messages in etcd's `rpctypes`, not by gRPC code: codes vary
+//! between releases, and errors that a member does not translate have the code "unknown".
+//! [`MEANINGS`] lists every message whose meaning differs from that of its code.
 
 use std::error::Error as StdError;
 
@@ -11,26 +11,27 @@ use tonic::{Code, ConnectError, Status};
 
 use crate::store::etcd::wire::{WireError, WireRefusal};
 
-/// What an error text means for the request.
+/// The implication of an error message for the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Meaning {
     LeaseNotFound,
     LeaseExists,
     Compacted,
     Future,
-    /// It may have been applied: some members notice only afterwards that they are full.
+    /// Possibly applied: some members detect only afterwards that they are over quota.
     Full,
-    /// Not applied, and any member would refuse it. With advice, if the text has none.
+    /// Not applied, and any member would reject it. Carries a remedy if the message has
+    /// none.
     Refused(&'static str),
     /// Not applied. Another member may accept it, or this one later.
     NotTaken,
-    /// Not applied. It needs a new token.
+    /// Not applied. The auth token must be refreshed.
     OldToken,
-    /// Not applied. It needs a token.
+    /// Not applied. An auth token is required.
     NoToken,
 }
 
-/// Error texts, by a part that no other text contains.
+/// Known error messages, each identified by a unique substring.
 const MEANINGS: &[(&str, Meaning)] = &[
     ("lease not found", Meaning::LeaseNotFound),
     ("lease already exists", Meaning::LeaseExists),
@@ -58,10 +59,10 @@ const MEANINGS: &[(&str, Meaning)] = &[
         ),
     ),
     ("too large lease TTL", Meaning::Refused("")),
-    // Refused before the request is proposed to the cluster.
+    // Rejected before the request is proposed to the cluster.
     ("too many requests", Meaning::NotTaken),
     ("raft proposal dropped", Meaning::NotTaken),
-    // Refused before the request is read.
+    // Rejected before the request is read.
     ("no leader", Meaning::NotTaken),
     ("not leader", Meaning::NotTaken),
     ("not capable", Meaning::NotTaken),
@@ -80,12 +81,13 @@ fn meaning(text: &str) -> Option<Meaning> {
         .map(|(_, meaning)| *meaning)
 }
 
-/// Why a call failed.
+/// The cause of a failed call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Failure {
     /// A new token would not help.
     Error(WireError),
-    /// The member needs a new token. With the error if that does not help either.
+    /// The member requires a new token. Carries the error to return if the retry also
+    /// fails.
     Token(WireError),
 }
 
@@ -117,7 +119,7 @@ impl Meaning {
             Self::Refused("") => refused(text),
             Self::Refused(advice) => refused(&format!("{text}: {advice}")),
             Self::NotTaken => Failure::Error(not_taken()),
-            // A new token is accepted unless users change at the same time.
+            // A new token is accepted unless users are modified concurrently.
             Self::OldToken => Failure::Token(not_taken()),
             Self::NoToken => {
                 let reason = format!("{text}: name one with `EtcdCluster::user`");
@@ -136,17 +138,17 @@ fn lost(reason: String) -> Failure {
     Failure::Error(WireError::Lost { reason })
 }
 
-/// The error for an answer that does not belong to the request.
+/// Returns the error for a response that does not match the request.
 pub(super) fn stray(what: &str) -> WireError {
     let reason = format!("the cluster answered with {what}");
     WireError::Lost { reason }
 }
 
-/// The error of a call.
+/// Classifies the error of a call.
 pub(super) fn failed(error: &Error) -> Failure {
     match error {
         Error::GRpcStatus(status) => of_status(status),
-        // The crate returns this for an answer without a time to live.
+        // The crate returns this for a response without a TTL.
         Error::LeaseKeepAliveError(reason) if reason == "lease not found" => {
             WireRefusal::LeaseNotFound.into()
         }
@@ -165,7 +167,8 @@ pub(super) fn failed(error: &Error) -> Failure {
     }
 }
 
-/// The error of connecting or authenticating, before the request was sent.
+/// Classifies a connection or authentication error, which occurs before the request is
+/// sent.
 pub(super) fn not_connected(error: &Error) -> WireError {
     match failed(error).into() {
         WireError::Lost { reason } => WireError::NotTaken { reason },
@@ -173,13 +176,13 @@ pub(super) fn not_connected(error: &Error) -> WireError {
     }
 }
 
-/// Whether authentication is disabled in the cluster.
+/// Returns `true` if the error indicates that authentication is disabled.
 pub(super) fn knows_no_users(error: &Error) -> bool {
     matches!(error, Error::GRpcStatus(status)
         if status.message().contains("authentication is not enabled"))
 }
 
-/// The error for a watch that a member ended with this reason.
+/// Classifies the reason for which a member canceled a watch.
 pub(super) fn ended(reason: &str) -> Failure {
     match meaning(reason) {
         Some(meaning) => meaning.of(reason),
@@ -205,7 +208,7 @@ fn of_status(status: &Status) -> Failure {
         | Code::FailedPrecondition
         | Code::Unimplemented
         | Code::Unauthenticated => refused(text),
-        // The client itself returns the last two for an answer that is too long.
+        // The client itself returns the last two for an oversized response.
         Code::Ok
         | Code::Cancelled
         | Code::Unknown
@@ -219,7 +222,7 @@ fn of_status(status: &Status) -> Failure {
     }
 }
 
-/// Whether there was no connection, so the request was not sent.
+/// Returns `true` if connecting failed, so the request was never sent.
 fn never_sent(status: &Status) -> bool {
     let mut source = status.source();
     while let Some(error) = source {

@@ -1,4 +1,5 @@
-//! A shared value that one task makes while the others wait; made again when it was refused.
+//! A shared value that one task creates while others wait, and recreates after it is
+//! rejected.
 
 use std::future::Future;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -7,7 +8,7 @@ use std::task::{Poll, Waker};
 use crate::store::etcd::wire::WireError;
 
 struct State<T> {
-    /// The value, and the number of the attempt that made it.
+    /// The value and the number of the attempt that created it.
     value: Option<(T, u64)>,
     /// The number of attempts.
     attempts: u64,
@@ -17,8 +18,8 @@ struct State<T> {
     waiting: Vec<Waker>,
 }
 
-/// A value that one task makes while the others wait. Checking a password takes a member a tenth of
-/// a second, and hundreds of requests may need a new token at once.
+/// A value that one task creates while the others wait. A member takes about 100 ms to
+/// check a password, and hundreds of requests may need a new token at once.
 pub(super) struct Renewed<T>(Mutex<State<T>>);
 
 impl<T> Default for Renewed<T> {
@@ -34,12 +35,13 @@ impl<T> Default for Renewed<T> {
 }
 
 impl<T: Clone> Renewed<T> {
-    /// The value and its number. If there is none, or only the `refused` one, `make` makes a new
-    /// one from it. All tasks that waited for an attempt share its error.
+    /// Returns the value and its number. If there is no value, or its number is `refused`,
+    /// calls `make` with the old value to create a new one. All tasks waiting on an attempt
+    /// share its error.
     ///
     /// # Cancel safety
     ///
-    /// If the future is dropped, the next task that waits makes the value.
+    /// If the future is dropped, the next waiting task creates the value.
     pub(super) async fn get<F>(
         &self,
         refused: Option<u64>,
@@ -108,7 +110,7 @@ impl<T> Renewed<T> {
     }
 }
 
-/// While it exists, a task makes the value.
+/// A guard held while a task creates the value.
 struct Making<'a, T>(&'a Renewed<T>);
 
 impl<T> Drop for Making<'_, T> {
@@ -141,7 +143,7 @@ mod tests {
         WireError::NotTaken { reason }
     }
 
-    /// Asks ten times at once. Counts what is made, which is an error if it is to `fail`.
+    /// Makes ten concurrent calls and counts the creations, which fail if `fail` is set.
     async fn ten(
         clock: &TestRuntime,
         renewed: &Renewed<u64>,
@@ -185,7 +187,7 @@ mod tests {
             assert_eq!(first, vec![Ok((1, 1)); 10]);
             let again = ten(&clock, &renewed, Some(1), &made, false).await;
             assert_eq!(again, vec![Ok((2, 2)); 10]);
-            // One that was refused before is not the one that is there.
+            // The rejected value has already been replaced.
             let late = ten(&clock, &renewed, Some(1), &made, false).await;
             assert_eq!(late, vec![Ok((2, 2)); 10]);
         });

@@ -11,10 +11,10 @@ use crate::store::range::KeyRange;
 use crate::store::read::{Consistency, Order, Read};
 use crate::store::transaction::{Compare, Operand, Operation, Relation, Transaction};
 
-/// As the start of a range, the lowest key; as its end, no end.
+/// The lowest key as a range start; "unbounded" as a range end.
 const LOWEST: &[u8] = b"\0";
 
-/// Revisions that are too high for etcd become its highest, which does not exist either.
+/// Converts a revision, clamping it to etcd's maximum, which is also a future revision.
 pub(super) const fn number(revision: Revision) -> i64 {
     signed(revision.0)
 }
@@ -31,7 +31,7 @@ pub(super) const fn lease_number(lease: LeaseId) -> i64 {
     lease.0 as i64
 }
 
-/// The first key of a range, and its end if it is not one key.
+/// Returns the start of a range and, unless it is a single key, its end.
 pub(super) fn bounds(range: &KeyRange) -> (Vec<u8>, Option<Vec<u8>>) {
     let start = range.start().as_bytes();
     let start = if start.is_empty() { LOWEST } else { start }.to_vec();
@@ -160,14 +160,14 @@ mod tests {
 
     #[test]
     fn a_revision_that_etcd_cannot_have_is_one_to_come() {
-        // A negative one would be the present, or the past.
+        // A negative revision would select the current or a past one.
         assert_eq!(number(Revision(u64::MAX)), i64::MAX);
         assert_eq!(number(Revision(7)), 7);
     }
 
     #[test]
     fn a_range_without_keys_stays_one() {
-        // Both ends mean something else to etcd: no end, and one key.
+        // etcd would interpret these ends as "unbounded" and "single key".
         for end in ["\0", "", "a", "b"] {
             assert_eq!(
                 bounds(&KeyRange::between("b", end)),

@@ -21,7 +21,7 @@ pub(super) async fn begin(
     from: Revision,
 ) -> Result<Box<dyn WireWatch>, Failure> {
     if range.bounds().is_none() {
-        // A member would refuse an empty range.
+        // A member would reject an empty range.
         return Ok(Box::new(Silent));
     }
     let (key, options) = request::watch(range, from);
@@ -39,7 +39,8 @@ pub(super) async fn begin(
     Ok(Box::new(ClientWatch { stream, told }))
 }
 
-/// Early releases of etcd 3.4 return "permission denied" also for an old token.
+/// Treats "permission denied" as a token error: early etcd 3.4 releases return it for a
+/// stale token.
 fn refused(answer: &WatchResponse, failure: Failure) -> Failure {
     match failure {
         Failure::Error(error) if answer.cancel_reason().contains("permission denied") => {
@@ -49,7 +50,7 @@ fn refused(answer: &WatchResponse, failure: Failure) -> Failure {
     }
 }
 
-/// The last event of a watch that a member ended.
+/// Returns the final event of a watch that the member canceled.
 fn over(answer: &WatchResponse) -> Result<WireEvent, Failure> {
     match answer.compact_revision().unsigned_abs() {
         0 => Err(ended(answer.cancel_reason())),

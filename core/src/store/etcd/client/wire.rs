@@ -1,4 +1,4 @@
-//! Connections to the endpoints, and the calls.
+//! Connections to etcd endpoints and the RPCs made on them.
 
 use std::fmt;
 use std::future::Future;
@@ -18,11 +18,11 @@ use crate::store::range::KeyRange;
 use crate::store::read::{Read, Reading};
 use crate::store::transaction::{Transacted, Transaction};
 
-/// The longest answer, in bytes.
+/// The maximum response size, in bytes.
 const ANSWER_BYTES_MAX: usize = 1 << 28;
 
-/// The client of one endpoint, so that a call is one request to one member. It connects with the
-/// first call.
+/// A client for a single endpoint, so that each call is one request to one member. Connects
+/// lazily.
 struct Connection {
     endpoint: usize,
     client: Renewed<Client>,
@@ -30,15 +30,16 @@ struct Connection {
 
 /// Sends requests to a real cluster.
 ///
-/// Leases are renewed on separate connections. The tasks of a connection run on the thread that made
-/// it, and other requests come from tasks of users, which may block their threads.
+/// Lease renewals use separate connections. A connection's tasks run on the thread that
+/// opened it, and other requests come from application tasks, which may block their
+/// threads.
 struct ClientWire {
     cluster: EtcdCluster,
     connections: Vec<Connection>,
     renewals: Vec<Connection>,
 }
 
-/// The client of a cluster. It connects with the first call.
+/// Creates a client for a cluster. It connects on the first call.
 pub(in crate::store::etcd) fn connect(cluster: EtcdCluster) -> Arc<dyn Wire> {
     Arc::new(ClientWire::new(cluster))
 }
@@ -60,8 +61,8 @@ impl ClientWire {
         }
     }
 
-    /// The client of a connection, with the number of its token. If that is the `refused` one, it
-    /// authenticates again.
+    /// Returns the connection's client and the number of its token. Reauthenticates if that
+    /// number is `refused`.
     async fn client(
         &self,
         connection: &Connection,
@@ -91,7 +92,8 @@ impl ClientWire {
         connection.client.get(refused, make).await
     }
 
-    /// Sends a request to a member; once more with a new token, if the member rejects the token.
+    /// Sends a request to a member, retrying once with a new token if the token is
+    /// rejected.
     async fn ask<T, F>(
         &self,
         connection: &Connection,
@@ -111,7 +113,7 @@ impl ClientWire {
         }
     }
 
-    /// One call: `ask` sends the request, `told` converts the answer.
+    /// Makes one call: `ask` sends the request and `told` converts the response.
     fn call<'a, A, T, F>(
         &'a self,
         connection: &'a Connection,
@@ -133,8 +135,8 @@ impl ClientWire {
     }
 }
 
-/// Renews a lease. Returns its time to live, from the second answer: the crate reads the first and
-/// does not return it.
+/// Renews a lease. Returns the TTL from the second response, because the crate consumes the
+/// first.
 async fn keep_alive(client: Client, lease: LeaseId) -> Result<Option<i64>, Error> {
     let number = request::lease_number(lease);
     let (mut keeper, mut stream) = client.lease_client().keep_alive(number).await?;
