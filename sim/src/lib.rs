@@ -46,8 +46,8 @@
 //! | | [`guided`] | coverage-guided mutation of plans |
 //! | | `strategy` | proptest strategies for plans (feature `proptest`) |
 //! | | [`real`] | the same scenarios on operating-system processes |
-//! | debug | [`shrink`](mod@shrink) | minimization of failing plans |
-//! | | [`explain`](mod@explain) | extraction of the events that led to a failure |
+//! | debug | [`shrink`] | minimization of failing plans |
+//! | | [`mod@explain`] | extraction of the events that led to a failure |
 //! | | [`report`] | failure reports as text |
 //! | | [`view`] | HTML pages, diagrams and Perfetto files |
 

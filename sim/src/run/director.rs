@@ -1,4 +1,4 @@
-//! Leads a run through its phases, and pumps what is due.
+//! Drives a run through its phases and dispatches due events.
 
 use std::future::Future;
 use std::pin::pin;
@@ -22,28 +22,28 @@ use crate::scenario::{BoxFuture, Scenario};
 use crate::trace::{NodeEvent, Phase, RunEvent, TraceEvent};
 use crate::world::World;
 
-/// How long the nodes may take to boot before the safety phase begins all the same,
-/// in simulated time.
+/// The maximum simulated time that the safety phase waits for the nodes to boot.
 const BOOT_MAX: Duration = Duration::from_secs(1);
 
-/// How much longer than the safety phase a workload that must end may take, in simulated
-/// time: it began later than the run, and may be in the middle of its last request.
+/// The grace period after the safety phase for a workload that must complete, in simulated
+/// time. The workload started later than the run and may have a request in flight.
 const LAST_STEPS_MAX: Duration = Duration::from_secs(5);
 
-/// The run is over before its end; the journal says how.
+/// The run ended early. The journal holds the outcome.
 pub(super) struct Over;
 
-/// Leads one run. Lives on madsim's node 0, inside the future that madsim blocks on.
+/// The driver of one run. Lives on madsim's node 0, inside the future that madsim blocks
+/// on.
 pub(super) struct Director<'a> {
     scenario: &'a dyn Scenario,
     shared: Arc<Shared>,
-    /// Where the workload runs.
+    /// The host on which the workload runs.
     host: Arc<NodeInstance>,
     madsim: Handle,
 }
 
 impl<'a> Director<'a> {
-    /// `None` if madsim does not know the workload's host.
+    /// Creates a director, or returns `None` if the workload's host is unknown to madsim.
     pub(super) fn new(
         scenario: &'a dyn Scenario,
         shared: Arc<Shared>,
@@ -66,8 +66,8 @@ impl<'a> Director<'a> {
         })
     }
 
-    /// Runs to the end. The phases are looked at only when they have a reason; most of
-    /// the time this is the pump.
+    /// Runs to completion. Mostly this pumps the event queue; the phases are polled only
+    /// when the `attention` flag is set.
     pub(super) async fn run(&self) {
         let mut phases = pin!(self.phases());
         let (mut wakers, mut acts) = (Vec::new(), Vec::new());
@@ -94,7 +94,7 @@ impl<'a> Director<'a> {
         .await;
     }
 
-    /// Kills whatever is left. madsim drops the tasks when it runs next.
+    /// Kills all remaining hosts. madsim drops their tasks when it next runs.
     pub(super) fn kill_all(&self) {
         let now = self.shared.now();
         let hosts = self.shared.lock().hosts();
@@ -190,7 +190,7 @@ impl<'a> Director<'a> {
             stopping += 1;
             self.spawn(stop_node(self.madsim.clone(), instance, processes, limit));
         }
-        // Every root of a node has the limit for itself; a node has one, as a rule.
+        // The limit applies to each root process separately; a node usually has one.
         let bound = self.after(limit.saturating_mul(2).saturating_add(BOOT_MAX));
         if self.wait(bound, |state| state.stopped == stopping).await? {
             return Ok(());
@@ -199,8 +199,8 @@ impl<'a> Director<'a> {
         Err(Over)
     }
 
-    /// Waits until something holds, at most until a time since the start of the run;
-    /// answers whether it does.
+    /// Waits until `holds` is true or the run's time reaches `until`, and returns whether
+    /// it held.
     async fn wait(
         &self,
         until: Duration,
@@ -228,7 +228,8 @@ impl<'a> Director<'a> {
         .await
     }
 
-    /// Whether the workload has answered; an error of it ends the run.
+    /// Returns whether the workload has completed. If it failed, ends the run with a
+    /// violation.
     fn answer(&self, checker: &str, invariant: &str) -> Result<bool, Over> {
         let now = self.shared.now();
         let mut state = self.shared.lock();
@@ -242,7 +243,7 @@ impl<'a> Director<'a> {
         }
     }
 
-    /// A quorum of nodes, decided by the seed.
+    /// Returns a quorum of nodes chosen by the seed.
     fn choose_core(&self) -> Vec<NodeId> {
         let plan = &self.shared.plan;
         let key = Key::new(plan.seed, "core");
@@ -260,7 +261,7 @@ impl<'a> Director<'a> {
         self.shared.lock().record(now, None, event);
     }
 
-    /// The time since the start of the run at which `duration` will have passed.
+    /// Returns the run's time after `duration` from now.
     fn after(&self, duration: Duration) -> Duration {
         Duration::from_nanos(self.shared.now()).saturating_add(duration)
     }
@@ -317,8 +318,8 @@ impl<'a> Director<'a> {
 
     fn kill(&self, node: NodeId) {
         let id = self.madsim_id(node);
-        // Tasks of a node that stands still would be dropped inside `kill`, under
-        // madsim's locks; once it goes on they are dropped when they would run.
+        // Resume first: the tasks of a paused node would be dropped inside `kill`, under
+        // madsim's locks. Those of a running node are dropped when they are next scheduled.
         self.madsim.resume(id);
         self.madsim.kill(id);
     }
@@ -370,7 +371,7 @@ impl<'a> Director<'a> {
     }
 }
 
-/// Stops one node in an orderly way and says how it went.
+/// Stops one node gracefully and records the result.
 async fn stop_node(
     madsim: Handle,
     instance: Arc<NodeInstance>,
@@ -404,7 +405,7 @@ async fn stop_node(
     });
     state.record(now, Some(instance.node), event);
     if had_detached {
-        // They are dropped later, and do nothing until then.
+        // Detached tasks are dropped later, and have no effect until then.
         instance.die();
     }
     state.stopped += 1;

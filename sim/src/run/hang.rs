@@ -1,7 +1,7 @@
-//! Which task keeps a run from ending.
+//! Finds the task that makes a run hang.
 //!
-//! A run that hangs is killed, and what it knew is gone. As it is deterministic it hangs
-//! again, now with somebody beside it who looks where it is.
+//! A hung run is killed and its state is lost. Because runs are deterministic, it is
+//! repeated with an observer that samples where it is stuck.
 
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
@@ -9,27 +9,27 @@ use std::time::Duration;
 use crate::isolation::{IsolationError, Stopwatch, isolate_watched, wait_readable};
 use crate::runtime::Shared;
 
-/// For how long simulated time must stand still to say that it will not go on.
+/// The wall-clock time without simulated progress after which a run counts as stuck.
 const STANDSTILL: Duration = Duration::from_secs(2);
 
-/// How much longer than the limit it may take to say it, on a machine that has much to do.
+/// Extra time beyond the run's limit for producing the diagnosis on a loaded machine.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// How often somebody looks.
+/// The sampling interval.
 const PACE: Duration = Duration::from_millis(20);
 
-/// The world of this process, if it is watched.
+/// The world of this process, if it is being observed.
 static WATCHED: OnceLock<Mutex<Weak<Shared>>> = OnceLock::new();
 
-/// Shows a world to whoever watches this process.
+/// Publishes the world to this process's observer, if there is one.
 pub(super) fn show(shared: &Arc<Shared>) {
     if let Some(watched) = WATCHED.get() {
         *watched.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(shared);
     }
 }
 
-/// Does `run` again, which did not end within `limit`, and says what it is busy with, one
-/// line a task. Says nothing if it ends this time.
+/// Repeats `run`, which timed out after `limit`, and returns one line per busy task.
+/// Returns no lines if the run completes this time.
 pub(crate) fn busy_tasks(
     limit: Duration,
     run: impl FnOnce() + Send,
@@ -39,7 +39,7 @@ pub(crate) fn busy_tasks(
         let since = Stopwatch::start();
         let (mut last, mut stands) = (0, Stopwatch::start());
         while !has_ended() {
-            // Nothing is waited for but the time.
+            // With no file descriptors, this only sleeps.
             drop(wait_readable(&[], Some(PACE)));
             let world = watched.lock().unwrap_or_else(PoisonError::into_inner);
             let Some(world) = world.upgrade() else {

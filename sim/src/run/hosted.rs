@@ -1,5 +1,5 @@
-//! Futures of a scenario as tasks of the simulation: their panics end the run, their
-//! answers reach the phases.
+//! Runs a scenario's futures as simulation tasks. Panics end the run, and results are
+//! passed to the director.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -12,7 +12,7 @@ use crate::scenario::BoxFuture;
 
 type Answer = Result<(), String>;
 
-/// The boot of one incarnation, on its node.
+/// The boot task of one incarnation, which runs on its node.
 pub(super) struct Boot {
     pub(super) instance: Arc<NodeInstance>,
     pub(super) future: BoxFuture<'static, Answer>,
@@ -25,8 +25,8 @@ impl Future for Boot {
         let this = &mut *self;
         let instance = &this.instance;
         {
-            // A node may have stood still all the time until it was stopped: what it has
-            // not begun by then it does not begin any more.
+            // A node may have been paused until the stop phase. Abandon its boot in that
+            // case.
             let mut state = instance.shared.lock();
             if state.is_stopping && instance.is_alive() {
                 state.node_mut(instance.node).booting = false;
@@ -39,10 +39,10 @@ impl Future for Boot {
         let mut state = instance.shared.lock();
         match polled {
             Ok(Poll::Pending) => return Poll::Pending,
-            // What a dead incarnation answers has no effect.
+            // Ignore the result of a dead incarnation.
             _ if !instance.is_alive() => return Poll::Ready(()),
             Ok(Poll::Ready(Ok(()))) => {}
-            // A node that stops takes no more processes.
+            // A stopping node rejects new processes, so errors are expected.
             Ok(Poll::Ready(Err(_))) if state.is_stopping => {}
             Ok(Poll::Ready(Err(text))) => boot_failed(&mut state, now, instance, text),
             Err(caught) => state.journal.end(caught.into()),
@@ -53,7 +53,7 @@ impl Future for Boot {
     }
 }
 
-/// The workload of a phase, on a host of its own.
+/// The workload of a phase, which runs on its own host.
 pub(super) struct Workload {
     pub(super) host: Arc<NodeInstance>,
     pub(super) future: BoxFuture<'static, Answer>,

@@ -1,4 +1,4 @@
-//! One run of one plan, from the start of its nodes to its report.
+//! Execution of one plan, from node startup to the report.
 
 mod director;
 mod hang;

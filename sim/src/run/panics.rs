@@ -1,4 +1,4 @@
-//! Panics of code under test are results, not noise.
+//! Captures panics of the code under test and turns them into outcomes.
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
@@ -10,23 +10,24 @@ use crate::isolation::keep_panic_message;
 use crate::outcome::Outcome;
 use crate::runtime::portable_path;
 
-// The panic hook belongs to the whole program and gets no argument of ours: which
-// thread is inside a run, and what it last panicked with, can only be kept per thread.
+// The panic hook is process-wide and takes no context, so whether a thread is inside a run,
+// and its last panic, must be thread-local.
 thread_local! {
     static QUIET: Cell<bool> = const { Cell::new(false) };
     static LAST: RefCell<Option<Caught>> = const { RefCell::new(None) };
-    // Who contains a panic tells its text and not its place.
+    // Code that catches a panic reports only its message, so the location is looked up
+    // here.
     static RECENT: RefCell<VecDeque<Caught>> = const { RefCell::new(VecDeque::new()) };
 }
 
-/// How many panics are kept to know their places.
+/// The number of recent panics kept for looking up their locations.
 const RECENT_MAX: usize = 100;
 
-/// A panic that was caught.
+/// A caught panic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Caught {
     pub(crate) text: String,
-    /// `file:line:column`, without what differs between machines.
+    /// The location as `file:line:column`, with a machine-independent path.
     pub(crate) place: Option<String>,
 }
 
@@ -39,7 +40,7 @@ impl From<Caught> for Outcome {
     }
 }
 
-/// While it lives, panics of this thread are kept instead of printed.
+/// A guard that makes this thread's panics be recorded instead of printed.
 pub(crate) struct Quiet {
     outer: bool,
 }
@@ -69,8 +70,8 @@ impl Drop for Quiet {
     }
 }
 
-/// Runs `work` and answers its panic, if it panics, with its place. Only inside
-/// [`Quiet`] is the place known.
+/// Runs `work` and catches its panic. The panic's location is only known while a [`Quiet`]
+/// guard is alive.
 pub(crate) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Caught> {
     catch_unwind(AssertUnwindSafe(work)).map_err(|payload| {
         let last = LAST.take();
@@ -81,8 +82,8 @@ pub(crate) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Caught> {
     })
 }
 
-/// Runs `work` and answers its last panic that somebody else contained, such as a runtime of
-/// tokio.
+/// Runs `work` and returns the last panic that was caught inside it, for example by a tokio
+/// runtime.
 pub(crate) fn contained(work: impl FnOnce()) -> Option<Caught> {
     LAST.take();
     work();
@@ -109,7 +110,8 @@ fn keep(info: &PanicHookInfo<'_>) {
     LAST.set(Some(caught));
 }
 
-/// What it means that code of `whose` panicked with this text, and nobody knows.
+/// Returns the outcome for an unobserved panic with message `text` in the task described by
+/// `whose`.
 pub(crate) fn unseen_panic(text: &str, whose: &str) -> Outcome {
     let place = RECENT.with_borrow(|recent| {
         let panic = recent.iter().rev().find(|panic| panic.text == text)?;
@@ -121,7 +123,7 @@ pub(crate) fn unseen_panic(text: &str, whose: &str) -> Outcome {
     }
 }
 
-/// The text of a panic, for payloads that are text.
+/// Returns the message of a panic payload, or a placeholder if it is not a string.
 pub(crate) fn text_of(payload: &(dyn Any + Send)) -> String {
     if let Some(text) = payload.downcast_ref::<&str>() {
         (*text).to_owned()

@@ -20,30 +20,30 @@ use crate::runtime::{Alarm, Journal, Shared, State, WorldSimulator};
 use crate::scenario::Scenario;
 use crate::trace::{Capture, Recorder};
 
-/// What madsim panics with when nothing can run any more.
+/// madsim's panic message when no task can make progress.
 const NOTHING_CAN_RUN: &str = "no events, all tasks will block forever";
 
-/// Simulated time after which no alarm is left: a run counts nanoseconds in 64 bits,
-/// which is 584 years.
+/// A simulated duration after which all alarms have fired. Time is counted in 64-bit
+/// nanoseconds, which covers 584 years.
 const AGES: Duration = Duration::from_secs(500 * 365 * 24 * 60 * 60);
 
-/// How many lines about what led to a failure a report has.
+/// The maximum number of explanation lines in a report.
 const TAIL_MAX: usize = 30;
 
-/// The world, for the time after madsim is done with it or has panicked.
+/// Holds the world so that it is available after madsim has finished or panicked.
 type Slot = RefCell<Option<Arc<Shared>>>;
 
-/// Runs a plan on this thread, which must be a fresh one: the standard library seeds
-/// the order of its hash maps once per thread.
+/// Runs a plan on the current thread. The thread must be fresh, because the standard
+/// library seeds hash map order once per thread.
 ///
-/// Never panics: everything becomes an outcome. A plan that cannot be run is a
-/// violation that the checker "plan" reports.
+/// Never panics: every failure becomes an outcome. An invalid plan is reported as a
+/// violation by the checker "plan".
 #[must_use]
 pub fn run_plan(scenario: &dyn Scenario, plan: &Plan, capture: Capture) -> Run {
     run_plan_reseeded(scenario, plan, capture, None)
 }
 
-/// Runs a plan as [`run_plan`] does, with other decisions from some time on.
+/// Runs a plan like [`run_plan`], optionally switching to another seed partway through.
 #[must_use]
 pub(crate) fn run_plan_reseeded(
     scenario: &dyn Scenario,
@@ -80,7 +80,8 @@ fn simulate(
 ) {
     let journal = Journal::new(capture, plan.limits.records_max, scenario.checkers());
     let runtime = Runtime::with_seed_and_config(plan.scheduler_seed, Config::default());
-    // Dropped before the runtime, so that destructors of what is left have no effect.
+    // Dropped before the runtime, so that the destructors of remaining tasks have no
+    // effect.
     let _end = EndOfWorld(slot);
     runtime.add_simulator::<WorldSimulator>();
     let nodes = plan.topology.ids();
@@ -103,8 +104,8 @@ fn simulate(
         let now = shared.now();
         shared.lock().conclude(now);
         director.kill_all();
-        // An alarm that madsim has yet to ring holds the world, and the world holds
-        // madsim's timers: they would keep each other for ever. So all ring, for nothing.
+        // A pending madsim alarm holds the world, and the world holds madsim's timers. Fire
+        // all alarms, to no effect, to break the reference cycle.
         let wakers = shared.lock().event_queue.end();
         drop(wakers);
         TimeHandle::current().advance(AGES);
@@ -113,7 +114,7 @@ fn simulate(
     });
 }
 
-/// Ends every incarnation, however the simulation was left.
+/// A guard that kills every incarnation, however the simulation exits.
 struct EndOfWorld<'a>(&'a Slot);
 
 impl Drop for EndOfWorld<'_> {
@@ -123,7 +124,7 @@ impl Drop for EndOfWorld<'_> {
         };
         let now = shared.now();
         if std::thread::panicking() {
-            // What a run that broke off comes to is not for the checkers to say.
+            // Do not let the checkers evaluate an aborted run.
             shared.lock().journal.close();
         }
         shared.lock().conclude(now);
@@ -136,7 +137,7 @@ impl Drop for EndOfWorld<'_> {
     }
 }
 
-/// What it means that the simulation panicked.
+/// Converts a panic of the simulation into an outcome.
 fn explain(caught: Caught, shared: Option<&Shared>) -> Outcome {
     if caught.text != NOTHING_CAN_RUN {
         return caught.into();
@@ -158,7 +159,7 @@ fn refused(error: &PlanError) -> Run {
     report(None, Some(Outcome::Violated(violation)))
 }
 
-/// Writes the report. Without a world the run came to nothing.
+/// Builds the report. If there is no world, the run never started.
 fn report(shared: Option<&Shared>, broken: Option<Outcome>) -> Run {
     let mut state = shared.map(Shared::lock);
     let journal = state.as_deref_mut().map(State::take_journal);

@@ -1,10 +1,10 @@
-//! A run that goes another way from some time on.
+//! Switching a run to another seed partway through.
 
 use std::time::Duration;
 
-/// From a simulated time on, a run decides by another seed than its plan says: which task is
-/// next, how long a message or a write takes, and what a fault does to it. Until then it is
-/// the run of the plan, record for record.
+/// A switch to another seed at a simulated time. The new seed determines task scheduling,
+/// message and write latencies, and the effects of faults on them. Before the switch, the
+/// trace is identical to that of the plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Reseed {
     pub(crate) after: u64,
@@ -12,7 +12,7 @@ pub(crate) struct Reseed {
 }
 
 impl Reseed {
-    /// The run with this number that is the same up to `after`.
+    /// Creates variant `number` of a run, identical to the original up to `after`.
     #[must_use]
     pub(crate) fn new(after: Duration, number: u32) -> Self {
         Self {

@@ -12,13 +12,13 @@ use crate::runtime::SimRuntime;
 use crate::scenario::ScenarioBuilder;
 use crate::trace::{Capture, Record};
 
-/// A scenario without checkers.
+/// Returns a scenario builder with no checkers.
 pub(crate) fn script() -> ScenarioBuilder {
     ScenarioBuilder::new("script", "what a test wants").checkers(Vec::new)
 }
 
 impl ScenarioBuilder {
-    /// Every node runs this one process.
+    /// Makes every node run `body` as its only process.
     pub(crate) fn process<F>(
         self,
         body: impl Fn(Context<SimRuntime>) -> F + Clone + Send + Sync + 'static,
@@ -35,7 +35,7 @@ impl ScenarioBuilder {
         })
     }
 
-    /// Runs it on a fresh thread, with the whole trace.
+    /// Runs the scenario on a fresh thread and captures the whole trace.
     pub(crate) fn run(&self, plan: &Plan) -> Run {
         std::thread::scope(|scope| {
             let thread = scope.spawn(|| run_plan(&self.0, plan, Capture::All));
@@ -44,7 +44,7 @@ impl ScenarioBuilder {
     }
 }
 
-/// The records of one node, or of the world.
+/// Returns the records of one node, or of the world if `node` is 0.
 pub(crate) fn of_node(trace: &[Record], node: u32) -> impl Iterator<Item = &Record> {
     let node = (node > 0).then_some(NodeId(node));
     trace.iter().filter(move |record| record.node == node)

@@ -1,4 +1,4 @@
-//! Which node's code runs at this moment.
+//! Tracks which node's code is currently running.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -6,15 +6,15 @@ use std::sync::Arc;
 use super::node_instance::{NodeInstance, SimRuntime};
 use super::tokio_runtime::within;
 
-// Code that knows no runtime value, such as an existing program, can only be found by the
-// thread that it runs on.
+// Code without a runtime handle, such as an existing tokio program, can only be attributed
+// to a node through a thread-local.
 thread_local! {
     static CURRENT: Cell<Option<SimRuntime>> = const { Cell::new(None) };
 }
 
 /// See [`SimRuntime::current`].
 pub(super) fn current() -> Option<SimRuntime> {
-    // Destructors of other values of the thread may ask after this one is gone.
+    // Destructors of other thread-locals may call this after `CURRENT` is destroyed.
     let current = CURRENT.try_with(|current| {
         let runtime = current.take();
         current.set(runtime.clone());
@@ -23,15 +23,15 @@ pub(super) fn current() -> Option<SimRuntime> {
     current.ok().flatten()
 }
 
-/// Exchanges the current runtime with another. A task that is polled does this before and
-/// after it with the same variable, which costs no change of a reference count.
+/// Swaps the current runtime with `runtime`. A task calls this before and after each poll
+/// with the same variable, which avoids reference count updates.
 pub(crate) fn exchange(runtime: &mut Option<SimRuntime>) {
-    // Tasks may be dropped with their thread; nobody asks then.
+    // Tasks may be dropped during thread teardown, when the value is not needed.
     let exchanged = CURRENT.try_with(|current| *runtime = current.replace(runtime.take()));
     exchanged.unwrap_or_default();
 }
 
-/// Does `work` as code of an incarnation. It must not panic.
+/// Runs `work` as code of an incarnation. `work` must not panic.
 pub(crate) fn run_on<T>(instance: &Arc<NodeInstance>, work: impl FnOnce() -> T) -> T {
     let mut runtime = Some(SimRuntime(instance.clone()));
     exchange(&mut runtime);

@@ -1,4 +1,4 @@
-//! The files of one node: what is there, and what would survive a crash.
+//! The disk of one node: its current and its durable contents.
 
 use std::collections::BTreeMap;
 
@@ -11,30 +11,31 @@ use crate::keyed::Key;
 #[derive(Debug, Default)]
 struct File {
     content: FileContent,
-    /// Operations so far, whatever became of them; see [`Disk::next_operation`].
+    /// The number of operations so far, including failed ones; see
+    /// [`Disk::next_operation`].
     operations: u64,
 }
 
-/// What a crash took from one file.
+/// The data that one file lost in a crash.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Loss {
     pub(crate) file: FileName,
-    /// Bytes that are gone: all from the first one that is not as it was.
+    /// The number of bytes lost, counted from the first byte that differs.
     pub(crate) len: u64,
-    /// Whether a part of what was not synced survived.
+    /// Whether part of the unsynced data survived.
     pub(crate) torn: bool,
 }
 
-/// The disk of one node. Survives a crash, but for what was not synced.
+/// The disk of one node. Only synced data is guaranteed to survive a crash.
 ///
-/// Removed files keep an empty entry, so that operations on a name are counted over
-/// the whole run; a run uses few names.
+/// Removed files keep an empty entry, so that operations on a name are counted across the
+/// whole run. A run uses few names.
 #[derive(Debug)]
 pub(crate) struct Disk {
     files: BTreeMap<FileName, File>,
-    /// Operations on lists, by prefix, and on paths.
+    /// Operation counts for listings, by prefix, and for paths.
     lists: BTreeMap<String, u64>,
-    /// What programs reach by paths.
+    /// The path-based file system.
     pub(super) tree: FileTree,
 }
 
@@ -47,21 +48,21 @@ impl Disk {
         }
     }
 
-    /// Counts one more operation on a file, from 1.
+    /// Returns the ordinal of the next operation on a file, starting at 1.
     pub(crate) fn next_operation(&mut self, file: &FileName) -> u64 {
         let file = self.file(file);
         file.operations += 1;
         file.operations
     }
 
-    /// Counts one more listing of a prefix, from 1.
+    /// Returns the ordinal of the next listing of a prefix, starting at 1.
     pub(crate) fn next_list(&mut self, prefix: &str) -> u64 {
         let lists = self.lists.entry(prefix.to_owned()).or_default();
         *lists += 1;
         *lists
     }
 
-    /// How many operations on a file, or listings of a prefix, were counted so far.
+    /// Returns the number of operations on a file, or listings of a prefix, so far.
     pub(crate) fn operations(&self, text: &str, file: Option<&FileName>) -> u64 {
         let count = match file {
             Some(file) => self.files.get(file).map(|file| file.operations),
@@ -86,23 +87,23 @@ impl Disk {
         self.file(file).content.remove();
     }
 
-    /// A sync begins: it will cover what was done so far.
+    /// Starts a sync that covers all changes so far.
     pub(crate) fn begin_sync(&mut self, file: &FileName) -> SyncPoint {
         self.file(file).content.begin_sync()
     }
 
-    /// A sync succeeds; see [`FileContent::finish_sync`].
+    /// Completes a sync; see [`FileContent::finish_sync`].
     pub(crate) fn finish_sync(&mut self, file: &FileName, point: SyncPoint) -> u64 {
         self.file(file).content.finish_sync(point)
     }
 
-    /// A sync fails: what it covers is lost at the next crash, unless it is written
-    /// again.
+    /// Fails a sync. The changes that it covers are lost in the next crash unless
+    /// rewritten.
     pub(crate) fn fail_sync(&mut self, file: &FileName, point: SyncPoint) {
         self.file(file).content.fail_sync(point);
     }
 
-    /// The names that start with `prefix`, ascending.
+    /// Returns the names that start with `prefix`, in ascending order.
     pub(crate) fn list(&self, prefix: &str) -> Vec<FileName> {
         let present = self
             .files
@@ -111,8 +112,8 @@ impl Disk {
         present.map(|(name, _)| name.clone()).collect()
     }
 
-    /// The node crashes: what is not durable is lost. With a key, a part decided by it
-    /// survives: a prefix of what was done, the last append of it perhaps in part.
+    /// Discards unsynced changes, as in a crash. With a `torn` key, a pseudorandom prefix
+    /// of the changes survives, and its last append may be partial.
     pub(crate) fn crash(&mut self, torn: Option<Key>) -> Vec<Loss> {
         let mut losses = Vec::new();
         for (name, file) in &mut self.files {
@@ -126,7 +127,7 @@ impl Disk {
         losses
     }
 
-    /// All files are gone, synced or not. Answers whether there was any.
+    /// Deletes all files, synced or not. Returns whether there were any.
     pub(crate) fn wipe(&mut self) -> bool {
         let mut any = self.tree.wipe();
         for file in self.files.values_mut() {

@@ -1,4 +1,4 @@
-//! What is due when: timers, messages and fault episodes, in one order.
+//! A single time-ordered queue of timers, messages and fault episodes.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
@@ -18,27 +18,27 @@ use super::slab::Slab;
 )]
 type MadsimInstant = std::time::Instant;
 
-/// What to do when it is due.
+/// The action to take when an entry is due.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Due {
     /// The timer in this slot fires.
     Timer(u32),
     /// The message in this slot arrives.
     Message(u32),
-    /// The connection in this slot must be looked at.
+    /// The connection in this slot has a timer due.
     Socket(u32),
     /// The episode with this index begins.
     EpisodeStart(u32),
     /// The episode with this index ends.
     EpisodeEnd(u32),
-    /// The phases of the run have something to look at.
+    /// The director must poll the phases of the run.
     Attention,
-    /// The program of this node has ended.
+    /// The program of this node has exited.
     ProgramEnd(NodeId),
 }
 
-/// One entry: ordered by time, then by the order in which entries were made, the
-/// first one greatest, as the heap wants it.
+/// A queue entry, ordered by time and then by insertion order. The order is reversed, so
+/// that the max-heap yields the earliest entry first.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Entry {
     pub(crate) due: u64,
@@ -47,7 +47,7 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    /// One number to compare by.
+    /// Returns the time and sequence number as one comparison key.
     const fn key(&self) -> u128 {
         (self.due as u128) << 64 | self.sequence as u128
     }
@@ -66,7 +66,7 @@ impl PartialOrd for Entry {
         Some(self.cmp(other))
     }
 
-    // The heap asks by this alone.
+    // The only comparison that the heap uses.
     fn le(&self, other: &Self) -> bool {
         self.key() >= other.key()
     }
@@ -78,7 +78,7 @@ impl Ord for Entry {
     }
 }
 
-/// A timer that waits.
+/// A pending timer.
 #[derive(Debug)]
 struct Timer {
     /// `None` for a timer of the world itself.
@@ -91,57 +91,59 @@ struct Timer {
 }
 
 impl Timer {
-    /// Whether the entry is the one that the timer waits for now.
+    /// Returns whether `entry` is this timer's current queue entry.
     const fn is_of(&self, entry: &Entry) -> bool {
         self.due == entry.due && self.sequence == entry.sequence
     }
 }
 
-/// A timer's slot, and which of the timers in that slot it is.
+/// Identifies a timer by its slot and, because slots are reused, its sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TimerId {
     slot: u32,
     sequence: u64,
 }
 
-/// All that is due later, and the alarms that were asked of madsim for it.
+/// The pending events and the madsim alarms registered for them.
 ///
-/// An alarm of madsim cannot be taken back and costs memory until it rings. So what is
-/// due soon gets one of its own, and what is due late gets one only when nothing is due
+/// A madsim alarm cannot be cancelled and uses memory until it fires. An entry that is due
+/// soon therefore gets its own alarm, while a later entry gets one only if nothing is due
 /// before it.
 pub(crate) struct EventQueue {
     heap: BinaryHeap<Entry>,
     sequence: u64,
     timers: Slab<Timer>,
     withdrawn: usize,
-    /// Asks madsim for alarms; never awaited.
+    /// Used to register madsim alarms; never awaited.
     sleep: Pin<Box<Sleep>>,
-    /// madsim's reading of simulated time zero.
+    /// madsim's instant for simulated time zero.
     zero: MadsimInstant,
     alarm: Waker,
     pump: Waker,
-    /// When the alarms that were asked for ring.
+    /// The deadlines of the registered alarms.
     alarms: BinaryHeap<Reverse<u64>>,
-    /// When the two alarms ring that were asked for last: timers are often set for the
-    /// same instant, with a message sent between one and the next.
+    /// The deadlines of the two most recently registered alarms. Timers are often set for
+    /// the same instant, with a message sent in between.
     last_alarms: [u64; 2],
-    /// Inside an alarm madsim's timers are locked, and no other can be asked for.
+    /// Whether an alarm is firing. madsim's timers are then locked, so no alarm can be
+    /// registered.
     is_ringing: bool,
 }
 
 impl EventQueue {
-    /// Entries of withdrawn timers that are put up with before the heap is rebuilt.
+    /// The number of stale entries of cancelled timers tolerated before the heap is
+    /// rebuilt.
     const WITHDRAWN_MIN: usize = 256;
 
-    /// What is due within this time is due soon, in nanoseconds. It covers messages and
-    /// the periods of busy nodes: whenever nothing has an alarm, the pump must be
-    /// scheduled to ask for one. An alarm for a timer that is then withdrawn rings for
-    /// nothing; most timers that are withdrawn are limits on waits, and longer.
+    /// The horizon within which an entry is due soon, in nanoseconds. It covers message
+    /// delays and the periods of busy nodes, because whenever no alarm is pending the pump
+    /// must be scheduled to register one. The alarm of a cancelled timer fires needlessly,
+    /// but most cancelled timers are timeouts, which are longer than this.
     const SOON: u64 = 32_000_000;
 
-    /// Timers fire at multiples of this, never early, in nanoseconds. Timers that are
-    /// set for almost the same instant so fire together, and the scheduler decides
-    /// which task goes first.
+    /// The timer resolution, in nanoseconds. Deadlines are rounded up to a multiple of it,
+    /// so that nearly simultaneous timers fire together and the scheduler chooses the order
+    /// of their tasks.
     const TICK: u64 = 1_000;
 
     pub(crate) fn new(time: &TimeHandle) -> Self {
@@ -160,24 +162,24 @@ impl EventQueue {
         }
     }
 
-    /// Says what madsim's timers call.
+    /// Sets the waker that madsim's timers call.
     pub(crate) fn set_alarm(&mut self, alarm: Waker) {
         self.alarm = alarm;
     }
 
-    /// Says whom to wake when something is due that an alarm may not do.
+    /// Sets the waker of the pump, which handles entries that an alarm callback cannot.
     pub(crate) fn set_pump(&mut self, waker: &Waker) {
         if !self.pump.will_wake(waker) {
             self.pump = waker.clone();
         }
     }
 
-    /// Wakes the pump at once.
+    /// Wakes the pump immediately.
     pub(crate) fn wake_pump(&self) {
         self.pump.wake_by_ref();
     }
 
-    /// Adds an entry; answers its sequence number. `u64::MAX` is never.
+    /// Adds an entry and returns its sequence number. A `due` of `u64::MAX` means never.
     pub(crate) fn push(&mut self, now: u64, due: u64, what: Due) -> u64 {
         self.sequence += 1;
         let sequence = self.sequence;
@@ -192,8 +194,7 @@ impl EventQueue {
         sequence
     }
 
-    /// Takes the next entry that is due, if there is one. It may be of a withdrawn
-    /// timer.
+    /// Removes and returns the next due entry, if any. It may belong to a cancelled timer.
     pub(crate) fn pop_due(&mut self, now: u64) -> Option<Entry> {
         if self.heap.peek()?.due > now {
             return None;
@@ -201,24 +202,26 @@ impl EventQueue {
         self.heap.pop()
     }
 
-    /// What comes first and is due, without taking it. It may be a withdrawn timer.
+    /// Returns the action of the next due entry without removing it. It may belong to a
+    /// cancelled timer.
     pub(crate) fn peek_due(&self, now: u64) -> Option<Due> {
         let entry = self.heap.peek()?;
         (entry.due <= now).then_some(entry.what)
     }
 
-    /// Whether an alarm is ringing: until it has, what is due later gets no alarm.
+    /// Sets whether an alarm is firing. While it is, no alarms are registered for later
+    /// entries.
     pub(crate) const fn set_ringing(&mut self, is_ringing: bool) {
         self.is_ringing = is_ringing;
     }
 
-    /// An alarm rings; answers when it was to ring. madsim's alarms ring in order and
-    /// once each.
+    /// Records that an alarm fired and returns its deadline. madsim fires each alarm once,
+    /// in order.
     pub(crate) fn rung(&mut self) -> u64 {
         self.alarms.pop().map_or(0, |Reverse(alarm)| alarm)
     }
 
-    /// Whether what is due next has an alarm; if not, [`rearm`](Self::rearm) must be
+    /// Returns whether the next entry has an alarm. If not, [`rearm`](Self::rearm) must be
     /// called.
     pub(crate) fn is_armed(&self) -> bool {
         match (self.heap.peek(), self.alarms.peek()) {
@@ -228,7 +231,7 @@ impl EventQueue {
         }
     }
 
-    /// Asks for an alarm for what is due next, unless there is one.
+    /// Registers an alarm for the next entry unless it has one.
     pub(crate) fn rearm(&mut self, now: u64) {
         if !self.is_armed()
             && let Some(entry) = self.heap.peek()
@@ -271,7 +274,7 @@ impl EventQueue {
         TimerId { slot, sequence }
     }
 
-    /// Whether the timer still waits; if so, it wakes `waker` from here on.
+    /// Returns whether the timer is still pending, and if so updates its waker.
     pub(crate) fn keep_timer(&mut self, id: TimerId, waker: &Waker) -> bool {
         match self.timers.get_mut(id.slot) {
             Some(timer) if timer.sequence == id.sequence => {
@@ -284,7 +287,7 @@ impl EventQueue {
         }
     }
 
-    /// Takes a timer back. Answers its waker, to be dropped without a lock.
+    /// Cancels a timer. Returns its waker, which must be dropped outside the lock.
     pub(crate) fn withdraw_timer(&mut self, id: TimerId) -> Option<Waker> {
         let timer = self.timers.get(id.slot)?;
         if timer.sequence != id.sequence {
@@ -293,8 +296,8 @@ impl EventQueue {
         self.withdraw(id.slot)
     }
 
-    /// The timer in this slot is over: whom to wake, and whose it was. `None` if the
-    /// entry is of a withdrawn timer.
+    /// Fires the timer in this slot and returns its node and waker, or `None` if the entry
+    /// belongs to a cancelled timer.
     pub(crate) fn fire(&mut self, slot: u32, entry: &Entry) -> Option<(Option<NodeId>, Waker)> {
         let is_live = |timer: &mut Timer| timer.is_of(entry);
         let Some(timer) = self.timers.remove_if(slot, is_live) else {
@@ -304,8 +307,8 @@ impl EventQueue {
         Some((timer.node, timer.waker))
     }
 
-    /// Forgets all that is due and rings no more. Answers the wakers of all timers, to
-    /// be dropped without a lock.
+    /// Clears the queue and disables alarms. Returns the wakers of all timers, which must
+    /// be dropped outside the lock.
     pub(crate) fn end(&mut self) -> Vec<Waker> {
         self.alarm = Waker::noop().clone();
         let slots: Vec<u32> = self.timers.iter().map(|(slot, _)| slot).collect();
@@ -315,7 +318,7 @@ impl EventQueue {
         wakers
     }
 
-    /// Takes all timers of a node back.
+    /// Cancels all timers of a node.
     pub(crate) fn withdraw_node(&mut self, node: NodeId) -> Vec<Waker> {
         let slots: Vec<u32> = self.slots_of(node).collect();
         slots
@@ -324,8 +327,8 @@ impl EventQueue {
             .collect()
     }
 
-    /// The clock of a node runs differently from now on: its timers are due at other
-    /// times. Answers how many moved.
+    /// Recomputes the due times of a node's timers after its clock rate has changed.
+    /// Returns the number of timers that moved.
     pub(crate) fn reschedule(&mut self, now: u64, node: NodeId, clock: &NodeClock) -> usize {
         let slots: Vec<u32> = self.slots_of(node).collect();
         let mut moved = 0;
@@ -402,7 +405,7 @@ impl EventQueue {
             return;
         }
         let is_soon = due - now < Self::SOON;
-        // An alarm for a time that is still to come has not rung.
+        // An alarm with a future deadline cannot have fired yet.
         let [last, before] = self.last_alarms;
         if due == last || due == before {
             self.last_alarms = [due, if due == last { before } else { last }];
@@ -412,8 +415,8 @@ impl EventQueue {
         if next.is_some_and(|alarm| alarm == due || alarm < due && !is_soon) {
             return;
         }
-        // `reset` takes any deadline; the constructor of `Sleep` would wait at least a
-        // millisecond. Polling it registers a timer that calls the waker.
+        // `reset` accepts any deadline, whereas the constructor of `Sleep` waits at least a
+        // millisecond. Polling registers a timer that calls the waker.
         let deadline = self.zero + Duration::from_nanos(due);
         self.sleep.as_mut().reset(deadline);
         let context = &mut Context::from_waker(&self.alarm);
@@ -426,7 +429,7 @@ impl EventQueue {
     }
 }
 
-/// The first tick at or after a time.
+/// Rounds a time up to the next tick.
 fn next_tick(due: u64) -> u64 {
     due.checked_next_multiple_of(EventQueue::TICK)
         .unwrap_or(u64::MAX)

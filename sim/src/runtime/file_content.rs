@@ -1,12 +1,12 @@
-//! What one file holds, and what of it a crash would leave.
+//! The current and durable contents of one file.
 
 use crate::keyed::Key;
 
-/// Something done to a file that is not durable yet.
+/// A change to a file that is not yet durable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Change {
     Append(Vec<u8>),
-    /// Over what is there, or behind its end.
+    /// A write at an offset, which may be past the end of the file.
     Write {
         at: usize,
         data: Vec<u8>,
@@ -16,34 +16,34 @@ enum Change {
     Remove,
 }
 
-/// How durable a change is.
+/// The durability state of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Hope {
     /// The next sync makes it durable.
     Unsynced,
-    /// A sync that covered it failed: no later one makes it durable.
+    /// A sync that covered it failed, so no later sync makes it durable.
     Lost,
 }
 
-/// Up to which change of a file a sync reaches.
+/// The position in a file's changes up to which a sync applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SyncPoint(u64);
 
-/// The bytes of one file. Without any the file does not exist.
+/// The contents of one file. `None` contents mean that the file does not exist.
 #[derive(Debug, Default)]
 pub(super) struct FileContent {
-    /// What operations see.
+    /// The contents visible to operations.
     content: Option<Vec<u8>>,
-    /// What a crash leaves.
+    /// The contents that survive a crash.
     durable: Option<Vec<u8>>,
-    /// What happened since, in order.
+    /// The changes since `durable`, in order.
     changes: Vec<(Change, Hope)>,
-    /// How many changes have become durable so far.
+    /// The number of changes that are no longer pending.
     settled: u64,
 }
 
 impl FileContent {
-    /// A file that is there and empty, also after a crash.
+    /// Creates an empty file that survives a crash.
     pub(super) const fn empty() -> Self {
         Self {
             content: Some(Vec::new()),
@@ -88,13 +88,13 @@ impl FileContent {
         }
     }
 
-    /// A sync begins: it will cover what was done so far.
+    /// Starts a sync that covers all changes so far.
     pub(super) const fn begin_sync(&self) -> SyncPoint {
         SyncPoint(self.settled + self.changes.len() as u64)
     }
 
-    /// A sync succeeds: what it covers is durable, but for what an earlier sync
-    /// failed to make so. Answers how many bytes were made durable.
+    /// Completes a sync, making the changes that it covers durable, except those of an
+    /// earlier failed sync. Returns the number of bytes made durable.
     pub(super) fn finish_sync(&mut self, point: SyncPoint) -> u64 {
         let count = self.covered(point);
         self.settled += count as u64;
@@ -112,8 +112,8 @@ impl FileContent {
         len
     }
 
-    /// A sync fails: what it covers is lost at the next crash, unless it is written
-    /// again.
+    /// Fails a sync. The changes that it covers are lost in the next crash unless
+    /// rewritten.
     pub(super) fn fail_sync(&mut self, point: SyncPoint) {
         let count = self.covered(point);
         for (_, hope) in self.changes.iter_mut().take(count) {
@@ -121,9 +121,9 @@ impl FileContent {
         }
     }
 
-    /// The node crashes: what is not durable is lost, but for the part that the key lets
-    /// survive. Answers how many bytes are gone, and whether a part survived, if anything
-    /// was at stake.
+    /// Discards unsynced changes, as in a crash, except for a part chosen by the `torn`
+    /// key. Returns the number of bytes lost and whether a part survived, or `None` if
+    /// everything was durable.
     pub(super) fn crash(&mut self, torn: Option<Key>) -> Option<(u64, bool)> {
         if self.changes.is_empty() && self.content == self.durable {
             return None;
@@ -137,7 +137,7 @@ impl FileContent {
         Some((lost_bytes(&before, after), survivors > 0))
     }
 
-    /// The file is gone, synced or not. Answers whether it was there.
+    /// Deletes the file, synced or not. Returns whether it existed.
     pub(super) fn wipe(&mut self) -> bool {
         self.settled += self.changes.len() as u64;
         self.changes.clear();
@@ -154,8 +154,8 @@ impl FileContent {
         count.min(self.changes.len())
     }
 
-    /// Lets a decided prefix of the changes survive. Answers how many did, in part or
-    /// entirely.
+    /// Makes a pseudorandom prefix of the changes durable. Returns the number of changes
+    /// that survived in whole or in part.
     fn tear(&mut self, key: Key) -> usize {
         let mut survivors = 0;
         let whole = key.below(self.changes.len() as u64 + 1) as usize;
@@ -167,7 +167,7 @@ impl FileContent {
             settle(&mut self.durable, change.clone(), *hope);
             survivors += 1;
         }
-        // Other changes happen or do not; only what adds bytes can be torn.
+        // Only appends and writes can be torn; other changes are atomic.
         let (torn, at) = match changes.next() {
             Some((Change::Append(data), _)) => (data, None),
             Some((Change::Write { at, data }, _)) => (data, Some(*at)),
@@ -187,7 +187,8 @@ impl FileContent {
     }
 }
 
-/// How many bytes of `before` are gone: all from the first one that is not as it was.
+/// Returns the number of bytes of `before` that were lost, counted from the first
+/// difference.
 pub(super) fn lost_bytes(before: &[u8], after: &[u8]) -> u64 {
     let kept = before.iter().zip(after).take_while(|(b, a)| b == a);
     (before.len() - kept.count()) as u64
@@ -205,7 +206,7 @@ fn write(content: &mut Vec<u8>, at: usize, data: &[u8]) {
 fn settle(durable: &mut Option<Vec<u8>>, change: Change, hope: Hope) {
     match (change, hope) {
         (Change::Append(data), Hope::Unsynced) => durable.get_or_insert_default().extend(data),
-        // The length of the file was written, its bytes were not.
+        // The file length reached the disk, but the data did not.
         (Change::Append(data), Hope::Lost) => {
             let content = durable.get_or_insert_default();
             content.resize(content.len() + data.len(), 0);

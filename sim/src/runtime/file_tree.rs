@@ -1,4 +1,4 @@
-//! Files and folders by their paths, and which names a crash would leave.
+//! A path-based file system that tracks which directory entries are durable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -16,7 +16,7 @@ use crate::keyed::Key;
 
 type Names = BTreeMap<PathBuf, Entry>;
 
-/// What a name stands for. An open file keeps its content, whatever becomes of its name.
+/// A file or directory. An open file keeps its contents even if it is renamed or removed.
 #[derive(Debug, Clone)]
 pub(super) enum Entry {
     Folder,
@@ -31,7 +31,7 @@ impl Entry {
         }
     }
 
-    /// The content of a file.
+    /// Locks and returns the contents of a file.
     pub(super) fn content(&self) -> Result<MutexGuard<'_, FileContent>, Errno> {
         match self {
             Self::Folder => Err(Errno::EISDIR),
@@ -43,14 +43,14 @@ impl Entry {
         matches!(self, Self::Folder)
     }
 
-    /// How many bytes it has.
+    /// Returns the size in bytes.
     pub(super) fn len(&self) -> u64 {
         let content = self.content();
         content.map_or(0, |content| content.read().map_or(0, <[u8]>::len) as u64)
     }
 }
 
-/// Something done to names that is not durable yet.
+/// A change to directory entries that is not yet durable.
 #[derive(Debug)]
 enum Change {
     Add(PathBuf, Entry),
@@ -62,26 +62,27 @@ enum Change {
     },
 }
 
-/// What a sync reaches: names up to a change, and bytes.
+/// The extent of a sync: a position in the directory changes and one in the file's changes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TreePoint {
     names: u64,
     content: Option<SyncPoint>,
 }
 
-/// The files of one node as programs see them. The first folder, `/`, is always there.
+/// The file system of one node, as seen by programs. The root directory `/` always exists.
 ///
-/// A sync of a file makes its bytes and its name durable, and one of a folder the names in it.
-/// Names become durable in the order in which they were changed, as with a journal.
+/// Syncing a file makes its contents and its name durable; syncing a directory makes its
+/// entries durable. Entries become durable in the order in which they were changed, as in a
+/// journaling file system.
 #[derive(Debug)]
 pub(crate) struct FileTree {
-    /// What operations see.
+    /// The entries visible to operations.
     names: Names,
-    /// What a crash leaves.
+    /// The entries that survive a crash.
     durable: Names,
-    /// What happened since, in order.
+    /// The changes since `durable`, in order.
     changes: Vec<Change>,
-    /// How many changes have become durable so far.
+    /// The number of changes that are no longer pending.
     settled: u64,
 }
 
@@ -138,7 +139,7 @@ impl FileTree {
         }
     }
 
-    /// Creates a folder and those above it. One that is there is a success.
+    /// Creates a directory and its missing parents. Succeeds if it already exists.
     pub(super) fn create_folders(&mut self, path: &Path) -> Result<(), Errno> {
         let mut missing = Vec::new();
         for folder in path.ancestors() {
@@ -164,7 +165,7 @@ impl FileTree {
         Ok(())
     }
 
-    /// Removes a folder, with all that is in it or only if it is empty.
+    /// Removes a directory. It must be empty unless `all` is set.
     pub(super) fn remove_folder(&mut self, path: &Path, all: bool) -> Result<(), Errno> {
         if !self.find(path)?.is_folder() {
             return Err(Errno::ENOTDIR);
@@ -209,7 +210,7 @@ impl FileTree {
         Ok(())
     }
 
-    /// The names in a folder, ascending.
+    /// Returns the entries of a directory in ascending order.
     pub(super) fn list(&self, path: &Path) -> Result<Vec<(OsString, Entry)>, Errno> {
         if !self.find(path)?.is_folder() {
             return Err(Errno::ENOTDIR);
@@ -222,7 +223,7 @@ impl FileTree {
         Ok(named.collect())
     }
 
-    /// A sync begins: it will cover what was done so far.
+    /// Starts a sync that covers the changes so far.
     pub(super) fn begin_sync(&self, path: &Path, entry: &Entry) -> TreePoint {
         let is_in = |changed: &Path| entry.is_folder() && changed.parent() == Some(path);
         let concerned = |change: &Change| match change {
@@ -237,7 +238,7 @@ impl FileTree {
         }
     }
 
-    /// A sync succeeds. Answers how many bytes were made durable.
+    /// Completes a sync and returns the number of bytes made durable.
     pub(super) fn finish_sync(&mut self, entry: &Entry, point: TreePoint) -> u64 {
         let count = point.names.saturating_sub(self.settled) as usize;
         let count = count.min(self.changes.len());
@@ -251,14 +252,14 @@ impl FileTree {
         }
     }
 
-    /// A sync fails: what it covers is lost at the next crash, unless it is written again.
+    /// Fails a sync. The data that it covers is lost in the next crash unless rewritten.
     pub(super) fn fail_sync(entry: &Entry, point: TreePoint) {
         if let (Ok(mut content), Some(point)) = (entry.content(), point.content) {
             content.fail_sync(point);
         }
     }
 
-    /// The node crashes; see [`Disk::crash`](super::disk::Disk::crash).
+    /// Applies a crash; see [`Disk::crash`](super::disk::Disk::crash).
     pub(super) fn crash(&mut self, torn: Option<Key>) -> Vec<Loss> {
         let before = self.bytes();
         let changes = std::mem::take(&mut self.changes);
@@ -290,7 +291,7 @@ impl FileTree {
         losses
     }
 
-    /// All files are gone, synced or not. Answers whether there was any.
+    /// Deletes all files, synced or not. Returns whether there were any.
     pub(super) fn wipe(&mut self) -> bool {
         let any = !self.names.is_empty() || !self.durable.is_empty();
         self.settled += self.changes.len() as u64;
@@ -336,7 +337,7 @@ impl FileTree {
     }
 }
 
-/// The path from the first folder on, without `.` and `..`. Relative paths begin there, too.
+/// Returns the absolute path with `.` and `..` resolved. Relative paths start at the root.
 pub(super) fn absolute(path: &Path) -> PathBuf {
     let mut whole = PathBuf::from("/");
     for part in path.components() {
@@ -355,7 +356,7 @@ fn is_root(path: &Path) -> bool {
     path.parent().is_none()
 }
 
-/// The paths below a folder, ascending.
+/// Returns the paths below a directory in ascending order.
 fn below<'a>(names: &'a Names, folder: &'a Path) -> impl Iterator<Item = &'a PathBuf> {
     let behind = (Bound::Excluded(folder), Bound::Unbounded);
     let paths = names.range::<Path, _>(behind).map(|(path, _)| path);
@@ -386,7 +387,8 @@ fn apply(names: &mut Names, change: Change) {
     }
 }
 
-/// A path as the trace names files: with nothing but letters, digits, `.`, `_`, `-` and `/`.
+/// Converts a path to a file name for the trace, which allows only letters, digits, `.`,
+/// `_`, `-` and `/`.
 fn traced(path: &Path) -> FileName {
     let plain = |c: char| {
         if c.is_ascii_alphanumeric() || "._-/".contains(c) {

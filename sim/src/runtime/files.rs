@@ -1,4 +1,4 @@
-//! The files of a simulated node by their paths, as an operating system offers them.
+//! An operating-system-style file API for simulated nodes.
 
 use std::ffi::OsString;
 use std::io;
@@ -11,36 +11,36 @@ use super::file_tree::{Entry, FileTree, absolute};
 use super::node_instance::SimRuntime;
 use super::storage::{OPERATION_TIME, SYNC_TIME};
 
-/// The files of one simulated node by their paths, for programs that know no
+/// Path-based access to the files of one simulated node, for programs that do not use
 /// [`Storage`](steadfast::runtime::Storage).
 ///
-/// The disk begins empty, and relative paths begin at `/`. What was not synced is lost in a
-/// crash, and a rename, a removal or a new name is undone. A sync of a file makes its name
-/// durable as well; one of a folder the names in it. The faults of disks apply. Errors are
-/// those of Linux.
+/// The disk is initially empty, and relative paths start at `/`. A crash discards unsynced
+/// data and undoes unsynced renames, removals and creations. Syncing a file also makes its
+/// name durable; syncing a directory makes its entries durable. Disk faults apply, and
+/// error codes match those of Linux.
 #[derive(Debug, Clone)]
 pub struct SimFiles(SimRuntime);
 
-/// How a file is opened; the names are those of [`std::fs::OpenOptions`].
+/// Options for opening a file, named as in [`std::fs::OpenOptions`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct OpenFlags {
-    /// To read it.
+    /// Opens the file for reading.
     pub read: bool,
-    /// To write it.
+    /// Opens the file for writing.
     pub write: bool,
-    /// To write at its end.
+    /// Makes all writes go to the end of the file.
     pub append: bool,
-    /// To begin with nothing in it.
+    /// Truncates the file to length 0.
     pub truncate: bool,
-    /// To create it if it is missing.
+    /// Creates the file if it does not exist.
     pub create: bool,
-    /// To create it, and fail if it is there.
+    /// Creates the file and fails if it already exists.
     pub create_new: bool,
 }
 
 impl OpenFlags {
-    /// The same combinations are refused as by the standard library.
+    /// Rejects the same combinations as the standard library.
     pub(super) const fn check(self) -> Result<(), Errno> {
         let writes = self.write || self.append;
         let creates = self.truncate || self.create || self.create_new;
@@ -50,13 +50,13 @@ impl OpenFlags {
     }
 }
 
-/// What is known of a file without opening it.
+/// The metadata of a file or directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FileStatus {
-    /// Whether it is a folder.
+    /// Whether it is a directory.
     pub is_folder: bool,
-    /// How many bytes it has.
+    /// The size in bytes.
     pub len: u64,
 }
 
@@ -69,7 +69,7 @@ impl From<&Entry> for FileStatus {
     }
 }
 
-/// An open file, or an open folder, which can only be synced.
+/// An open file or directory. A directory can only be synced.
 #[derive(Debug, Clone)]
 pub struct SimFile {
     files: SimFiles,
@@ -87,7 +87,7 @@ impl SimFiles {
     ///
     /// # Errors
     ///
-    /// As on Linux.
+    /// Returns the same errors as `open(2)` on Linux.
     pub async fn open(&self, path: &Path, flags: OpenFlags) -> io::Result<SimFile> {
         let path = absolute(path);
         let changes = flags.create || flags.create_new || flags.truncate;
@@ -106,23 +106,23 @@ impl SimFiles {
         })
     }
 
-    /// What is known of a file or folder.
+    /// Returns the metadata of a file or directory.
     ///
     /// # Errors
     ///
-    /// As on Linux.
+    /// Returns the same errors as `stat(2)` on Linux.
     pub async fn status(&self, path: &Path) -> io::Result<FileStatus> {
         let path = absolute(path);
         let find = |tree: &mut FileTree| Ok((0, FileStatus::from(&tree.find(&path)?)));
         self.perform(StorageOperation::Read, &path, find).await
     }
 
-    /// Creates a folder; with `all` also those above it, and then one that is there is a
-    /// success.
+    /// Creates a directory. If `all` is set, also creates missing parents and succeeds if
+    /// the directory already exists.
     ///
     /// # Errors
     ///
-    /// As on Linux.
+    /// Returns the same errors as `mkdir(2)` on Linux.
     pub async fn create_folder(&self, path: &Path, all: bool) -> io::Result<()> {
         let path = absolute(path);
         let create = |tree: &mut FileTree| {
@@ -140,40 +140,40 @@ impl SimFiles {
     ///
     /// # Errors
     ///
-    /// As on Linux.
+    /// Returns the same errors as `unlink(2)` on Linux.
     pub async fn remove_file(&self, path: &Path) -> io::Result<()> {
         let path = absolute(path);
         let remove = |tree: &mut FileTree| tree.remove_file(&path).map(|()| (0, ()));
         self.perform(StorageOperation::Remove, &path, remove).await
     }
 
-    /// Removes a folder; with `all` also what is in it.
+    /// Removes a directory, including its contents if `all` is set.
     ///
     /// # Errors
     ///
-    /// As on Linux.
+    /// Returns the same errors as `rmdir(2)` on Linux.
     pub async fn remove_folder(&self, path: &Path, all: bool) -> io::Result<()> {
         let path = absolute(path);
         let remove = |tree: &mut FileTree| tree.remove_folder(&path, all).map(|()| (0, ()));
         self.perform(StorageOperation::Remove, &path, remove).await
     }
 
-    /// Gives a file or folder another path, at which it replaces a file.
+    /// Renames a file or directory, replacing any file at `to`.
     ///
     /// # Errors
     ///
-    /// As on Linux.
+    /// Returns the same errors as `rename(2)` on Linux.
     pub async fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let (from, to) = (absolute(from), absolute(to));
         let rename = |tree: &mut FileTree| tree.rename(&from, &to).map(|()| (0, ()));
         self.perform(StorageOperation::Replace, &to, rename).await
     }
 
-    /// The names in a folder, ascending.
+    /// Returns the entries of a directory in ascending order.
     ///
     /// # Errors
     ///
-    /// As on Linux.
+    /// Returns the same errors as `opendir(3)` on Linux.
     pub async fn list(&self, path: &Path) -> io::Result<Vec<(OsString, FileStatus)>> {
         let path = absolute(path);
         let list = |tree: &mut FileTree| {
@@ -186,7 +186,8 @@ impl SimFiles {
         self.perform(StorageOperation::List, &path, list).await
     }
 
-    /// Does one operation, which takes effect at once, and waits as long as the disk takes.
+    /// Performs an operation, which takes effect immediately, and then waits for the disk's
+    /// latency.
     async fn perform<T>(
         &self,
         what: StorageOperation,
@@ -201,17 +202,17 @@ impl SimFiles {
 }
 
 impl SimFile {
-    /// What is known of it.
+    /// Returns the file's metadata.
     #[must_use]
     pub fn status(&self) -> FileStatus {
         FileStatus::from(&self.entry)
     }
 
-    /// Up to `len` bytes from a place on; none at the end.
+    /// Reads up to `len` bytes at offset `at`. Returns no bytes at the end of the file.
     ///
     /// # Errors
     ///
-    /// As on Linux.
+    /// Returns the same errors as `pread(2)` on Linux.
     pub async fn read_at(&self, at: u64, len: usize) -> io::Result<Vec<u8>> {
         let read = |_: &mut FileTree| {
             let content = self.entry.content()?;
@@ -227,12 +228,12 @@ impl SimFile {
         self.files.perform(what, &self.path, read).await
     }
 
-    /// Writes at a place, or at the end if it was opened to append. Answers where the next
-    /// write goes on.
+    /// Writes at offset `at`, or at the end if the file was opened for appending. Returns
+    /// the offset after the written data.
     ///
     /// # Errors
     ///
-    /// As on Linux.
+    /// Returns the same errors as `pwrite(2)` on Linux.
     pub async fn write_at(&self, at: u64, data: &[u8]) -> io::Result<u64> {
         let write = |_: &mut FileTree| {
             let mut content = self.entry.content()?;
@@ -256,11 +257,11 @@ impl SimFile {
         self.files.perform(what, &self.path, write).await
     }
 
-    /// Cuts it, or fills it up with zeros.
+    /// Truncates the file or extends it with zeros.
     ///
     /// # Errors
     ///
-    /// As on Linux.
+    /// Returns the same errors as `ftruncate(2)` on Linux.
     pub async fn set_len(&self, len: u64) -> io::Result<()> {
         let resize = |_: &mut FileTree| {
             let mut content = self.entry.content()?;
@@ -278,12 +279,12 @@ impl SimFile {
         self.files.perform(what, &self.path, resize).await
     }
 
-    /// Makes it durable, with its name; a folder with the names in it.
+    /// Makes the file and its name durable. For a directory, makes its entries durable.
     ///
     /// # Errors
     ///
-    /// An error of the disk. What was written before it is lost in the next crash even if a
-    /// later sync succeeds: write it again.
+    /// Returns an error if the disk fails. Data written before the failed sync is lost in
+    /// the next crash even if a later sync succeeds, and must be rewritten.
     pub async fn sync(&self) -> io::Result<()> {
         let runtime = &self.files.0;
         let text = self.path.to_string_lossy();
@@ -292,7 +293,7 @@ impl SimFile {
             let tree = &state.node(runtime.0.node).disk.tree;
             tree.begin_sync(&self.path, &self.entry)
         };
-        // What is durable is decided at the end, as for other files.
+        // The sync takes effect when it completes, as in `Storage::sync`.
         runtime.disk_takes(SYNC_TIME, &text, None).await;
         let finish = |tree: &mut FileTree| Ok((tree.finish_sync(&self.entry, point), ()));
         let finished = runtime.on_tree(StorageOperation::Sync, &text, finish);
@@ -303,5 +304,5 @@ impl SimFile {
     }
 }
 
-/// The longest file: the disk of a simulated node lies in memory.
+/// The maximum file size. Simulated disks are held in memory.
 const FILE_MAX: usize = 1 << 30;

@@ -1,4 +1,4 @@
-//! What happened so far, what the checkers say to it, and whether the run is over.
+//! The events of a run, the checkers' findings, and the outcome.
 
 use steadfast::runtime::NodeId;
 
@@ -7,20 +7,19 @@ use crate::outcome::{Outcome, Violation};
 use crate::run::{Caught, catch};
 use crate::trace::{Capture, NetEvent, Recorder, RunEvent, TraceEvent};
 
-/// Records events, shows each to the checkers, and holds how the run ended.
+/// Records events, passes each to the checkers, and holds the outcome of the run.
 ///
-/// Once the run is over nothing is recorded any more, so that a failure is the last
-/// thing that a trace shows.
+/// Recording stops when the run ends, so a failure is the last thing in its trace.
 pub(crate) struct Journal {
     recorder: Recorder,
     checkers: Vec<Box<dyn Checker>>,
-    /// Whether any checker wants to see messages and files.
+    /// Whether any checker reads network and disk events.
     traffic_is_read: bool,
-    /// Whether nobody will see the record of a message.
+    /// Whether message records are neither captured nor read by a checker.
     messages_are_unseen: bool,
     findings: Findings,
     ending: Option<Outcome>,
-    /// The bound on records was hit; the listing of live tasks is still to be made.
+    /// Whether the record limit was reached. The live tasks have yet to be listed.
     full: bool,
     closed: bool,
 }
@@ -41,7 +40,7 @@ impl Journal {
         }
     }
 
-    /// Takes one event. Answers whether it ended the run.
+    /// Records an event and returns whether it ended the run.
     pub(crate) fn record(&mut self, time: u64, node: Option<NodeId>, event: TraceEvent) -> bool {
         if self.closed {
             return false;
@@ -49,7 +48,7 @@ impl Journal {
         let traffic = matches!(event, TraceEvent::Net(_) | TraceEvent::Disk(_));
         let record = self.recorder.record(time, node, event);
         if !traffic || self.traffic_is_read {
-            // A checker's panic must not look like one of the code that it watches.
+            // A checker's panic must not be attributed to the code under test.
             let checked = catch(|| {
                 for checker in &mut self.checkers {
                     self.findings.about(checker.name(), Some(record));
@@ -63,7 +62,7 @@ impl Journal {
         self.close_if_full()
     }
 
-    /// Takes one event about a message; otherwise as [`record`](Self::record).
+    /// Records a network event, like [`record`](Self::record).
     #[inline]
     pub(crate) fn record_message(&mut self, time: u64, node: NodeId, event: NetEvent) -> bool {
         if !self.messages_are_unseen {
@@ -76,7 +75,7 @@ impl Journal {
         self.close_if_full()
     }
 
-    /// Ends the run. Only the first ending counts.
+    /// Ends the run. Only the first outcome is kept.
     pub(crate) fn end(&mut self, outcome: Outcome) {
         self.closed = true;
         if self.ending.is_none() {
@@ -95,8 +94,8 @@ impl Journal {
         }));
     }
 
-    /// Takes the last record. If the run came to its end in good order, the checkers
-    /// speak about the whole of it.
+    /// Records the final event and, if the run finished normally, runs the checkers' final
+    /// checks.
     pub(crate) fn conclude(&mut self, time: u64) {
         let finished = TraceEvent::Run(RunEvent::Finished);
         if self.closed {
@@ -116,7 +115,7 @@ impl Journal {
         self.end_on_findings(checked);
     }
 
-    /// Takes nothing from here on.
+    /// Stops recording.
     pub(crate) const fn close(&mut self) {
         self.closed = true;
     }
@@ -129,7 +128,7 @@ impl Journal {
         self.full
     }
 
-    /// The records, what the checkers found, and how the run ended unless it passed.
+    /// Returns the recorder, the violations, and the outcome unless the run passed.
     pub(crate) fn into_parts(self) -> (Recorder, Vec<Violation>, Option<Outcome>) {
         let violations = self.findings.violations().to_vec();
         (self.recorder, violations, self.ending)
@@ -143,7 +142,7 @@ impl Journal {
         self.closed
     }
 
-    /// Ends the run if a checker panicked or found something.
+    /// Ends the run if a checker panicked or reported a violation.
     fn end_on_findings(&mut self, checked: Result<(), Caught>) -> bool {
         let ending = match checked {
             Err(caught) => Some(caught.into()),

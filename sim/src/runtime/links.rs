@@ -1,4 +1,4 @@
-//! The links between nodes and what is under way on them.
+//! The links between nodes and the messages in flight on them.
 
 use std::time::Duration;
 
@@ -11,15 +11,15 @@ use crate::plan::Plan;
 use crate::sockets::SocketPacket;
 use crate::trace::MessageId;
 
-/// One direction between two nodes.
+/// A directed link between two nodes.
 #[derive(Debug, Clone)]
 struct Link {
-    /// Messages handed over so far, refused ones included.
+    /// The number of messages submitted so far, including rejected ones.
     ordinal: u64,
     in_flight: u32,
-    /// Decides healthy delays, up to the ordinal.
+    /// The key for fault-free delays, to be combined with the ordinal.
     delay: Key,
-    /// What is wrong, as of this generation of the injector.
+    /// The active faults, as of `generation` of the injector.
     faults: Vec<LinkFault>,
     generation: u64,
 }
@@ -34,33 +34,33 @@ impl Link {
     }
 }
 
-/// A message that is handed over, and the link that it is handed to.
+/// A submitted message and the state of its link.
 pub(crate) struct Passage<'a> {
     pub(crate) id: MessageId,
-    /// The link can carry no more.
+    /// Whether the link is at capacity.
     pub(crate) is_full: bool,
-    /// How long the message takes when nothing is wrong, in nanoseconds.
+    /// The fault-free delay of the message, in nanoseconds.
     pub(crate) delay: u64,
-    /// What is wrong on the link.
+    /// The active faults on the link.
     pub(crate) faults: &'a [LinkFault],
 }
 
-/// What travels on links.
+/// The unit of transmission on a link.
 #[derive(Debug, Clone)]
 pub(crate) enum Packet {
     /// A message of the Steadfast runtime.
     Message { port: Port, payload: Vec<u8> },
-    /// What a socket sends.
+    /// A packet from a socket.
     Socket(Box<SocketPacket>),
 }
 
-/// A message under way.
+/// A message in flight.
 #[derive(Debug)]
 pub(crate) struct InFlight {
     pub(crate) id: MessageId,
     pub(crate) packet: Packet,
     pub(crate) copy: u8,
-    /// Which of the event queue's entries is its arrival.
+    /// The sequence number of its arrival entry in the event queue.
     pub(crate) sequence: u64,
     /// The episode that holds it back.
     pub(crate) held: Option<u32>,
@@ -78,30 +78,30 @@ impl InFlight {
     }
 }
 
-/// All links. Rows are made when a node first sends.
+/// All links. A node's row is allocated when it first sends.
 pub(crate) struct Links {
     rows: Vec<Vec<Link>>,
     under_way: Slab<InFlight>,
     delay_key: Key,
     delay_min: u64,
-    /// The number of different healthy delays.
+    /// The number of distinct fault-free delays.
     delay_span: u64,
-    /// Messages that arrived.
+    /// The number of messages delivered.
     pub(crate) delivered: u64,
 }
 
 impl Links {
-    /// How many messages one direction carries at a time.
+    /// The maximum number of messages in flight on one directed link.
     pub(crate) const IN_FLIGHT_MAX: u32 = 4_096;
 
-    /// The longest payload, in bytes.
+    /// The maximum payload size, in bytes.
     pub(crate) const PAYLOAD_LEN_MAX: usize = 1 << 22;
 
     pub(crate) fn new(plan: &Plan) -> Self {
         let nanoseconds = |duration: Duration| u64::try_from(duration.as_nanos()).unwrap_or(0);
         let (min, max) = (plan.topology.delay_min, plan.topology.delay_max);
         Self {
-            // The last row is of the workload's host.
+            // The last row belongs to the workload's host.
             rows: vec![Vec::new(); plan.topology.nodes as usize + 1],
             under_way: Slab::new(),
             delay_key: Key::new(plan.seed, "delay"),
@@ -111,7 +111,7 @@ impl Links {
         }
     }
 
-    /// Decides delays by another seed from here on.
+    /// Switches to another seed for subsequent delays.
     pub(crate) fn reseed(&mut self, seed: u64) {
         self.delay_key = Key::new(seed, "delay");
         for (from, row) in (1..).zip(&mut self.rows) {
@@ -122,8 +122,8 @@ impl Links {
         }
     }
 
-    /// Counts one more message on a link and says what the link is like. Both nodes
-    /// must exist.
+    /// Assigns the next message id on a link and returns the link's state. Both nodes must
+    /// exist.
     pub(crate) fn next(&mut self, from: NodeId, to: NodeId, injector: &Injector) -> Passage<'_> {
         let (delay_min, delay_span) = (self.delay_min, self.delay_span);
         let link = self.link(from, to);
@@ -138,26 +138,27 @@ impl Links {
         }
     }
 
-    /// How far a copy may be behind its original, in nanoseconds.
+    /// Returns the maximum delay of a duplicate after its original, in nanoseconds.
     pub(crate) fn copy_delay_max(&self) -> u64 {
         (self.delay_min + self.delay_span).max(1_000_000)
     }
 
-    /// What is wrong on the link of a message at present.
+    /// Returns the active faults on a message's link.
     pub(crate) fn faults(&mut self, id: MessageId, injector: &Injector) -> &[LinkFault] {
         let link = self.link(id.from, id.to);
         link.refresh(id.from, id.to, injector);
         &link.faults
     }
 
-    /// Puts a message on its way. Answers its slot; the caller makes the entry in the
-    /// event queue and says so with [`arrives`](Self::arrives), unless it is held.
+    /// Puts a message in flight and returns its slot. Unless the message is held, the
+    /// caller must add an event queue entry and register it with
+    /// [`arrives`](Self::arrives).
     pub(crate) fn put(&mut self, message: InFlight) -> u32 {
         self.link(message.id.from, message.id.to).in_flight += 1;
         self.under_way.insert(message)
     }
 
-    /// The message in this slot arrives with this entry of the event queue.
+    /// Associates the message in this slot with its arrival entry in the event queue.
     pub(crate) fn arrives(&mut self, slot: u32, sequence: u64) {
         if let Some(message) = self.under_way.get_mut(slot) {
             message.sequence = sequence;
@@ -165,14 +166,14 @@ impl Links {
         }
     }
 
-    /// The message in this slot is held by another episode from here on.
+    /// Marks the message in this slot as held by `episode`.
     pub(crate) fn hold(&mut self, slot: u32, episode: u32) {
         if let Some(message) = self.under_way.get_mut(slot) {
             message.held = Some(episode);
         }
     }
 
-    /// Takes the message that arrives with this entry; `None` if it is gone.
+    /// Removes and returns the message for this arrival entry, or `None` if it is gone.
     pub(crate) fn take_arrival(&mut self, slot: u32, sequence: u64) -> Option<InFlight> {
         if self.under_way.get(slot)?.sequence != sequence {
             return None;
@@ -180,14 +181,14 @@ impl Links {
         self.take(slot)
     }
 
-    /// Takes a message off its link.
+    /// Removes a message from its link.
     pub(crate) fn take(&mut self, slot: u32) -> Option<InFlight> {
         let message = self.under_way.remove(slot)?;
         self.link(message.id.from, message.id.to).in_flight -= 1;
         Some(message)
     }
 
-    /// The slots of the messages that match, by link and in the order of sending.
+    /// Returns the slots of matching messages, sorted by link and send order.
     pub(crate) fn select(&self, matches: impl Fn(&InFlight) -> bool) -> Vec<(MessageId, u32)> {
         let matching = self
             .under_way

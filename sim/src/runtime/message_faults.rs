@@ -1,27 +1,28 @@
-//! What the faults on a link do to one message.
+//! The effect of link faults on one message.
 
 use super::state::nanoseconds;
 use crate::fault::{Delay, Fault, LinkFault};
 use crate::keyed::Key;
 use crate::trace::{DropCause, MessageId};
 
-/// What becomes of one message. Times are nanoseconds on top of the healthy delay.
+/// The effect of faults on one message. Times are in nanoseconds, in addition to the
+/// fault-free delay.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct MessageEffect {
-    /// It is lost.
+    /// The cause, if the message is lost.
     pub(crate) lost: Option<DropCause>,
-    /// It is held by this episode.
+    /// The episode that holds the message, if any.
     pub(crate) held: Option<u32>,
-    /// How much later it arrives.
+    /// The additional delay.
     pub(crate) extra: u64,
-    /// A copy of it arrives too, this much later than the original.
+    /// The delay of a duplicate after the original, if the message is duplicated.
     pub(crate) copy: Option<u64>,
-    /// The episodes that made a difference.
+    /// The episodes that affected the message.
     pub(crate) effective: Vec<u32>,
 }
 
-/// Decides by keyed hashes: the same message is treated the same under the same
-/// fault, whatever else goes wrong. `copy_delay_max` bounds how far a copy is behind.
+/// Computes the effect from keyed hashes, so that a fault treats a message the same way
+/// regardless of other faults. `copy_delay_max` bounds the delay of a duplicate.
 pub(crate) fn decide(
     seed: u64,
     message: MessageId,
@@ -89,7 +90,7 @@ pub(crate) fn decide(
         }
     }
     if effect.lost.is_some() {
-        // A message that is lost is neither late nor held nor doubled.
+        // A lost message is not delayed, held or duplicated.
         let loses = |episode: &u32| {
             let of = faults.iter().find(|fault| fault.episode == *episode);
             of.is_some_and(|fault| matches!(fault.fault, Fault::Cut { .. } | Fault::Drop { .. }))
@@ -100,7 +101,7 @@ pub(crate) fn decide(
     effect
 }
 
-/// How much longer a message, or an operation of a disk, takes, in nanoseconds.
+/// Samples the additional delay of a message or disk operation, in nanoseconds.
 pub(crate) fn delay_time(key: Key, delay: Delay) -> u64 {
     match delay {
         Delay::Uniform { min, max } => {

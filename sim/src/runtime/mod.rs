@@ -1,9 +1,9 @@
-//! The capabilities of the Steadfast runtime on madsim.
+//! The Steadfast runtime capabilities, implemented on madsim.
 //!
-//! madsim executes tasks in an order that the scheduler seed decides, and owns
-//! simulated time. Everything else is ours: timers on clocks that drift, a network
-//! of directed links, disks that lose what was not synced. All of it waits in one
-//! event queue, and one pump does what is due.
+//! madsim schedules tasks in an order determined by the scheduler seed, and owns simulated
+//! time. This module implements the rest: timers on drifting clocks, a network of directed
+//! links, and disks that lose unsynced data. All pending events are in one queue, and a
+//! single pump task dispatches them.
 
 mod board;
 mod current;
@@ -44,7 +44,7 @@ pub(crate) use sleep::WorldSleep;
 pub(crate) use state::{Act, Alarm, State, nanoseconds};
 pub(crate) use task::{announce as announce_task, announce_end, portable_path};
 
-/// What plain tokio code on a node needs of it.
+/// Support for running plain tokio code on a node.
 pub mod tokio_support {
     pub use super::program::asked_to_end;
     pub use super::tokio_task::{Interest, SimulatedFuture, panic_is_seen, spawn};

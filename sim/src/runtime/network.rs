@@ -63,7 +63,7 @@ impl Network for SimRuntime {
 }
 
 impl State {
-    /// Takes a message from a live node.
+    /// Sends a message from a live node.
     fn send(
         &mut self,
         now: u64,
@@ -73,8 +73,8 @@ impl State {
         payload: Vec<u8>,
     ) -> Result<(), SendError> {
         let Some(receiver) = self.find(to).filter(|_| self.find(from).is_some()) else {
-            // No link leads to a node that does not exist, nor from the workload's host, so
-            // there is nothing to record.
+            // There is no link to an unknown node or from the workload's host, so there is
+            // nothing to record.
             return Err(SendError::Unreachable { peer: to });
         };
         let is_down = receiver.instance.is_none();
@@ -112,8 +112,8 @@ impl State {
         Ok(())
     }
 
-    /// Takes what a socket sends. It arrives no earlier than `not_before` unless a fault
-    /// has it overtaken; answers when it arrives if nothing is wrong.
+    /// Sends a socket packet. It arrives no earlier than `not_before`, although a fault may
+    /// reorder it. Returns its fault-free arrival time.
     pub(crate) fn transmit(
         &mut self,
         now: u64,
@@ -122,7 +122,7 @@ impl State {
         packet: SocketPacket,
         not_before: u64,
     ) -> u64 {
-        /// How long it takes to the own host, in nanoseconds.
+        /// The loopback latency, in nanoseconds.
         const LOOPBACK_DELAY: u64 = 20_000;
         let copy_delay_max = self.links.copy_delay_max();
         let passage = self.links.next(from, to, &self.injector);
@@ -136,7 +136,7 @@ impl State {
             (delay, effect)
         };
         if is_full {
-            // As a full queue of a router does.
+            // Drop the packet, like a router with a full queue.
             return not_before;
         }
         if let Some((port, bytes)) = self.shown_content(id, &packet) {
@@ -155,7 +155,7 @@ impl State {
         due
     }
 
-    /// How long something takes that a node sends, if the node is slow.
+    /// Scales a send delay by the node's slowdown factor.
     fn slowed(&mut self, now: u64, from: NodeId, delay: u64) -> u64 {
         let slow = self.node(from).clock.slow();
         if slow <= 1_000 {
@@ -167,7 +167,7 @@ impl State {
         (u128::from(delay) * u128::from(slow) / 1_000) as u64
     }
 
-    /// Puts something on its way that arrives when it is due, but for what is wrong.
+    /// Puts a packet in flight to arrive at `due`, subject to the effect of faults.
     fn depart(
         &mut self,
         now: u64,
@@ -195,8 +195,8 @@ impl State {
         self.dispatch(now, due, InFlight::new(id, packet, 0, effect.held));
     }
 
-    /// The port and the bytes of a packet, if the trace shows it: what a host sends to itself
-    /// and what the workload's host sends or gets is not shown.
+    /// Returns the port and payload of a packet if it is traced. Loopback traffic and
+    /// traffic of the workload's host are not.
     fn shown_content<'a>(
         &self,
         id: MessageId,
@@ -207,7 +207,7 @@ impl State {
         packet.content().filter(|_| is_shown)
     }
 
-    /// The message of a due entry arrives.
+    /// Delivers the message of a due entry.
     pub(crate) fn deliver(&mut self, now: u64, slot: u32, sequence: u64, wakers: &mut Vec<Waker>) {
         let Some(message) = self.links.take_arrival(slot, sequence) else {
             return;
@@ -236,7 +236,8 @@ impl State {
             self.drop_message(now, id.to, id, DropCause::PortClosed);
             return;
         };
-        // The receiver's waker is called under the lock; it only marks a task as ready.
+        // This calls the receiver's waker under the lock, but it only marks a task as
+        // ready.
         let offer = inbox.offer(Message {
             from: id.from,
             payload,
@@ -263,7 +264,7 @@ impl State {
     ) {
         let MessageId { from, to, .. } = message;
         let is_shown = self.shown_content(message, &packet).is_some();
-        // Also what the workload's clients and the nodes tell each other is counted.
+        // Traffic between the workload's clients and the nodes is counted too.
         let is_counted = from != to && packet.content().is_some();
         let delivered = NetEvent::Delivered { message, copy };
         let woken = wakers.len();
@@ -293,7 +294,8 @@ impl State {
         }
     }
 
-    /// A cut begins: what is under way on its links is lost. Answers whether anything was.
+    /// Drops the messages in flight on the links of a new cut. Returns whether there were
+    /// any.
     pub(crate) fn lose_in_flight(
         &mut self,
         now: u64,
@@ -310,7 +312,7 @@ impl State {
         !lost.is_empty()
     }
 
-    /// What is held and need not be any more arrives now, in the order of sending.
+    /// Delivers held messages that no episode holds any more, in send order.
     pub(crate) fn release_held(&mut self, now: u64) {
         for (id, slot) in self.links.select(|message| message.held.is_some()) {
             let faults = self.links.faults(id, &self.injector);
@@ -344,7 +346,8 @@ impl State {
         self.record_message(now, message.from, NetEvent::Refused { message });
     }
 
-    /// Records a loss on the node that could have seen it, if the trace shows the message.
+    /// Records a lost message on the node that could have observed it, if the message is
+    /// traced.
     fn lose(
         &mut self,
         now: u64,

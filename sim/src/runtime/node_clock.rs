@@ -1,35 +1,35 @@
-//! From simulated time to the clocks of one node, and back.
+//! Conversion between simulated time and the clocks of one node.
 
 use std::time::Duration;
 
-/// Parts of a nanosecond that clocks count in, so that a drift of one part per
-/// million is exact.
+/// Clock units per nanosecond, chosen so that a drift of one part per million is exact.
 const SCALE: u128 = 1_000_000;
 
 const RATE_HEALTHY: u64 = 1_000_000;
 const SLOW_HEALTHY: u64 = 1_000;
 
-/// 2022-01-01, where the wall clocks begin.
+/// The start of the wall clocks: 2022-01-01.
 const WALL_EPOCH: Duration = Duration::from_secs(1_640_995_200);
 
-/// The clocks of one incarnation: a monotonic one that may drift, a wall clock that
-/// may be off, and the progress of its timers, which falls behind the monotonic
-/// clock while the node is slow.
+/// The clocks of one incarnation: a monotonic clock that may drift, a wall clock that may
+/// be offset, and timer progress, which lags behind the monotonic clock while the node is
+/// slow.
 ///
-/// All are piecewise linear in simulated time and go on without a step when a rate
-/// changes. In the healthy case nothing is multiplied or divided.
+/// All are piecewise linear in simulated time and continuous across rate changes. The
+/// fault-free path needs no multiplication or division.
 #[derive(Debug, Clone)]
 pub(crate) struct NodeClock {
-    /// Simulated time when the incarnation started, and its monotonic clock then.
+    /// The simulated time and the monotonic clock reading at the start of the incarnation.
     started: u64,
     epoch: u64,
-    /// The last change: simulated time, and in scaled units the two clocks.
+    /// The simulated time of the last rate change, and both clocks at that time in scaled
+    /// units.
     anchor: u64,
     clock: u128,
     progress: u128,
-    /// Parts per million of simulated time.
+    /// The clock rate, in parts per million of simulated time.
     rate: u64,
-    /// How many times slower, in thousandths.
+    /// The slowdown factor, in thousandths.
     slow: u64,
     offset_ms: i64,
     plain: bool,
@@ -50,7 +50,7 @@ impl NodeClock {
         }
     }
 
-    /// The monotonic clock, in nanoseconds.
+    /// Returns the monotonic clock reading, in nanoseconds.
     pub(crate) fn read(&self, now: u64) -> u64 {
         if self.plain {
             return self.epoch.saturating_add(now.saturating_sub(self.started));
@@ -58,19 +58,20 @@ impl NodeClock {
         u64::try_from(self.clock_at(now) / SCALE).unwrap_or(u64::MAX)
     }
 
-    /// How far the monotonic clock is ahead of simulated time, wrapping; `None` once
-    /// its rate was changed.
+    /// Returns the wrapping offset of the monotonic clock from simulated time, or `None`
+    /// once its rate has changed.
     pub(crate) fn ahead(&self) -> Option<u64> {
         self.plain.then(|| self.epoch.wrapping_sub(self.started))
     }
 
-    /// The monotonic clock, as if it had read simulated time when the incarnation started.
+    /// Returns the monotonic clock reading, rebased to equal simulated time at the start of
+    /// the incarnation.
     pub(crate) fn run_time(&self, now: u64) -> u64 {
         self.started
             .saturating_add(self.read(now).saturating_sub(self.epoch))
     }
 
-    /// The wall clock, since the Unix epoch.
+    /// Returns the wall clock time since the Unix epoch.
     pub(crate) fn wall(&self, now: u64) -> Duration {
         let healthy = WALL_EPOCH.saturating_add(Duration::from_nanos(self.run_time(now)));
         let offset = Duration::from_millis(self.offset_ms.unsigned_abs());
@@ -81,7 +82,7 @@ impl NodeClock {
         }
     }
 
-    /// How far timers must have come for one that is set now to fire at `deadline`.
+    /// Returns the timer progress at which a timer set now for `deadline` may fire.
     pub(crate) fn goal(&self, now: u64, deadline: u64) -> u128 {
         let deadline = u128::from(deadline) * SCALE;
         if self.plain {
@@ -90,8 +91,8 @@ impl NodeClock {
         self.progress_at(now) + deadline.saturating_sub(self.clock_at(now))
     }
 
-    /// The simulated time at which a timer fires: the first at which timers have
-    /// come to `goal` and the monotonic clock to `deadline`. `u64::MAX` is never.
+    /// Returns the simulated time at which a timer fires: when timer progress has reached
+    /// `goal` and the monotonic clock has reached `deadline`. `u64::MAX` means never.
     pub(crate) fn due(&self, deadline: u64, goal: u128) -> u64 {
         if self.plain {
             return match deadline.checked_sub(self.epoch) {
@@ -110,8 +111,8 @@ impl NodeClock {
         u64::try_from(u128::from(self.anchor) + ahead).unwrap_or(u64::MAX)
     }
 
-    /// From now on the clocks run at `rate` parts per million, timers `slow`
-    /// thousandths slower than that. Answers whether anything changed.
+    /// Sets the clock rate in parts per million and the timer slowdown in thousandths.
+    /// Returns whether either changed.
     pub(crate) fn set_rates(&mut self, now: u64, rate: u64, slow: u64) -> bool {
         if (self.rate, self.slow) == (rate, slow) {
             return false;
@@ -127,7 +128,7 @@ impl NodeClock {
         self.offset_ms = offset_ms;
     }
 
-    /// How many times slower the node is, in thousandths.
+    /// Returns the slowdown factor, in thousandths.
     pub(crate) const fn slow(&self) -> u64 {
         self.slow
     }

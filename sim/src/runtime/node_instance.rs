@@ -1,4 +1,4 @@
-//! One incarnation of one node, and the runtime value that its code holds.
+//! One incarnation of a node, and the runtime handle that its code uses.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -19,22 +19,24 @@ use crate::keyed::Key;
 use crate::run::unseen_panic;
 use crate::trace::{RunEvent, TraceEvent};
 
-/// One incarnation of one node. Whatever it does after its death has no effect.
+/// One incarnation of a node. Its operations have no effect once it is dead.
 pub(crate) struct NodeInstance {
     pub(crate) node: NodeId,
     pub(crate) incarnation: Incarnation,
     pub(crate) shared: Arc<Shared>,
-    /// madsim's spawner of exactly this incarnation.
+    /// madsim's spawner for this incarnation.
     pub(crate) handle: NodeHandle,
-    /// The ordinal of the task that is being polled; 0 for none.
+    /// The ordinal of the task being polled, or 0 for none.
     pub(crate) polled: AtomicU64,
-    /// For libraries that start tasks by tokio itself, once one was asked for.
+    /// The tokio runtime for libraries that spawn through tokio directly, if one was
+    /// started.
     pub(crate) tokio: OnceLock<Arc<TokioRuntime>>,
     alive: AtomicBool,
-    /// How far the monotonic clock is ahead of simulated time, in nanoseconds, as long
-    /// as it is plain; it may be behind by wrapping.
+    /// The wrapping offset of the monotonic clock from simulated time, in nanoseconds.
+    /// Valid while `plain` is set.
     ahead: AtomicU64,
-    /// Nothing has ever been wrong with the clock, so it can be read without the lock.
+    /// Whether the clock rate has never changed, so that the clock can be read without the
+    /// lock.
     plain: AtomicBool,
 }
 
@@ -58,20 +60,20 @@ impl NodeInstance {
         }
     }
 
-    /// The monotonic clock of the incarnation, unless the lock is needed to read it.
+    /// Returns the monotonic clock reading, or `None` if reading it requires the lock.
     pub(crate) fn plain_clock(&self, now: u64) -> Option<u64> {
         let plain = self.plain.load(Ordering::Relaxed);
         plain.then(|| now.wrapping_add(self.ahead.load(Ordering::Relaxed)))
     }
 
-    /// Says how far a plain clock is ahead of simulated time; `None` if it is not plain.
+    /// Sets the clock's constant offset from simulated time, or `None` if it has none.
     pub(crate) fn set_plain(&self, ahead: Option<u64>) {
         self.ahead.store(ahead.unwrap_or(0), Ordering::Relaxed);
         self.plain.store(ahead.is_some(), Ordering::Relaxed);
     }
 
     pub(crate) fn is_alive(&self) -> bool {
-        // A run has one thread; the order of memory operations is that of the program.
+        // A run is single-threaded, so relaxed ordering suffices.
         self.alive.load(Ordering::Relaxed)
     }
 
@@ -80,20 +82,21 @@ impl NodeInstance {
     }
 }
 
-/// The runtime of one incarnation of one simulated node. Cheap to clone.
+/// The runtime of one incarnation of a simulated node. Cheap to clone.
 ///
-/// Once the incarnation is dead the value is inert: it records nothing, sends
-/// nothing, writes nothing, its timers never fire, its files answer with an error or
-/// not at all, and a task started on it is aborted at once.
+/// Once the incarnation is dead, the handle is inert: it records, sends and writes nothing,
+/// its timers never fire, file operations fail or never complete, and spawned tasks are
+/// aborted immediately.
 #[derive(Clone)]
 pub struct SimRuntime(pub(crate) Arc<NodeInstance>);
 
 impl SimRuntime {
-    /// The runtime of the node whose task is being polled; `None` outside of a simulation.
+    /// Returns the runtime of the node whose task is being polled, or `None` outside of a
+    /// simulation.
     ///
-    /// The workload of a test runs on a host of its own, which no fault of nodes reaches:
-    /// inside of it this is the runtime of that host. Its number is the one after the last
-    /// node's, and it exchanges no messages with nodes, only connections and datagrams.
+    /// The workload of a test runs on its own host, which is exempt from node faults, and
+    /// gets that host's runtime. The host's id follows that of the last node. It can reach
+    /// nodes through TCP and UDP, but not through runtime messages.
     ///
     /// ```
     /// assert!(steadfast_sim::SimRuntime::current().is_none());
@@ -103,44 +106,45 @@ impl SimRuntime {
         current()
     }
 
-    /// The run's value of type `T`, made when it is first asked for.
+    /// Returns the run's shared value of type `T`, creating it on first use.
     ///
-    /// It belongs to the run and not to the node: a crash does not lose it and no
-    /// fault touches it. It is how code on a node tells the workload what it has
-    /// seen; nothing under test may rely on it.
+    /// The value belongs to the run rather than the node, so it survives crashes and is
+    /// unaffected by faults. Code on a node uses it to report observations to the workload;
+    /// code under test must not rely on it.
     #[must_use]
     pub fn board<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
         self.0.shared.board.get()
     }
 
-    /// A folder that the nodes of a run share and that is no part of them, where each is a
-    /// process of the operating system and shares no [`board`](Self::board) with the others.
-    /// `None` in a simulation.
+    /// Returns a directory shared by all nodes of a run on operating-system processes,
+    /// where nodes cannot share a [`board`](Self::board). It is not part of any node's
+    /// storage. Returns `None` in a simulation.
     #[must_use]
     pub fn shared_folder(&self) -> Option<&std::path::Path> {
         self.0.shared.real().map(|real| &*real.shared)
     }
 
-    /// The files of the node by their paths.
+    /// Returns path-based access to the node's files.
     #[must_use]
     pub fn files(&self) -> SimFiles {
         SimFiles::new(self.clone())
     }
 
-    /// Starts a runtime of tokio on this incarnation, for libraries that call `tokio::spawn` or
-    /// `tokio::time::sleep` themselves. Answers whether it was started just now: code that runs
-    /// at this moment finds it only after its next `await` that waits.
+    /// Starts a tokio runtime on this incarnation, for libraries that call `tokio::spawn`
+    /// or `tokio::time::sleep` directly. Returns whether this call started it, in which
+    /// case the calling task can only use it after it next yields.
     ///
-    /// Its tasks end with the incarnation and are not in the trace. Its timers are at most 1 ms
-    /// late while the node is busy, and 10 ms while it is idle; so is the first one after a
-    /// second without any, unless one of its tasks waits for it. A panic in one of its tasks ends
-    /// the run, unless the test ignores lost panics.
+    /// The runtime's tasks stop with the incarnation and are not traced. Its timers fire at
+    /// most 1 ms late while the node is busy, and 10 ms late while it is idle. The first
+    /// timer after a second without any may also be 10 ms late, unless one of the runtime's
+    /// tasks waits for it. A panic in one of its tasks ends the run, unless the test
+    /// ignores lost panics.
     pub fn start_tokio(&self) -> bool {
         tokio_runtime::start(&self.0)
     }
 
-    /// The node's monotonic clock in the standard type, for code that measures by it. It is
-    /// [`std::time::Instant::now`] as long as the clock does not drift.
+    /// Returns the node's monotonic clock as a standard `Instant`. It equals
+    /// [`std::time::Instant::now`] unless the clock drifts.
     #[expect(
         clippy::disallowed_types,
         clippy::disallowed_methods,
@@ -162,8 +166,8 @@ impl SimRuntime {
         simulated.checked_sub(behind).unwrap_or(simulated) + ahead
     }
 
-    /// Writes a line into the trace, as this node's; see
-    /// [`World::note`](crate::World::note). What a dead incarnation notes is lost.
+    /// Records a note for this node in the trace; see [`World::note`](crate::World::note).
+    /// Notes of a dead incarnation are discarded.
     pub fn note(&self, text: impl Into<Label>) {
         if !self.0.is_alive() {
             return;
@@ -172,7 +176,7 @@ impl SimRuntime {
         self.record(TraceEvent::Run(RunEvent::Note { text }));
     }
 
-    /// Records an event of this node, which is alive.
+    /// Records an event of this node, which must be alive.
     pub(crate) fn record(&self, event: TraceEvent) {
         let shared = &self.0.shared;
         let now = shared.now();

@@ -1,4 +1,4 @@
-//! The world as a madsim simulator: it is told when a node is killed.
+//! A madsim plugin that notifies the world when a node is killed.
 
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -10,13 +10,14 @@ use madsim::time::TimeHandle;
 
 use super::shared::Shared;
 
-/// Registered with the madsim runtime before the run; bound to the world in it.
+/// The plugin. It is registered with the madsim runtime before the run and bound to the
+/// world during it.
 pub(crate) struct WorldSimulator {
     world: OnceLock<Weak<Shared>>,
 }
 
 impl WorldSimulator {
-    /// Binds the world. Only the first call counts.
+    /// Binds the world. Later calls have no effect.
     pub(crate) fn bind(&self, world: &Arc<Shared>) {
         self.world.get_or_init(|| Arc::downgrade(world));
     }
@@ -40,7 +41,7 @@ impl Simulator for WorldSimulator {
                 .find_madsim(id)
                 .and_then(|node| state.crash(now, node, false))
         };
-        // Dropped without the lock: destructors of code under test may run.
+        // Drop outside the lock, because destructors of the code under test may run.
         drop(remains);
     }
 }

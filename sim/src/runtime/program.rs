@@ -1,5 +1,4 @@
-//! Programs on simulated nodes, as their operating system sees them: they run, are asked to
-//! end, and take with them what they had in memory.
+//! The lifecycle of programs on simulated nodes: start, termination signal and exit.
 
 use std::future::{Future, poll_fn};
 use std::sync::Arc;
@@ -18,23 +17,23 @@ use crate::run::catch;
 use crate::sockets::Kernel;
 use crate::trace::{NodeEvent, RunEvent, TaskEvent, TaskId, TraceEvent};
 
-/// How often a program that was asked to end is looked at, in nanoseconds.
+/// The interval for polling whether a signaled program has exited, in nanoseconds.
 const LOOK: u64 = 1_000_000;
 
-/// What a node knows of its program.
+/// The state of a node's program.
 #[derive(Default)]
 pub(crate) struct Program {
-    /// It was asked to end.
+    /// Whether it has received the termination signal.
     is_asked: bool,
-    /// Who waits to be asked.
+    /// The tasks waiting for the termination signal.
     listening: Vec<Waker>,
-    /// It was paused, or has waited for a stalled disk.
+    /// Whether it was paused or blocked on a stalled disk.
     pub(super) was_blocked: bool,
-    /// Its boot has failed, and is to be tried again.
+    /// Whether its boot failed and is to be retried.
     pub(super) awaits_restart: bool,
 }
 
-/// Runs the main function of a program on a node. When it returns, the program has ended.
+/// Runs a program's main future on a node. The program exits when the future completes.
 #[track_caller]
 pub(crate) fn run_program(
     runtime: &SimRuntime,
@@ -63,7 +62,7 @@ pub(crate) fn run_program(
             Err(caught) => state.end(caught.into()),
         }
     };
-    // The handle is dropped, which detaches the task.
+    // Dropping the handle detaches the task.
     drop(spawn(
         runtime,
         &Interest::default(),
@@ -73,7 +72,8 @@ pub(crate) fn run_program(
     ));
 }
 
-/// Waits until the program of a node is asked to end, as a service manager does it.
+/// Waits until the node's program receives the termination signal, as from a service
+/// manager.
 pub fn asked_to_end(runtime: &SimRuntime) -> impl Future<Output = ()> + Send + use<> {
     let instance = runtime.0.clone();
     poll_fn(move |context| {
@@ -93,8 +93,8 @@ pub fn asked_to_end(runtime: &SimRuntime) -> impl Future<Output = ()> + Send + u
     })
 }
 
-/// Asks the program of a node to end, and waits for at most `limit` until it has. Answers
-/// whether it did, or had no wish to be asked.
+/// Sends the termination signal to a node's program and waits up to `limit` for it to exit.
+/// Returns `true` if it exited or was not listening for the signal.
 pub(crate) async fn end_program(instance: &Arc<NodeInstance>, limit: Duration) -> bool {
     let shared = &instance.shared;
     let listening = {
@@ -115,8 +115,8 @@ pub(crate) async fn end_program(instance: &Arc<NodeInstance>, limit: Duration) -
     !instance.is_alive()
 }
 
-/// The main function of a node's program has returned. An error fails the run if no fault
-/// can be its cause.
+/// Handles the return of a program's main function. An error fails the run if no fault can
+/// have caused it.
 fn program_ended(
     state: &mut State,
     now: u64,
@@ -143,9 +143,9 @@ fn program_ended(
     state.event_queue.wake_pump();
 }
 
-/// The boot of a node has returned an error. That fails the run, unless a fault has blocked the
-/// node, which makes any time limit expire: then its program ends and is started again, as a
-/// service manager would do it.
+/// Handles a boot error. It fails the run unless a fault blocked the node, which can make
+/// any timeout expire. In that case the program exits and is restarted, as a service
+/// manager would do.
 pub(crate) fn boot_failed(state: &mut State, now: u64, instance: &NodeInstance, error: String) {
     let node = instance.node;
     let program = &mut state.node_mut(node).program;
@@ -160,12 +160,12 @@ pub(crate) fn boot_failed(state: &mut State, now: u64, instance: &NodeInstance, 
     }
 }
 
-/// The program of a node is over: what it had in memory is gone, what it had written is
-/// not. `None` if the node was down.
+/// Terminates a node's program, discarding its memory but keeping its written data. Returns
+/// `None` if the node was down.
 pub(crate) fn end_of_program(state: &mut State, now: u64, node: NodeId) -> Option<Remains> {
     let incarnation = state.node(node).instance.as_ref()?.incarnation;
     let processes = state.node(node).processes.as_ref();
-    // They are not asked: to them it is a crash.
+    // Remaining processes are not stopped gracefully, so for them this is a crash.
     let crashes = processes.is_some_and(|processes| processes.process_count() > 0);
     if !crashes {
         let event = TraceEvent::Node(NodeEvent::Stopping { incarnation });
@@ -188,7 +188,7 @@ pub(crate) fn end_of_program(state: &mut State, now: u64, node: NodeId) -> Optio
     Some(remains)
 }
 
-/// The tasks of a node that nobody owns end with it. Answers whether there were any.
+/// Records the end of a node's detached tasks. Returns whether there were any.
 pub(crate) fn end_detached(state: &mut State, now: u64, node: NodeId) -> bool {
     let incarnation = state.node(node).instance.as_ref().map(|it| it.incarnation);
     let Some(incarnation) = incarnation else {

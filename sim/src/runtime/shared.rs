@@ -1,4 +1,4 @@
-//! What all parts of one simulated world share.
+//! The state shared by all parts of a simulated world.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -11,18 +11,18 @@ use super::tokio_runtime::TokioRuntimes;
 use crate::plan::Plan;
 use crate::real::RealNode;
 
-/// One simulated world. Everything that changes lies behind one lock, which is never
-/// held while code under test runs, nor while madsim is asked to kill, restart,
-/// pause or resume a node (it calls back).
+/// A simulated world. Its mutable state is behind one lock, which is never held while code
+/// under test runs, or during a call to madsim to kill, restart, pause or resume a node,
+/// because madsim calls back.
 pub(crate) struct Shared {
     pub(crate) plan: Arc<Plan>,
     pub(crate) board: Board,
-    /// Those of the incarnations that asked for one.
+    /// The tokio runtimes of the incarnations that started one.
     pub(crate) tokio: TokioRuntimes,
     time: TimeHandle,
-    /// The time while a task is polled, when it stands still; 0 otherwise.
+    /// The cached time during a task poll, when time does not advance; otherwise 0.
     held: AtomicU64,
-    /// What takes the place of madsim where the only node is a process of its own.
+    /// The replacement for madsim when the only node is an operating-system process.
     real: OnceLock<RealNode>,
     state: Mutex<State>,
 }
@@ -40,17 +40,18 @@ impl Shared {
         }
     }
 
-    /// The operating system, if it takes the place of madsim.
+    /// Returns the operating-system backend, if it replaces madsim.
     pub(crate) fn real(&self) -> Option<&RealNode> {
         self.real.get()
     }
 
-    /// Only the first call counts, before anything runs.
+    /// Sets the operating-system backend. Call it before anything runs; later calls have no
+    /// effect.
     pub(crate) fn set_real(&self, real: RealNode) {
         self.real.get_or_init(|| real);
     }
 
-    /// Simulated time since the start of the run, in nanoseconds.
+    /// Returns the simulated time since the start of the run, in nanoseconds.
     pub(crate) fn now(&self) -> u64 {
         match self.held.load(Ordering::Relaxed) {
             0 => self.read_time(),
@@ -58,16 +59,16 @@ impl Shared {
         }
     }
 
-    /// To be called before a task is polled: madsim moves time on only between polls,
-    /// so it need not be asked again. The answer is for [`release_time`](Self::release_time).
+    /// Caches the time before a task is polled; madsim only advances it between polls. Pass
+    /// the return value to [`release_time`](Self::release_time).
     pub(crate) fn hold_time(&self) -> u64 {
-        // Plain loads and stores: a run has one thread.
+        // Plain loads and stores suffice because a run is single-threaded.
         let outer = self.held.load(Ordering::Relaxed);
         self.held.store(self.read_time(), Ordering::Relaxed);
         outer
     }
 
-    /// To be called after the poll.
+    /// Restores the previous cached time after a poll.
     pub(crate) fn release_time(&self, outer: u64) {
         self.held.store(outer, Ordering::Relaxed);
     }
@@ -80,13 +81,13 @@ impl Shared {
         elapsed.as_secs() * 1_000_000_000 + u64::from(elapsed.subsec_nanos())
     }
 
-    /// For another thread, which must not wait for the run.
+    /// Tries to lock the state, for other threads that must not block on the run.
     pub(crate) fn try_lock(&self) -> Option<MutexGuard<'_, State>> {
         self.state.try_lock().ok()
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
-        // A checker may panic under the lock; the run is then over.
+        // A checker may panic under the lock, which ends the run.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

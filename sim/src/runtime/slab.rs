@@ -1,6 +1,6 @@
-//! Storage cells that are reused.
+//! A slab allocator.
 
-/// Values under small numbers. A number is reused once its value is gone.
+/// Values keyed by small integers. The slot of a removed value is reused.
 #[derive(Debug)]
 pub(crate) struct Slab<T> {
     cells: Vec<Option<T>>,
@@ -37,7 +37,7 @@ impl<T> Slab<T> {
         self.remove_if(slot, |_| true)
     }
 
-    /// Takes the value out if it is as it must be.
+    /// Removes and returns the value if it satisfies the predicate.
     #[inline]
     pub(crate) fn remove_if(
         &mut self,
@@ -49,7 +49,7 @@ impl<T> Slab<T> {
         Some(value)
     }
 
-    /// All values with their numbers, in ascending order of the numbers.
+    /// Iterates over slots and values in slot order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (u32, &T)> {
         let cells = self.cells.iter().enumerate();
         cells.filter_map(|(slot, value)| Some((slot as u32, value.as_ref()?)))

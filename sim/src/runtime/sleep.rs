@@ -49,8 +49,8 @@ impl Clock for SimRuntime {
     }
 }
 
-/// The timer of a node that is a process of its own. Nobody waits for the lock: it lets
-/// several threads have a reference to the future.
+/// A timer of a node that runs as an operating-system process. The mutex is never
+/// contended; it only makes the future `Sync`.
 struct RealSleep(Mutex<BoxFuture<'static, ()>>);
 
 impl RealSleep {
@@ -64,7 +64,7 @@ impl RealSleep {
     }
 }
 
-/// Waits for a reading of a node's clock.
+/// A future that waits until a node's clock reaches a deadline.
 struct NodeSleep {
     instance: Arc<NodeInstance>,
     deadline: u64,
@@ -73,7 +73,8 @@ struct NodeSleep {
 }
 
 impl NodeSleep {
-    /// Whether the deadline has passed, if that can be told without the lock.
+    /// Returns `true` if the deadline has passed and that can be determined without the
+    /// lock.
     fn is_plainly_over(&self) -> bool {
         let now = self.instance.shared.now();
         let reading = self.instance.plain_clock(now);
@@ -121,7 +122,7 @@ impl Future for NodeSleep {
 
 impl Drop for NodeSleep {
     fn drop(&mut self) {
-        // A timer whose deadline has passed has fired, or fires with the next tick.
+        // A timer whose deadline has passed has fired, or will fire on the next tick.
         if let Some(timer) = self.timer
             && !self.is_plainly_over()
         {
@@ -130,7 +131,7 @@ impl Drop for NodeSleep {
     }
 }
 
-/// Waits for a simulated time, for code of the world itself.
+/// A future that waits until a simulated time, for the simulator's own use.
 pub(crate) struct WorldSleep {
     shared: Arc<Shared>,
     deadline: u64,
@@ -190,7 +191,7 @@ impl Drop for WorldSleep {
 }
 
 fn withdraw(shared: &Shared, timer: TimerId) {
-    // The waker is dropped without the lock: it may be the last trace of a task.
+    // Drop the waker outside the lock, because it may be the last reference to a task.
     let waker = shared.lock().event_queue.withdraw_timer(timer);
     drop(waker);
 }

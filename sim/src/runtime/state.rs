@@ -1,9 +1,8 @@
-//! Everything of a simulated world that changes, and how it changes: what is due is done,
-//! and faults take effect.
+//! The mutable state of a simulated world: event dispatch and the effects of faults.
 //!
-//! Messages and timers are done as soon as madsim's timer rings, inside its callback:
-//! no task has to be scheduled for them. All else, and all that asks something of
-//! madsim, is done by the pump, a task of the world.
+//! Messages and timers are dispatched inside the callback of madsim's timer, without
+//! scheduling a task. Everything else, including anything that calls into madsim, is
+//! dispatched by the pump, a task of the world.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,12 +34,12 @@ use crate::trace::{
     Capture, DiskEvent, FaultEvent, NetEvent, NodeEvent, RunEvent, TaskEvent, TraceEvent,
 };
 
-/// One node. What is bound to an incarnation is empty while the node is down.
+/// The state of one node. Per-incarnation fields are empty while the node is down.
 pub(crate) struct NodeState {
     pub(crate) instance: Option<Arc<NodeInstance>>,
     /// The processes of the incarnation.
     pub(crate) processes: Option<Node<SimRuntime>>,
-    /// The last incarnation that was started; 0 before the first.
+    /// The most recently started incarnation, or 0 before the first start.
     pub(crate) incarnation: u32,
     pub(crate) clock: NodeClock,
     pub(crate) ports: BTreeMap<Port, InboxSender>,
@@ -48,15 +47,15 @@ pub(crate) struct NodeState {
     pub(crate) tasks_started: u64,
     pub(crate) booting: bool,
     pub(crate) disk: Disk,
-    /// Who waits for a disk that is stalled.
+    /// The tasks waiting for a stalled disk.
     pub(crate) disk_waiting: Vec<Waker>,
     pub(crate) condition: Condition,
     pub(crate) program: Program,
     madsim: MadsimId,
 }
 
-/// What is left of a dead incarnation, to be dropped without the world's lock:
-/// destructors of code under test may run.
+/// The resources of a dead incarnation. They must be dropped outside the world's lock,
+/// because destructors of the code under test may run.
 #[expect(dead_code, reason = "held only to be dropped")]
 pub(crate) struct Remains {
     pub(crate) processes: Option<Node<SimRuntime>>,
@@ -68,43 +67,43 @@ pub(crate) struct Remains {
 pub(crate) struct State {
     pub(crate) journal: Journal,
     pub(crate) event_queue: EventQueue,
-    /// The nodes of the plan, and after them the workload's host.
+    /// The nodes of the plan, followed by the workload's host.
     pub(crate) nodes: Vec<NodeState>,
     pub(crate) links: Links,
     pub(crate) sockets: Sockets,
     pub(crate) injector: Injector,
-    /// The world's own clock: simulated time.
+    /// The world's own clock, which reads simulated time.
     pub(crate) clock: NodeClock,
     pub(crate) places: Places,
-    /// How many tasks were started, on all nodes.
+    /// The number of tasks spawned on all nodes.
     pub(crate) tasks: u64,
-    /// The phases of the run have something to look at.
+    /// Whether the director must poll the phases of the run.
     pub(crate) attention: bool,
-    /// Panics that nobody learns of do not end the run.
+    /// Whether the run continues after unobserved panics.
     pub(crate) ignores_lost_panics: bool,
-    /// Panics of tasks that nobody had asked about when they were last looked at.
+    /// Task panics that were still unobserved when last checked.
     panics: Vec<TaskPanic>,
-    /// What the workload of the present phase answered.
+    /// The result of the current phase's workload.
     pub(crate) workload: Option<Result<(), String>>,
-    /// Room for the wakers of timers that fire.
+    /// A reusable buffer for the wakers of fired timers.
     pub(crate) fired: Vec<Waker>,
-    /// Who waited for disks that answer again, until the pump wakes them.
+    /// Wakers of tasks whose disk has recovered, to be woken by the pump.
     pub(crate) released: Vec<Waker>,
-    /// Nodes are being stopped, so that a boot under way may fail.
+    /// Whether nodes are being stopped, in which case a boot in progress may fail.
     pub(crate) is_stopping: bool,
-    /// How many nodes have stopped in the last phase.
+    /// The number of nodes that have stopped in the stop phase.
     pub(crate) stopped: u32,
-    /// When the run was concluded.
+    /// The time at which the run concluded.
     pub(crate) concluded: Option<u64>,
-    /// The tasks that were alive when it was.
+    /// The tasks that were alive at that time.
     pub(crate) last_tasks: Vec<String>,
     pub(crate) seed: u64,
-    /// From when on something else decides.
+    /// The pending switch to another seed.
     pub(crate) reseed: Option<Reseed>,
 }
 
 impl State {
-    /// How many panics of tasks may wait to be asked about.
+    /// The maximum number of unobserved task panics.
     const PANICS_MAX: usize = 1_000;
 
     pub(crate) fn new(plan: &Plan, journal: Journal, time: &TimeHandle, ids: &[MadsimId]) -> Self {
@@ -148,20 +147,20 @@ impl State {
         }
     }
 
-    /// Decides by another seed from now on, if it is time for that.
+    /// Switches to the new seed if the switch is due.
     fn reseed_at(&mut self, now: u64) {
         let Some(reseed) = self.reseed.take_if(|reseed| now >= reseed.after) else {
             return;
         };
         self.seed = Key::new(self.seed, "reseed").with(reseed.seed).bits();
         self.links.reseed(self.seed);
-        // The scheduler has a stream of its own: it goes on at another place.
+        // The scheduler has its own random stream; skip ahead in it.
         for _ in 0..reseed.seed {
             madsim::rand::random::<u64>();
         }
     }
 
-    /// The node; its number must be of this world.
+    /// Returns the state of a node, which must exist.
     pub(crate) fn node(&self, node: NodeId) -> &NodeState {
         &self.nodes[node.0 as usize - 1]
     }
@@ -170,13 +169,13 @@ impl State {
         &mut self.nodes[node.0 as usize - 1]
     }
 
-    /// The node, if this world has it.
+    /// Returns the state of a node, if it exists.
     pub(crate) fn find(&self, node: NodeId) -> Option<&NodeState> {
         let (_, nodes) = self.nodes.split_last()?;
         nodes.get((node.0 as usize).checked_sub(1)?)
     }
 
-    /// The host on which the workload runs.
+    /// Returns the host on which the workload runs.
     pub(crate) const fn workload_host(&self) -> NodeId {
         NodeId(self.nodes.len() as u32)
     }
@@ -190,12 +189,12 @@ impl State {
         self.node(node).madsim
     }
 
-    /// Records one event and lets the faults that wait for it begin.
+    /// Records an event and schedules the episode starts and ends that it triggers.
     pub(crate) fn record(&mut self, now: u64, node: Option<NodeId>, event: TraceEvent) {
         if self.journal.is_closed() {
             return;
         }
-        // The workload is a part of the world, and its host no node.
+        // Workload events belong to the world, because its host is not a node.
         let node = node.filter(|node| *node != self.workload_host());
         let changes = self.injector.triggered(node, &event);
         if self.journal.record(now, node, event) {
@@ -210,15 +209,15 @@ impl State {
         }
     }
 
-    /// Records one event about a raw task. Those of the workload's host are no node's, and
-    /// what is promised of tasks does not hold for them.
+    /// Records an event of a raw task. Tasks on the workload's host are skipped, because
+    /// they belong to no node and the task invariants do not apply to them.
     pub(crate) fn record_task(&mut self, now: u64, node: NodeId, event: TaskEvent) {
         if node != self.workload_host() {
             self.record(now, Some(node), TraceEvent::Task(event));
         }
     }
 
-    /// Records one event about a message; otherwise as [`record`](Self::record).
+    /// Records a network event, like [`record`](Self::record).
     #[inline]
     pub(crate) fn record_message(&mut self, now: u64, node: NodeId, event: NetEvent) {
         if self.injector.awaits_messages() {
@@ -228,7 +227,7 @@ impl State {
         }
     }
 
-    /// A record has ended the run.
+    /// Handles a record that ended the run.
     #[cold]
     fn see_ending(&mut self) {
         if self.journal.is_full() {
@@ -237,7 +236,7 @@ impl State {
         self.call_attention();
     }
 
-    /// An episode changed something.
+    /// Marks an episode as effective.
     pub(crate) fn mark_effective(&mut self, now: u64, episode: u32) {
         if self.injector.mark_effective(episode) {
             let event = TraceEvent::Fault(FaultEvent::Effective { episode });
@@ -245,13 +244,13 @@ impl State {
         }
     }
 
-    /// Has the phases of the run look at what happened.
+    /// Makes the director poll the phases of the run.
     pub(crate) fn call_attention(&mut self) {
         self.attention = true;
         self.event_queue.wake_pump();
     }
 
-    /// Ends the run because it does not get further.
+    /// Ends the run as stalled.
     pub(crate) fn stall(&mut self, bound: &str) {
         let live = self.live_tasks();
         let bound = bound.to_owned();
@@ -265,7 +264,8 @@ impl State {
         self.call_attention();
     }
 
-    /// A task panicked. That is fine if somebody asks for its end before the run is over.
+    /// Records a task panic. It is tolerated if the task's result is observed before the
+    /// run ends.
     pub(crate) fn panicked(&mut self, panic: TaskPanic) {
         self.panics.retain(|earlier| !(earlier.is_seen)());
         self.panics.push(panic);
@@ -275,8 +275,8 @@ impl State {
         }
     }
 
-    /// Ends the run if a task panicked and nobody knows. What a dead incarnation had yet
-    /// to look at is written off with it.
+    /// Ends the run if a task panic is still unobserved. Panics of dead incarnations are
+    /// ignored.
     fn end_on_unseen_panic(&mut self) {
         let panics = std::mem::take(&mut self.panics);
         let unseen = panics.iter().find(|panic| {
@@ -295,7 +295,7 @@ impl State {
         }
     }
 
-    /// The run is over. Only the first call counts.
+    /// Concludes the run. Later calls have no effect.
     pub(crate) fn conclude(&mut self, now: u64) {
         if self.concluded.is_none() {
             self.end_on_unseen_panic();
@@ -305,14 +305,14 @@ impl State {
         }
     }
 
-    /// Takes the journal out, and leaves one that takes nothing.
+    /// Takes the journal, leaving a closed one in its place.
     pub(crate) fn take_journal(&mut self) -> Journal {
         let mut closed = Journal::new(Capture::Nothing, 1, Vec::new());
         closed.close();
         std::mem::replace(&mut self.journal, closed)
     }
 
-    /// The live tasks, one line each, by node and in the order of their start.
+    /// Returns one line per live task, by node and in spawn order.
     pub(crate) fn live_tasks(&self) -> Vec<String> {
         let nodes = (1..).map(NodeId).zip(&self.nodes);
         let tasks = nodes.flat_map(|(id, node)| {
@@ -326,7 +326,7 @@ impl State {
         tasks.take(Outcome::TASKS_MAX).collect()
     }
 
-    /// What runs at this moment, one line each: a task, or what runs while a node starts.
+    /// Returns one line per task being polled or, if there is none, per booting node.
     pub(crate) fn polled_tasks(&self) -> Vec<String> {
         let nodes = (1..).map(NodeId).zip(&self.nodes);
         let polled = nodes.clone().filter_map(|(id, node)| {
@@ -344,14 +344,15 @@ impl State {
             .collect()
     }
 
-    /// The next incarnation of a node begins. The caller gives it its life.
+    /// Allocates the next incarnation of a node. The caller creates and installs its
+    /// instance.
     pub(crate) fn begin_incarnation(&mut self, now: u64, node: NodeId) -> Incarnation {
         let seed = self.seed;
         let state = self.node_mut(node);
         state.incarnation += 1;
         let incarnation = state.incarnation;
-        // Every incarnation has an epoch of its own, below an hour: readings of two
-        // clocks must not be compared, and code that does so should fail.
+        // Each incarnation gets its own epoch of less than an hour, so that code that
+        // wrongly compares readings of different clocks fails.
         let epoch = Key::new(seed, "epoch")
             .with(u64::from(node.0))
             .with(u64::from(incarnation))
@@ -363,7 +364,7 @@ impl State {
         Incarnation(incarnation)
     }
 
-    /// The workload's host starts, once and for all.
+    /// Starts the workload's host, which never restarts.
     pub(crate) fn start_workload_host(&mut self, instance: &Arc<NodeInstance>) {
         let state = self.node_mut(instance.node);
         state.booting = false;
@@ -371,7 +372,7 @@ impl State {
         state.instance = Some(instance.clone());
     }
 
-    /// The incarnation `instance` runs from here on.
+    /// Installs `instance` as the node's running incarnation.
     pub(crate) fn install(
         &mut self,
         now: u64,
@@ -387,8 +388,8 @@ impl State {
         self.apply_clock_condition(now, instance.node);
     }
 
-    /// A node dies with everything in memory and everything that is not synced.
-    /// `None` if it was down.
+    /// Crashes a node, discarding its memory and unsynced data. Returns `None` if it was
+    /// down.
     pub(crate) fn crash(&mut self, now: u64, node: NodeId, wiped: bool) -> Option<Remains> {
         let (incarnation, mut remains) = self.forget(node)?;
         let seed = self.seed;
@@ -421,8 +422,8 @@ impl State {
         Some(remains)
     }
 
-    /// Everything that a program had in memory goes; its sockets are for the caller to close.
-    /// `None` if the node was down.
+    /// Discards a node's in-memory state. The caller must close its sockets. Returns `None`
+    /// if the node was down.
     pub(crate) fn forget(&mut self, node: NodeId) -> Option<(Incarnation, Remains)> {
         let state = self.node_mut(node);
         let instance = state.instance.take()?;
@@ -443,7 +444,7 @@ impl State {
         Some((instance.incarnation, remains))
     }
 
-    /// Records tasks that were started on a node behind the runtime's back.
+    /// Records tasks that were spawned on a node without going through the runtime.
     pub(crate) fn note_foreign(&mut self, now: u64, node: NodeId, count: u64) {
         if count > 0 {
             let event = TraceEvent::Task(TaskEvent::Foreign { count });
@@ -452,20 +453,20 @@ impl State {
     }
 }
 
-/// What madsim must be asked for once the world's lock is released, in this order.
+/// A call to make into madsim after the world's lock is released. Calls are made in order.
 pub(crate) enum Act {
-    /// The node's incarnation is dead; its tasks must go.
+    /// Kills the tasks of a dead incarnation.
     Kill {
-        /// Which.
+        /// The node.
         node: NodeId,
         /// Dropped after the kill.
         remains: Box<Remains>,
     },
-    /// The node's next incarnation must start.
+    /// Starts the node's next incarnation.
     Start(NodeId),
-    /// The node must stand still.
+    /// Pauses the node.
     Pause(NodeId),
-    /// The node must go on.
+    /// Resumes the node.
     Resume(NodeId),
 }
 
@@ -481,7 +482,7 @@ impl State {
         }
     }
 
-    /// An episode begins.
+    /// Starts an episode.
     pub(crate) fn begin_episode(&mut self, now: u64, index: u32, acts: &mut Vec<Act>) {
         let Some(episode) = self.injector.begin(now, index) else {
             return;
@@ -509,7 +510,7 @@ impl State {
         }
     }
 
-    /// An episode ends by itself.
+    /// Ends an episode that has expired or whose end trigger fired.
     pub(crate) fn end_episode(&mut self, now: u64, index: u32, acts: &mut Vec<Act>) {
         if let Some((episode, after)) = self.injector.end(now, index) {
             self.over(now, &[(index, after)], acts);
@@ -517,20 +518,22 @@ impl State {
         }
     }
 
-    /// Heals the core; see [`Injector::heal_core`](crate::fault::Injector::heal_core).
+    /// Heals a quorum of nodes; see
+    /// [`Injector::heal_core`](crate::fault::Injector::heal_core).
     pub(crate) fn heal_core(&mut self, now: u64, core: Vec<NodeId>, acts: &mut Vec<Act>) {
         let healed = self.injector.heal_core(now, &core);
         self.record(now, None, TraceEvent::Run(RunEvent::CoreHealed { core }));
         self.over(now, &healed, acts);
     }
 
-    /// Heals what is left, except what is down.
+    /// Heals the remaining faults, except that crashed nodes stay down.
     pub(crate) fn heal_rest(&mut self, now: u64, acts: &mut Vec<Act>) {
         let healed = self.injector.heal_rest(now);
         self.over(now, &healed, acts);
     }
 
-    /// Whether the node must stand still as soon as it starts.
+    /// Returns whether the node must be paused as soon as it starts, and records the pause
+    /// if so.
     pub(crate) fn pauses_at_start(&mut self, now: u64, node: NodeId) -> bool {
         let paused = !self.node(node).condition.pause.is_empty();
         if paused {
@@ -539,7 +542,7 @@ impl State {
         paused
     }
 
-    /// Has the clock of a node run as its condition says.
+    /// Applies the active clock faults to a node's clock.
     pub(crate) fn apply_clock_condition(&mut self, now: u64, node: NodeId) {
         let state = &mut self.nodes[node.0 as usize - 1];
         state.clock.set_offset(state.condition.offset_ms);
@@ -553,7 +556,7 @@ impl State {
         }
     }
 
-    /// A timer was set on a node, or moved.
+    /// Marks slowdown and drift episodes as effective when a node's timer is set or moved.
     pub(crate) fn note_timer_set(&mut self, now: u64, node: NodeId) {
         let condition = &self.node(node).condition;
         if condition.slow.is_empty() && condition.drift.is_empty() {
@@ -563,7 +566,7 @@ impl State {
         self.mark_all(now, &episodes);
     }
 
-    /// The monotonic clock of a node was read.
+    /// Marks drift episodes as effective when a node's monotonic clock is read.
     pub(crate) fn note_clock_read(&mut self, now: u64, node: NodeId) {
         if !self.node(node).condition.drift.is_empty() {
             let drift = self.node(node).condition.drift.clone();
@@ -571,7 +574,7 @@ impl State {
         }
     }
 
-    /// The wall clock of a node was read.
+    /// Marks drift and offset episodes as effective when a node's wall clock is read.
     pub(crate) fn note_wall_read(&mut self, now: u64, node: NodeId) {
         self.note_clock_read(now, node);
         if !self.node(node).condition.offset.is_empty() {
@@ -580,7 +583,7 @@ impl State {
         }
     }
 
-    /// A task of the node was given a reason to run.
+    /// Marks pause episodes as effective when a task of the node becomes runnable.
     pub(crate) fn note_wanted(&mut self, now: u64, node: NodeId) {
         if !self.node(node).condition.pause.is_empty() {
             let pause = self.node(node).condition.pause.clone();
@@ -588,8 +591,8 @@ impl State {
         }
     }
 
-    /// Whether a disk does not answer at present. Whoever waits for it is woken once it
-    /// may answer again.
+    /// Returns whether the node's disk is stalled. If so, `waker` is woken when the stall
+    /// may have ended.
     pub(crate) fn is_stalled(&mut self, now: u64, node: NodeId, waker: &Waker) -> bool {
         let stalls = self.node(node).condition.disk_stall.clone();
         if stalls.is_empty() {
@@ -629,7 +632,8 @@ impl State {
         }
     }
 
-    /// Episodes are over: what they alone caused ends.
+    /// Records that episodes have healed and lifts the effects that no other episode
+    /// sustains.
     fn over(&mut self, now: u64, episodes: &[(u32, Duration)], acts: &mut Vec<Act>) {
         for &(episode, after) in episodes {
             self.record_fault(now, FaultEvent::Healed { episode, after });
@@ -638,7 +642,7 @@ impl State {
         self.update_nodes(now, acts);
     }
 
-    /// Brings every node from the condition it is in to the one that holds now.
+    /// Transitions every node to the condition given by the active episodes.
     fn update_nodes(&mut self, now: u64, acts: &mut Vec<Act>) {
         for node in self.ids() {
             let next = self.injector.condition(node);
@@ -678,7 +682,7 @@ impl State {
         }
     }
 
-    /// A node whose boot has failed starts again once its disk answers.
+    /// Restarts a node whose boot failed, once its disk is no longer stalled.
     fn restart_after_failed_boot(&mut self, node: NodeId, acts: &mut Vec<Act>) {
         let NodeState {
             condition, program, ..
@@ -689,12 +693,12 @@ impl State {
         }
     }
 
-    /// The nodes of the plan.
+    /// Returns the nodes of the plan.
     pub(crate) fn ids(&self) -> impl Iterator<Item = NodeId> + use<> {
         (1..self.nodes.len() as u32).map(NodeId)
     }
 
-    /// The nodes of the plan and the workload's host.
+    /// Returns the nodes of the plan and the workload's host.
     pub(crate) fn hosts(&self) -> impl Iterator<Item = NodeId> + use<> {
         (1..=self.nodes.len() as u32).map(NodeId)
     }
@@ -709,7 +713,7 @@ pub(crate) fn nanoseconds(duration: Duration) -> u64 {
 }
 
 impl State {
-    /// Does everything that is due. Wakers and acts are for the caller, without the
+    /// Dispatches all due events. The caller must process `wakers` and `acts` outside the
     /// world's lock.
     pub(crate) fn run_due(&mut self, now: u64, wakers: &mut Vec<Waker>, acts: &mut Vec<Act>) {
         self.reseed_at(now);
@@ -734,8 +738,8 @@ impl State {
         self.event_queue.rearm(now);
     }
 
-    /// Does what is due and asks nothing of madsim; leaves the rest to the pump.
-    /// madsim's timers are locked here, so no alarm can be asked for.
+    /// Dispatches the due events that need no call into madsim, and leaves the rest to the
+    /// pump. madsim's timers are locked here, so no alarm can be registered.
     fn ring(&mut self, now: u64, wakers: &mut Vec<Waker>) {
         self.reseed_at(now);
         self.event_queue.set_ringing(true);
@@ -767,11 +771,12 @@ impl State {
     }
 }
 
-/// What madsim's timers call.
+/// The callback of madsim's timers.
 pub(crate) struct Alarm(Arc<Shared>);
 
 impl Alarm {
-    /// A waker that holds the world; to be taken from it in the end.
+    /// Creates a waker that holds the world. It must be removed from the world at the end
+    /// of the run to break the cycle.
     pub(crate) fn waker(world: &Arc<Shared>) -> Waker {
         Arc::new(Self(world.clone())).into()
     }
@@ -783,13 +788,13 @@ impl Wake for Alarm {
         let (one, mut several) = {
             let mut state = world.lock();
             let mut wakers = std::mem::take(&mut state.fired);
-            // madsim calls its timers before it moves the time that can be read on.
+            // madsim fires its timers before it advances the readable time.
             let now = state.event_queue.rung();
             state.ring(now, &mut wakers);
             if wakers.len() > 1 {
                 (None, wakers)
             } else {
-                // As a rule; the room stays where it is.
+                // The common case; keep the buffer in place.
                 let one = wakers.pop();
                 state.fired = wakers;
                 (one, Vec::new())

@@ -16,10 +16,10 @@ use crate::keyed::Key;
 use crate::real::tell;
 use crate::trace::{DiskEvent, TraceEvent};
 
-/// How long an operation takes on a healthy disk.
+/// The latency of an operation on a healthy disk.
 pub(super) const OPERATION_TIME: Duration = Duration::from_micros(50);
 
-/// How long a sync takes on a healthy disk.
+/// The latency of a sync on a healthy disk.
 pub(super) const SYNC_TIME: Duration = Duration::from_micros(500);
 
 impl Storage for SimRuntime {
@@ -142,8 +142,8 @@ impl Storage for SimRuntime {
             .await;
         }
         let point = self.begin_sync(file)?;
-        // What is durable is decided at the end: a crash while the disk works may
-        // find all of it not synced.
+        // The sync takes effect when it completes, so a crash in the meantime may lose all
+        // of the data.
         self.disk_takes(SYNC_TIME, file.as_str(), Some(file)).await;
         let operation = StorageOperation::Sync;
         self.on_disk(operation, file, |disk| {
@@ -185,7 +185,7 @@ impl Storage for SimRuntime {
         }
         let answer = self.on_disk(operation, file, |disk| {
             let error = disk.sabotage();
-            // After an error the file may be there or not.
+            // After an error, the file may or may not have been removed.
             if error.is_none() || disk.key.with(1).chance(0.5) {
                 disk.state.node_mut(disk.runtime.0.node).disk.remove(file);
             }
@@ -197,12 +197,12 @@ impl Storage for SimRuntime {
     }
 }
 
-/// One operation while it is done.
+/// A disk operation in progress.
 struct Operation<'a> {
     runtime: &'a SimRuntime,
     state: &'a mut State,
     now: u64,
-    /// Decides what goes wrong with it.
+    /// The key for fault decisions about this operation.
     key: Key,
     what: StorageOperation,
     file: &'a str,
@@ -210,7 +210,7 @@ struct Operation<'a> {
 }
 
 impl Operation<'_> {
-    /// The error of a failing disk, if it fails this operation.
+    /// Returns an I/O error if a disk fault fails this operation.
     fn sabotage(&mut self) -> Option<StorageError> {
         let errors = self
             .state
@@ -228,7 +228,7 @@ impl Operation<'_> {
         failed.then(|| self.io("the disk failed"))
     }
 
-    /// Whether the disk is full.
+    /// Returns whether the disk is full.
     fn is_full(&mut self) -> bool {
         let full = self
             .state
@@ -242,7 +242,7 @@ impl Operation<'_> {
         !full.is_empty()
     }
 
-    /// The error of a full disk.
+    /// Returns an error if the disk is full.
     fn full(&mut self) -> Option<StorageError> {
         let file = self.name?.clone();
         let operation = self.what;
@@ -258,7 +258,7 @@ impl Operation<'_> {
         }
     }
 
-    /// Records what came of the operation.
+    /// Records the result of the operation.
     fn account<T>(&mut self, answer: Result<(u64, T), StorageError>) -> Result<T, StorageError> {
         let (operation, file) = (self.what, Label::from(self.file));
         let (event, answer) = match answer {
@@ -287,14 +287,14 @@ impl Operation<'_> {
 }
 
 impl SimRuntime {
-    /// Waits as long as the disk takes for an operation that takes `usual` on a healthy one.
+    /// Waits for the latency of an operation that takes `usual` on a healthy disk.
     pub(super) async fn disk_takes(&self, usual: Duration, file: &str, name: Option<&FileName>) {
         self.sleep(usual + self.disk_delay(file, name)).await;
         let instance = &self.0;
         std::future::poll_fn(|task| {
             let now = instance.shared.now();
             let mut state = instance.shared.lock();
-            // A dead incarnation gets no answer.
+            // An operation of a dead incarnation never completes.
             if !instance.is_alive() || state.is_stalled(now, instance.node, task.waker()) {
                 return Poll::Pending;
             }
@@ -303,8 +303,8 @@ impl SimRuntime {
         .await;
     }
 
-    /// How much longer a slow disk takes for the last operation on a file, or for the next
-    /// one if that is a sync.
+    /// Returns the additional latency of a slow disk for the last operation on a file, or
+    /// for the next one if that is a sync.
     fn disk_delay(&self, file: &str, name: Option<&FileName>) -> Duration {
         let instance = &self.0;
         let now = instance.shared.now();
@@ -329,7 +329,7 @@ impl SimRuntime {
         Duration::from_nanos(extra)
     }
 
-    /// Does one operation on a file and records it.
+    /// Performs and records an operation on a file.
     fn on_disk<T>(
         &self,
         what: StorageOperation,
@@ -358,7 +358,7 @@ impl SimRuntime {
         Ok(state.node_mut(instance.node).disk.begin_sync(file))
     }
 
-    /// Does one operation on the files that have paths, and records it.
+    /// Performs and records an operation on the path-based file system.
     pub(super) fn on_tree<T>(
         &self,
         what: StorageOperation,

@@ -1,4 +1,4 @@
-//! Tasks on madsim, each with an identity, an owner and a place.
+//! Tasks on madsim, each with an identity, an owner and a source location.
 
 use std::future::Future;
 use std::panic::Location;
@@ -17,7 +17,7 @@ use super::node_instance::{NodeInstance, SimRuntime};
 use super::tokio_runtime::{task_waker, within};
 use crate::trace::{TaskEvent, TaskId};
 
-/// A task that panicked. Its end may still be asked for.
+/// The panic of a task whose result may still be observed.
 pub(crate) struct TaskPanic {
     pub(crate) task: TaskId,
     pub(crate) name: Label,
@@ -25,12 +25,12 @@ pub(crate) struct TaskPanic {
     pub(crate) is_seen: Box<dyn Fn() -> bool + Send>,
 }
 
-/// A task that has not ended.
+/// A running task.
 #[derive(Debug, Clone)]
 pub(crate) struct LiveTask {
     pub(crate) name: Label,
     pub(crate) place: Label,
-    /// Nobody owns it: it ends with its node at the latest.
+    /// Whether the task has no owner. It then stops with its node at the latest.
     pub(crate) is_detached: bool,
 }
 
@@ -81,7 +81,7 @@ where
     handle
 }
 
-/// Starts a task that nobody owns. `is_seen` answers whether anybody has learnt of its end.
+/// Spawns a task with no owner. `is_seen` returns whether its result has been observed.
 pub(super) fn start_detached<F>(
     instance: &Arc<NodeInstance>,
     name: Label,
@@ -117,7 +117,7 @@ fn run<F>(
     drop(instance.handle.spawn(task));
 }
 
-/// Tells that a task was started. Answers its number.
+/// Registers a new task, emits its spawn event and returns its ordinal.
 pub(crate) fn announce(
     instance: &NodeInstance,
     owner: Option<u64>,
@@ -154,7 +154,7 @@ pub(crate) fn announce(
     ordinal
 }
 
-/// Tells that a task has ended on a node that is a process of its own.
+/// Emits the exit event of a task on a node that runs as an operating-system process.
 pub(crate) fn announce_end(instance: &NodeInstance, ordinal: u64, end: Label) {
     let now = instance.shared.now();
     let mut state = instance.shared.lock();
@@ -167,13 +167,13 @@ pub(crate) fn announce_end(instance: &NodeInstance, ordinal: u64, end: Label) {
     state.record_task(now, instance.node, TaskEvent::Ended { task, end });
 }
 
-/// Knows when its task is polled, and tells of its end.
+/// A wrapper that tracks when its task is polled and records its exit.
 struct SimTask<F, S: Fn() -> bool + Send + 'static> {
     instance: Arc<NodeInstance>,
-    /// What the task's code finds as the current runtime.
+    /// The current runtime while the task is polled.
     runtime: Option<SimRuntime>,
     ordinal: u64,
-    /// Whether anybody has learnt of the end.
+    /// Returns whether the task's result has been observed.
     is_seen: Option<S>,
     task: Option<F>,
     /// See [`task_waker`].
@@ -225,12 +225,12 @@ where
             return Poll::Ready(());
         };
         let instance = &this.instance;
-        // Plain loads and stores: a run has one thread.
+        // Plain loads and stores suffice because a run is single-threaded.
         let outer = instance.polled.load(Ordering::Relaxed);
         instance.polled.store(this.ordinal, Ordering::Relaxed);
         let outer_time = instance.shared.hold_time();
         exchange(&mut this.runtime);
-        // A supervised task catches its panics, so what follows is always reached.
+        // A supervised task catches its panics, so the state below is always restored.
         let context =
             &mut Context::from_waker(task_waker(instance, &mut this.waker, context.waker()));
         let polled = within(instance, || Pin::new(task).poll(context));
@@ -255,7 +255,7 @@ impl<F, S: Fn() -> bool + Send + 'static> Drop for SimTask<F, S> {
     }
 }
 
-/// Source lines as text, without the parts that differ between machines.
+/// A cache of source locations as machine-independent labels.
 #[derive(Default)]
 pub(crate) struct Places(std::collections::BTreeMap<(&'static str, u32), Label>);
 
@@ -267,8 +267,8 @@ impl Places {
     }
 }
 
-/// The part of a source path that is the same on every machine: relative paths as
-/// they are, absolute ones from the folder of their package on.
+/// Returns the machine-independent part of a source path: a relative path unchanged, or an
+/// absolute path starting from its package directory.
 pub(crate) fn portable_path(path: &str) -> &str {
     if !path.starts_with('/') && !path.contains(":\\") {
         return path;
@@ -286,7 +286,7 @@ pub(crate) fn portable_path(path: &str) -> &str {
     }
 }
 
-/// One line for people about a task.
+/// Returns a one-line description of a task.
 pub(crate) fn describe(node: NodeId, incarnation: u32, task: &LiveTask) -> String {
     format!("{node}.{incarnation} {} ({})", task.name, task.place)
 }

@@ -1,12 +1,15 @@
-//! A runtime of tokio on a simulated node, for libraries that start tasks and timers by it.
+//! A tokio runtime on a simulated node, for libraries that use tokio's tasks and timers
+//! directly.
 //!
-//! axum, tonic, hyper-util and tower call `tokio::spawn` and `tokio::time::sleep`, which look
-//! for a runtime on their thread. An incarnation that asks for one gets it. It has no threads
-//! and no sockets, its timers read simulated time, and a task of the node runs it whenever one
-//! of its own tasks was woken. tokio does not tell when its next timer is due, or whether there
-//! is any, so that task also looks by itself: each millisecond while the node is busy and a
-//! library uses the runtime, else seldomer. Without that, looking would take more than half of
-//! the time of a run whose code uses no such library.
+//! axum, tonic, hyper-util and tower call `tokio::spawn` and `tokio::time::sleep`, which
+//! need a runtime on the current thread. An incarnation gets one on request. It has no
+//! threads or sockets, its timers read simulated time, and a driver task on the node runs
+//! it whenever one of its tasks is woken.
+//!
+//! tokio does not expose its next timer deadline, or whether it has a timer at all, so the
+//! driver also polls it: every millisecond while the node is busy and a library uses the
+//! runtime, and less often otherwise. Without this backoff, polling would take more than
+//! half of the time of a run that uses no such library.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -21,35 +24,35 @@ use super::node_instance::{NodeInstance, SimRuntime};
 use super::sleep::WorldSleep;
 use crate::run::{contained, unseen_panic};
 
-/// How long the timers of a busy node may be late: as long as tokio's own may be.
+/// The maximum timer lateness on a busy node, equal to tokio's own resolution.
 const LOOK_MIN: u64 = 1_000_000;
 
-/// How long the timers of an idle node may be late, and the first one of a library.
+/// The maximum timer lateness on an idle node, and for a library's first timer.
 const LOOK_MAX: u64 = 10_000_000;
 
-/// How long a runtime counts as used after one of its timers has woken somebody.
+/// The time for which a runtime counts as in use after one of its timers woke a task.
 const USED: u64 = 1_000_000_000;
 
-/// Timers of a node that becomes idle are late by at most this part of their length.
+/// On a node that becomes idle, a timer is late by at most its duration divided by this.
 const LATE_PART: u64 = 16;
 
-/// The runtime of one incarnation, as others see it.
+/// A shared handle to the tokio runtime of one incarnation.
 pub(crate) struct TokioRuntime {
     handle: Handle,
     metrics: RuntimeMetrics,
     driver: Mutex<Option<Waker>>,
-    /// When code of the node last ran.
+    /// The time at which code of the node last ran.
     active: AtomicU64,
-    /// When the driver looks by itself.
+    /// The time of the driver's next periodic poll.
     next_look: AtomicU64,
-    /// When the driver began the look that goes on at this moment; 0 if none does.
+    /// The start time of the poll in progress, or 0 if there is none.
     looking: AtomicU64,
-    /// Until when the runtime counts as used, whatever is seen of it.
+    /// The time until which the runtime counts as in use, even without tasks.
     used_until: AtomicU64,
 }
 
 impl TokioRuntime {
-    /// Code of the node ran: it may have woken a task, or set a timer.
+    /// Notes that code of the node ran, which may have woken a task or set a timer.
     fn node_ran(&self, now: u64) {
         self.active.store(now, Ordering::Relaxed);
         if self.is_used(now) && self.next_look.load(Ordering::Relaxed) > now + LOOK_MIN {
@@ -59,36 +62,37 @@ impl TokioRuntime {
         }
     }
 
-    /// To be called after wakers were called: one may belong to a task of the runtime.
+    /// Wakes the driver if a task is ready. Call this after waking wakers, because one may
+    /// belong to the runtime.
     fn wakers_ran(&self) {
         if self.metrics.global_queue_depth() > 0 {
             self.wake_driver();
         }
     }
 
-    /// Whether a library has tasks here, or has had timers lately.
+    /// Returns whether the runtime has tasks or has recently had timers.
     fn is_used(&self, now: u64) -> bool {
         now < self.used_until.load(Ordering::Relaxed) || self.metrics.num_alive_tasks() > 0
     }
 
     fn wake_driver(&self) {
-        // Kept, so that it is never the last trace of the driver that is dropped here.
+        // Keep the waker, so that the last reference to the driver is never dropped here.
         if let Some(driver) = &*lock(&self.driver) {
             driver.wake_by_ref();
         }
     }
 }
 
-/// All runtimes of one world.
+/// All tokio runtimes of one world.
 #[derive(Default)]
 pub(crate) struct TokioRuntimes {
-    /// Whether there is any; most worlds have none.
+    /// Whether there are any; most worlds have none.
     any: AtomicBool,
     runtimes: Mutex<Vec<Arc<TokioRuntime>>>,
 }
 
 impl TokioRuntimes {
-    /// To be called after wakers of any node were called.
+    /// Wakes the drivers that have ready tasks. Call this after waking wakers of any node.
     pub(crate) fn wakers_ran(&self) {
         if self.any.load(Ordering::Relaxed) {
             lock(&self.runtimes)
@@ -113,7 +117,7 @@ impl TokioRuntimes {
     }
 }
 
-/// Starts the runtime of an incarnation. Answers whether it had none.
+/// Starts the incarnation's tokio runtime. Returns whether this call started it.
 pub(super) fn start(instance: &Arc<NodeInstance>) -> bool {
     if instance.tokio.get().is_some() || !instance.is_alive() {
         return false;
@@ -124,7 +128,7 @@ pub(super) fn start(instance: &Arc<NodeInstance>) -> bool {
         .enable_time()
         .on_thread_park(move || callback.now())
         .build();
-    // Without threads and sockets nothing is asked of the operating system.
+    // Without threads and sockets, building needs no operating-system resources.
     let Ok(runtime) = runtime else { return false };
     let shown = Arc::new(TokioRuntime {
         handle: runtime.handle().clone(),
@@ -147,12 +151,12 @@ pub(super) fn start(instance: &Arc<NodeInstance>) -> bool {
         parked,
         look: None,
     };
-    // Dropping madsim's handle detaches the task; it ends with the incarnation.
+    // Dropping madsim's handle detaches the task; it stops with the incarnation.
     drop(instance.handle.spawn(driver));
     true
 }
 
-/// Does `work` as code of an incarnation that may use a runtime of tokio.
+/// Runs `work` inside the incarnation's tokio runtime context, if it has one.
 pub(super) fn within<T>(instance: &NodeInstance, work: impl FnOnce() -> T) -> T {
     let entered = instance.tokio.get().map(|tokio| tokio.handle.enter());
     let answer = work();
@@ -163,8 +167,8 @@ pub(super) fn within<T>(instance: &NodeInstance, work: impl FnOnce() -> T) -> T 
     answer
 }
 
-/// The waker of a task on a node that has a runtime of tokio, which learns by it that one of its
-/// timers was waited for.
+/// The waker of a task on a node with a tokio runtime. It detects when one of the runtime's
+/// timers wakes the task.
 struct TaskWaker {
     task: Waker,
     runtime: Arc<TokioRuntime>,
@@ -184,8 +188,8 @@ impl Wake for TaskWaker {
     }
 }
 
-/// What the code of a task is given as its waker, made when the task is first polled while its
-/// node has a runtime of tokio.
+/// Returns the waker to poll a task with. The wrapper is created on the first poll after
+/// the node has a tokio runtime.
 pub(super) fn task_waker<'a>(
     instance: &NodeInstance,
     made: &'a mut Option<Waker>,
@@ -194,17 +198,17 @@ pub(super) fn task_waker<'a>(
     let Some(runtime) = instance.tokio.get() else {
         return task;
     };
-    // madsim gives a task the same waker all its life.
+    // madsim uses the same waker for the whole lifetime of a task.
     made.get_or_insert_with(|| {
         let (task, runtime) = (task.clone(), runtime.clone());
         Arc::new(TaskWaker { task, runtime }).into()
     })
 }
 
-/// Runs the runtime of one incarnation, as a task of its node.
+/// A node task that drives the incarnation's tokio runtime.
 struct Driver {
     instance: Arc<NodeInstance>,
-    /// What its tasks find as the current runtime.
+    /// The current runtime while tokio's tasks are polled.
     current: Option<SimRuntime>,
     shown: Arc<TokioRuntime>,
     /// Taken when the driver is dropped.
@@ -229,7 +233,7 @@ impl Future for Driver {
         if shown.metrics.global_queue_depth() > 0 {
             shown.active.store(now, Ordering::Relaxed);
         }
-        // Not by `run_on`: the node would never be idle.
+        // `run_on` would mark the node as active, so it would never become idle.
         exchange(&mut this.current);
         shown.looking.store(now.max(1), Ordering::Relaxed);
         let panic = contained(|| runtime.block_on(this.parked.idle(&shown.metrics)));
@@ -262,14 +266,14 @@ impl Future for Driver {
 impl Drop for Driver {
     fn drop(&mut self) {
         self.instance.shared.tokio.remove(&self.shown);
-        // Destructors of its tasks are code of the node.
+        // The destructors of its tasks run as code of the node.
         if let Some(runtime) = self.runtime.take() {
             run_on(&self.instance, || runtime.shutdown_background());
         }
     }
 }
 
-/// Tells when the runtime has nothing more to do.
+/// Detects when the runtime is idle.
 #[derive(Default)]
 struct Parked {
     times: AtomicU32,
@@ -277,7 +281,7 @@ struct Parked {
 }
 
 impl Parked {
-    /// The runtime is about to wait; the waker keeps it from it.
+    /// Called when the runtime is about to park. The wake-up keeps it from blocking.
     fn now(&self) {
         self.times.fetch_add(1, Ordering::Relaxed);
         if let Some(waiting) = lock(&self.waiting).take() {
@@ -285,8 +289,8 @@ impl Parked {
         }
     }
 
-    /// Waits until the runtime had nothing to do, and has then looked at its timers. Tasks that
-    /// these woke run as well, until there is again nothing to do.
+    /// Waits until the runtime has become idle and then processed its timers. Tasks woken
+    /// by those timers also run, until it is idle again.
     fn idle<'a>(&'a self, metrics: &'a RuntimeMetrics) -> impl Future<Output = ()> + 'a {
         self.times.store(0, Ordering::Relaxed);
         std::future::poll_fn(|context| {

@@ -1,10 +1,10 @@
 //! Tasks of plain tokio code on a simulated node.
 //!
-//! Each is a task of tokio, so that its handle, its errors, its identity and its budget are
-//! tokio's. It is alone in a [`LocalSet`], which is polled by a task of madsim and hands on
-//! that task's waker: so the scheduler seed decides when it runs, as for every other task.
+//! Each is a real tokio task, so its handle, errors, id and budget are tokio's. It runs
+//! alone in a [`LocalSet`] that a madsim task polls, and it uses that task's waker. The
+//! scheduler seed therefore determines when it runs, as for every other task.
 //!
-//! Nobody owns it. It ends by itself, when it is aborted, or with its node.
+//! Such a task has no owner. It runs until it completes, is aborted, or its node stops.
 
 use std::any::Any;
 use std::cell::{OnceCell, RefCell};
@@ -26,19 +26,19 @@ use super::task::start_detached;
 use crate::run::{text_of, unseen_panic};
 
 thread_local! {
-    // A task can be joined on any node, by code that knows nothing of the node's runtime.
-    // One entry a task at most, whose number the limit of the trace bounds.
+    // A task can be joined on any node, by code with no access to its node's runtime. There
+    // is at most one entry per task, and the trace limit bounds the number of tasks.
     static SEEN_PANICS: RefCell<Vec<Id>> = const { RefCell::new(Vec::new()) };
 }
 
-/// To be held by whoever may ask how a task ended.
+/// A token held by every handle that can observe a task's result.
 pub type Interest = Arc<()>;
 
-/// Starts a task on a node. `spawn` puts the future into the set, by one of tokio's functions,
-/// and answers the handle.
+/// Spawns a task on a node. `spawn` must add the future to the set with one of tokio's
+/// functions and return the handle.
 ///
-/// If the task panics when nobody holds `interest`, or if nobody has
-/// [seen the panic](panic_is_seen) by the end of the run, the run fails.
+/// The run fails if the task panics after `interest` is dropped, or if its panic is not
+/// [observed](panic_is_seen) by the end of the run.
 #[track_caller]
 pub fn spawn<F: Future, H>(
     runtime: &SimRuntime,
@@ -67,21 +67,21 @@ pub fn spawn<F: Future, H>(
     handle
 }
 
-/// Somebody was told that a task panicked.
+/// Marks a task's panic as observed.
 pub fn panic_is_seen(id: Id) {
     SEEN_PANICS.with_borrow_mut(|seen| seen.push(id));
 }
 
-/// What a task and its future share.
+/// State shared between a task and its future.
 struct Shared {
-    /// Wakes the task of madsim.
+    /// The waker of the madsim task.
     outer: RefCell<Waker>,
-    /// Wakes the task of tokio.
+    /// The waker of the tokio task.
     inner: OnceCell<Waker>,
     end: RefCell<Option<TaskEnd>>,
 }
 
-/// A set with one task, as a task of madsim: it never leaves its thread.
+/// A set with one task, run as a madsim task. It never leaves its thread.
 struct SetOfOne(SendWrapper<(LocalSet, Rc<Shared>)>);
 
 impl Future for SetOfOne {
@@ -90,7 +90,7 @@ impl Future for SetOfOne {
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<TaskEnd> {
         let (set, shared) = &*self.0;
         shared.outer.borrow_mut().clone_from(context.waker());
-        // Woken inside the set, the task runs in this poll, once.
+        // Waking the task inside the set makes it run exactly once in this poll.
         let wake = poll_fn(|_| {
             if let Some(task) = shared.inner.get() {
                 task.wake_by_ref();
@@ -103,7 +103,7 @@ impl Future for SetOfOne {
 }
 
 pin_project! {
-    /// A future inside a task of tokio that is woken as a task of madsim.
+    /// A future that runs inside a tokio task but is woken through a madsim task.
     pub struct SimulatedFuture<F> {
         #[pin]
         future: F,
@@ -139,7 +139,7 @@ impl<F: Future> Future for SimulatedFuture<F> {
     }
 }
 
-/// Ends the run if nobody can ask about the panic any more.
+/// Handles a task panic, and ends the run if no handle remains to observe it.
 fn panicked(payload: &(dyn Any + Send), interest: &Weak<()>) -> TaskEnd {
     let text = text_of(payload);
     if interest.strong_count() == 0

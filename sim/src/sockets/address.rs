@@ -8,22 +8,23 @@ use steadfast::runtime::NodeId;
 use super::kernel::with_kernel;
 use crate::runtime::{SimRuntime, State};
 
-/// The workload's host keeps its address whatever the number of nodes.
+/// The address of the workload's host, independent of the number of nodes.
 const WORKLOAD: Ipv4Addr = Ipv4Addr::new(10, 255, 0, 1);
 
-/// The address of a node, the same in each of its incarnations: `10.0.0.1` for `n1`.
+/// Returns the address of a node, such as `10.0.0.1` for `n1`. It is the same for all
+/// incarnations.
 #[must_use]
 pub const fn address(node: NodeId) -> IpAddr {
     let [_, high, middle, low] = node.0.to_be_bytes();
     IpAddr::V4(Ipv4Addr::new(10, high, middle, low))
 }
 
-/// The addresses of a host by its name: `n1` and so on, `localhost`, an address itself, or
-/// what [`name_host`] said.
+/// Resolves a host name: a node name such as `n1`, `localhost`, a literal address, or a
+/// name registered with [`name_host`].
 ///
 /// # Errors
 ///
-/// No host has the name.
+/// Returns an error if no host has the name.
 pub fn lookup(runtime: &SimRuntime, name: &str) -> io::Result<Vec<IpAddr>> {
     if let Ok(address) = name.parse() {
         return Ok(vec![address]);
@@ -48,8 +49,8 @@ pub fn lookup(runtime: &SimRuntime, name: &str) -> io::Result<Vec<IpAddr>> {
     host.map(|host| vec![address(host)]).ok_or_else(unknown)
 }
 
-/// Gives the host of the runtime a further name. Every incarnation of a node may say it
-/// again; if two nodes take one name, the last has it.
+/// Registers an additional name for the runtime's host. Each incarnation may register it
+/// again. If two nodes register the same name, the last one wins.
 pub fn name_host(runtime: &SimRuntime, name: &str) {
     with_kernel(runtime, |kernel| {
         let names = &mut kernel.state.sockets.names;
@@ -58,7 +59,7 @@ pub fn name_host(runtime: &SimRuntime, name: &str) {
 }
 
 impl State {
-    /// The address of a host of this world.
+    /// Returns the address of a host in this world.
     pub(super) fn address_of(&self, host: NodeId) -> IpAddr {
         if host == self.workload_host() {
             WORKLOAD.into()
@@ -67,10 +68,11 @@ impl State {
         }
     }
 
-    /// The host with an address, as `from` sees it.
+    /// Returns the host that an address refers to, as seen from `from`.
     ///
-    /// A loopback address is the host itself. From the workload it is also the one node that
-    /// listens there, so that tests need not know where a server runs.
+    /// A loopback address refers to the host itself. From the workload, it also refers to
+    /// the single node listening on that port, so that tests need not know where a server
+    /// runs.
     pub(super) fn host_at(
         &self,
         from: NodeId,

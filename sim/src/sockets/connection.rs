@@ -1,34 +1,35 @@
-//! One end of a TCP connection, as a pure state machine.
+//! One endpoint of a TCP connection, as a pure state machine.
 //!
-//! It is told what its program does, what arrives and what time it is, and says what to
-//! send. It knows no links, no tasks and no clock.
+//! Its inputs are the program's calls, incoming segments and the current time; its output
+//! is the segments to send. It has no access to links, tasks or clocks.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use nix::errno::Errno;
 
-/// What one end sends to the other. Offsets count the bytes of a stream from 0; the end of
-/// the stream counts as one byte more.
+/// A TCP segment. Offsets count the bytes of a stream from 0, and the end of the stream
+/// counts as one extra byte.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Segment {
     pub(crate) kind: SegmentKind,
-    /// Where `bytes` begin in the stream.
+    /// The stream offset of `bytes`.
     pub(crate) offset: u64,
     pub(crate) bytes: Vec<u8>,
-    /// The stream ends behind `bytes`.
+    /// Whether the stream ends after `bytes` (FIN).
     pub(crate) ends: bool,
-    /// All of the other stream before this offset has arrived.
+    /// The cumulative acknowledgement: the peer's stream has been received up to this
+    /// offset.
     pub(crate) acknowledged: u64,
-    /// Up to this offset there is room for the other stream.
+    /// The end offset of the sender's receive window.
     pub(crate) window_end: u64,
-    /// When it was sent.
+    /// The send timestamp.
     pub(crate) time: u64,
-    /// When the last segment was sent that arrived before this one was sent.
+    /// The timestamp of the last segment received from the peer.
     pub(crate) echo: u64,
 }
 
 impl Segment {
-    /// Says that there is no such connection.
+    /// Creates a reset segment.
     pub(crate) const fn reset(now: u64) -> Self {
         Self {
             kind: SegmentKind::Reset,
@@ -43,105 +44,106 @@ impl Segment {
     }
 }
 
-/// What a segment is for.
+/// The type of a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SegmentKind {
-    /// Asks for a connection.
+    /// Requests a connection.
     Syn,
-    /// Accepts it.
+    /// Accepts a connection.
     SynAck,
-    /// Carries bytes, an end, an acknowledgement or several of them.
+    /// Carries any combination of data, end of stream and acknowledgement.
     Data,
-    /// Asks for an acknowledgement, because the window was closed.
+    /// Requests an acknowledgement while the window is closed.
     Probe,
-    /// There is no such connection, or not any more.
+    /// Signals that the connection does not exist or was aborted.
     Reset,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Status {
-    /// Has asked for a connection.
+    /// Has sent a SYN.
     Connecting,
-    /// Was asked for one, and waits for the first acknowledgement.
+    /// Has received a SYN and is waiting for the first acknowledgement.
     Accepting,
     Open,
-    /// Broken off, by either end or by a time-out.
+    /// Aborted by either endpoint or by a timeout.
     Broken,
 }
 
-/// How long an end waits and how much it holds. Times are in nanoseconds.
+/// Timeouts and buffer sizes. Times are in nanoseconds.
 impl Connection {
-    /// The most bytes that one segment carries.
+    /// The maximum segment size, in bytes.
     pub(crate) const SEGMENT_MAX: usize = 16 << 10;
-    /// The most bytes that wait to be sent or acknowledged.
+    /// The size of the send buffer, including unacknowledged bytes.
     pub(crate) const UNSENT_MAX: usize = 64 << 10;
-    /// The most bytes that wait to be read.
+    /// The size of the receive buffer.
     pub(crate) const UNREAD_MAX: usize = 64 << 10;
 
     const ACKNOWLEDGE_AFTER: u64 = 40 * MILLISECOND;
     const RETRANSMIT_FIRST: u64 = 1_000 * MILLISECOND;
     const RETRANSMIT_MIN: u64 = 200 * MILLISECOND;
-    /// Linux goes up to two minutes. A run lasts seconds, and a stream must go on soon
-    /// after its link has healed.
+    /// Linux backs off up to two minutes, but a run lasts seconds, and a stream must resume
+    /// soon after its link heals.
     const RETRANSMIT_MAX: u64 = 1_000 * MILLISECOND;
-    /// How long Linux tries to connect.
+    /// The connect timeout, as on Linux.
     const CONNECT_MAX: u64 = 127_000 * MILLISECOND;
-    /// How long Linux repeats what is not acknowledged.
+    /// The time after which retransmission gives up, as on Linux.
     const SILENCE_MAX: u64 = 924_600 * MILLISECOND;
-    /// How long the end of a closed connection is kept, to answer what comes late.
+    /// The time for which a closed endpoint is kept to respond to late segments.
     const CLOSED_MAX: u64 = 60_000 * MILLISECOND;
 }
 
 const MILLISECOND: u64 = 1_000_000;
 
-/// One end of a connection.
+/// One endpoint of a connection.
 #[derive(Debug)]
 pub(crate) struct Connection {
     status: Status,
-    /// What broke it, until the program was told.
+    /// The error that aborted the connection, until it is reported to the program.
     error: Option<Errno>,
-    /// The other end must be told that the connection is broken.
+    /// Whether a reset must be sent to the peer.
     owes_reset: bool,
-    /// The program has let go of it; since when nothing more is expected.
+    /// Whether the program has closed the socket. `forget_at` is when the endpoint is
+    /// discarded.
     released: bool,
     forget_at: Option<u64>,
 
-    /// Written by the program and not acknowledged.
+    /// Bytes written by the program and not yet acknowledged.
     unacknowledged: VecDeque<u8>,
     acknowledged: u64,
     sent: u64,
     written: u64,
     write_ended: bool,
-    /// The other end had ended its stream before this one did.
+    /// Whether the peer closed its stream first.
     ended_second: bool,
-    /// Where the room of the other end ends.
+    /// The end offset of the peer's receive window.
     window_end: u64,
 
-    /// The first segment that is not acknowledged must be sent again, or the first of all.
+    /// Whether the first unacknowledged segment, or the handshake segment, must be sent.
     resend: bool,
-    /// The other end must be asked for its window.
+    /// Whether a window probe must be sent.
     probe: bool,
-    /// What was sent before this offset may have been lost.
+    /// Data sent before this offset may have been lost.
     recover: u64,
     duplicates: u32,
     retransmit_at: Option<u64>,
     attempts: u32,
-    /// When something was acknowledged last, or first waited for it.
+    /// The time of the last acknowledgement, or when the wait for one began.
     progress_at: u64,
-    /// The mean round trip and its deviation.
+    /// The smoothed round-trip time and its deviation.
     round_trip: Option<(u64, u64)>,
 
-    /// In order and not read.
+    /// Bytes received in order and not yet read.
     unread: VecDeque<u8>,
     received: u64,
-    /// What arrived before what it follows.
+    /// Segments received out of order.
     early: BTreeMap<u64, Vec<u8>>,
-    /// Where the other stream ends, once that is known.
+    /// The end offset of the peer's stream, once known.
     end: Option<u64>,
-    /// The end of the window that was told last.
+    /// The most recently advertised end of the receive window.
     announced: u64,
     acknowledge_at: Option<u64>,
-    /// Bytes that arrived since the last acknowledgement.
+    /// The number of bytes received since the last acknowledgement.
     arrived: usize,
     echo: u64,
 }
@@ -180,12 +182,12 @@ impl Connection {
         }
     }
 
-    /// The end that asks for a connection.
+    /// Creates the endpoint that initiates a connection.
     pub(crate) fn connecting(now: u64) -> Self {
         Self::new(now, Status::Connecting)
     }
 
-    /// The end that was asked for one by `syn`.
+    /// Creates the endpoint that responds to `syn`.
     pub(crate) fn accepting(now: u64, syn: &Segment) -> Self {
         let mut connection = Self::new(now, Status::Accepting);
         connection.window_end = syn.window_end;
@@ -201,28 +203,29 @@ impl Connection {
         self.status == Status::Broken
     }
 
-    /// Bytes that the program wrote.
+    /// Returns the number of bytes that the program has written.
     pub(crate) const fn written(&self) -> u64 {
         self.written
     }
 
-    /// Bytes that arrived in order.
+    /// Returns the number of bytes received in order.
     pub(crate) const fn received(&self) -> u64 {
         self.received
     }
 
-    /// Bytes that wait to be read.
+    /// Returns the number of unread bytes.
     #[cfg(test)]
     pub(crate) fn unread_len(&self) -> usize {
         self.unread.len()
     }
 
-    /// Whether reading would not wait.
+    /// Returns whether a read would complete immediately.
     pub(crate) fn is_readable(&self) -> bool {
         !self.unread.is_empty() || self.has_ended() || self.is_broken()
     }
 
-    /// Whether writing would not wait for long: there is room worth waking somebody for.
+    /// Returns whether a writer should be woken: a write would fail, or a third of the
+    /// buffer is free.
     pub(crate) fn is_writable(&self) -> bool {
         let room = Self::UNSENT_MAX - self.unacknowledged.len();
         match self.status {
@@ -232,23 +235,24 @@ impl Connection {
         }
     }
 
-    /// Whether something was done that the other end must hear of now.
+    /// Returns whether an acknowledgement is due.
     pub(crate) fn must_acknowledge(&self, now: u64) -> bool {
         self.acknowledge_at.is_some_and(|at| at <= now)
     }
 
-    /// What broke the connection, if a program cares and was not told yet.
+    /// Returns the pending error, unless the program has closed the socket.
     pub(crate) fn error(&self) -> Option<Errno> {
         self.error.filter(|_| !self.released)
     }
 
-    /// Takes what [`error`](Self::error) says.
+    /// Takes the pending [`error`](Self::error).
     pub(crate) fn take_error(&mut self) -> Option<Errno> {
         self.error.take()
     }
 
-    /// The program reads at most `max` bytes, in one or two parts, or only looks at them. 0
-    /// is the end of the stream; `None` is to wait.
+    /// Passes up to `max` bytes to `take`, in one or two slices, and consumes them unless
+    /// `keep` is set. Returns 0 at the end of the stream, or `None` if the read would
+    /// block.
     pub(crate) fn read(
         &mut self,
         now: u64,
@@ -288,7 +292,8 @@ impl Connection {
         Some(Ok(len))
     }
 
-    /// The program writes; answers how many bytes there was room for. `None` is to wait.
+    /// Buffers as many bytes as fit and returns their number, or `None` if the write would
+    /// block.
     pub(crate) fn write(&mut self, parts: &[&[u8]]) -> Option<Result<usize, Errno>> {
         if let Some(error) = self.error.take() {
             return Some(Err(error));
@@ -309,7 +314,7 @@ impl Connection {
         (len > 0).then_some(Ok(len))
     }
 
-    /// The program will write no more.
+    /// Shuts down the write side.
     pub(crate) fn end_writing(&mut self) -> Result<(), Errno> {
         match self.status {
             Status::Open => {
@@ -320,8 +325,8 @@ impl Connection {
         }
     }
 
-    /// The program lets go of the connection. What it wrote is still sent, unless it left
-    /// something unread or wants no delay.
+    /// Closes the socket. Buffered data is still sent, unless there is unread data or
+    /// `at_once` is set, which reset the connection.
     pub(crate) fn release(&mut self, now: u64, at_once: bool) {
         self.released = true;
         self.expect_little(now);
@@ -333,13 +338,13 @@ impl Connection {
         }
     }
 
-    /// Breaks the connection off and tells the other end.
+    /// Aborts the connection and sends a reset to the peer.
     pub(crate) fn reset(&mut self) {
         self.break_off(Errno::ECONNRESET);
         self.owes_reset = true;
     }
 
-    /// Whether nothing is left to do or to answer.
+    /// Returns whether the endpoint can be discarded.
     pub(crate) fn is_over(&self, now: u64) -> bool {
         let has_closed = self.is_acknowledged_to_the_end() && self.has_ended();
         self.released
@@ -352,7 +357,7 @@ impl Connection {
             }
     }
 
-    /// A segment of the other end arrives.
+    /// Processes a segment from the peer.
     pub(crate) fn receive(&mut self, now: u64, segment: &Segment) {
         let is_first = match (self.status, segment.kind) {
             (Status::Broken, _) | (Status::Connecting, SegmentKind::Data | SegmentKind::Probe) => {
@@ -372,7 +377,7 @@ impl Connection {
                 true
             }
             (Status::Accepting, SegmentKind::Data | SegmentKind::Probe) => true,
-            // The acknowledgement of the last one was lost.
+            // The acknowledgement of the previous SYN-ACK was lost.
             (Status::Accepting | Status::Open, SegmentKind::SynAck) => {
                 self.acknowledge_at = Some(now);
                 false
@@ -393,7 +398,7 @@ impl Connection {
         self.expect_little(now);
     }
 
-    /// A closed connection is kept only for a while.
+    /// Starts the expiry timer once the connection is closed.
     fn expect_little(&mut self, now: u64) {
         let is_closed = self.released && self.is_acknowledged_to_the_end();
         if is_closed && self.forget_at.is_none() {
@@ -401,7 +406,7 @@ impl Connection {
         }
     }
 
-    /// Time has come to [`deadline`](Self::deadline).
+    /// Handles the expiry of [`deadline`](Self::deadline).
     pub(crate) fn tick(&mut self, now: u64) {
         if self.retransmit_at.is_none_or(|at| at > now) {
             return;
@@ -426,13 +431,13 @@ impl Connection {
         }
     }
 
-    /// When [`tick`](Self::tick) must be called next.
+    /// Returns the time at which [`tick`](Self::tick) must next be called.
     pub(crate) fn deadline(&self) -> Option<u64> {
         let times = [self.retransmit_at, self.acknowledge_at, self.forget_at];
         times.into_iter().flatten().min()
     }
 
-    /// What must be sent now, until there is nothing more.
+    /// Returns the next segment to send. Call repeatedly until it returns `None`.
     pub(crate) fn next_segment(&mut self, now: u64) -> Option<Segment> {
         let first = match self.status {
             Status::Connecting => SegmentKind::Syn,
@@ -460,7 +465,7 @@ impl Connection {
             return Some(self.data(now, self.sent, until.max(self.sent)));
         }
         if self.sent < self.written && self.retransmit_at.is_none() {
-            // The window is closed. That it opens may be told and lost.
+            // The window is closed, and the update that reopens it may be lost.
             self.retransmit_at = Some(now + self.timeout());
         }
         if std::mem::take(&mut self.probe) {
@@ -470,7 +475,7 @@ impl Connection {
         must_acknowledge.then(|| self.segment(now, SegmentKind::Data))
     }
 
-    /// The segment with what was written from an offset on.
+    /// Builds a data segment that starts at `offset`.
     fn data(&mut self, now: u64, offset: u64, until: u64) -> Segment {
         if self.retransmit_at.is_none() {
             if self.acknowledged == self.sent {
@@ -502,7 +507,7 @@ impl Connection {
         segment
     }
 
-    /// A segment without bytes. It acknowledges what has arrived.
+    /// Builds an empty segment that acknowledges the data received.
     fn segment(&mut self, now: u64, kind: SegmentKind) -> Segment {
         (self.acknowledge_at, self.arrived) = (None, 0);
         self.announced = self.own_window_end();
@@ -518,7 +523,7 @@ impl Connection {
         }
     }
 
-    /// Hears what the other end says of this one's stream.
+    /// Processes the acknowledgement and window of a segment.
     fn hear(&mut self, now: u64, segment: &Segment) {
         let opens = segment.window_end > self.window_end;
         self.window_end = self.window_end.max(segment.window_end);
@@ -529,12 +534,12 @@ impl Connection {
             (self.attempts, self.duplicates) = (0, 0);
             self.progress_at = now;
             self.measure(now, segment.echo);
-            // What follows was lost as well, or it would be acknowledged now.
+            // A partial acknowledgement means that the next segment was lost too.
             self.resend = self.acknowledged < self.recover;
             let waits = self.acknowledged < self.sent;
             self.retransmit_at = waits.then(|| now + self.timeout());
         } else if self.acknowledged == self.sent {
-            // An answer to a probe.
+            // A response to a probe.
             (self.attempts, self.progress_at) = (0, now);
             if opens {
                 self.retransmit_at = None;
@@ -552,12 +557,12 @@ impl Connection {
         }
     }
 
-    /// Takes in what the other end sent of its stream.
+    /// Processes the data of a segment.
     fn take_in(&mut self, now: u64, segment: &Segment) {
         let end = segment.offset + segment.bytes.len() as u64;
         let is_new = end > self.received;
         if is_new && self.released && !segment.bytes.is_empty() {
-            // Nobody will ever read it.
+            // The socket is closed, so the data can never be read.
             self.reset();
             return;
         }
@@ -605,7 +610,7 @@ impl Connection {
         }
     }
 
-    /// Learns from an answer how long a round trip takes, as RFC 6298 says.
+    /// Updates the round-trip time estimate as specified in RFC 6298.
     fn measure(&mut self, now: u64, echo: u64) {
         let trip = now.saturating_sub(echo);
         self.round_trip = Some(match self.round_trip {
@@ -631,7 +636,7 @@ impl Connection {
         self.received + (Self::UNREAD_MAX - self.unread.len()) as u64
     }
 
-    /// Whether all of the other stream has arrived.
+    /// Returns whether the peer's whole stream has been received.
     fn has_ended(&self) -> bool {
         self.end == Some(self.received)
     }

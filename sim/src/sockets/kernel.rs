@@ -1,6 +1,6 @@
-//! What the operating systems of the simulated hosts do for their sockets.
+//! The socket layer of the simulated hosts' operating systems.
 //!
-//! They go on while a node stands still, and end with it when it crashes.
+//! It keeps running while a node is paused, and stops when the node crashes.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -21,65 +21,67 @@ use crate::trace::{RunEvent, TraceEvent};
 
 /// The sockets of all hosts.
 pub(crate) struct Sockets {
-    /// Hosts by the names that they were given.
+    /// Hosts by registered name.
     pub(super) names: BTreeMap<String, NodeId>,
     pub(super) hosts: Vec<HostSockets>,
     ends: Slab<End>,
-    /// How many sockets there were, to tell them apart.
+    /// The number of sockets created, used to assign unique numbers.
     made: u64,
 }
 
-/// What is bound on one host.
+/// The sockets bound on one host.
 #[derive(Default)]
 pub(super) struct HostSockets {
-    /// The program has ended, and the operating system goes on: it refuses who asks.
+    /// Whether the program has exited while the operating system still runs and refuses
+    /// connections.
     outlives_program: bool,
     listeners: BTreeMap<Bound, Listener>,
     pub(super) udp: BTreeMap<Bound, BoundUdp>,
-    /// The ports of connections that this host asked for.
+    /// The local ports of outgoing connections.
     ports: BTreeSet<u16>,
     last_port: u16,
 }
 
-/// What a socket is bound to: a port, and an address of its host or all.
+/// A socket's binding: a port and either one address of its host or the wildcard.
 pub(super) type Bound = (u16, IpAddr);
 
 struct Listener {
     number: u64,
     backlog: usize,
-    /// Connections that are being made.
+    /// The number of handshakes in progress.
     opening: usize,
-    /// Connections that wait to be accepted.
+    /// Established connections waiting to be accepted.
     ready: VecDeque<EndId>,
     waiting: Waiters,
 }
 
-/// One end of a connection, and its place in the world.
+/// One endpoint of a connection, with its addresses and waiters.
 pub(super) struct End {
     number: u64,
     host: NodeId,
     peer_host: NodeId,
-    /// The other end, once it is known.
+    /// The peer endpoint, once known.
     peer: Option<EndId>,
     pub(super) local: SocketAddr,
     pub(super) remote: SocketAddr,
     pub(super) connection: Connection,
-    /// The task that asked for it or accepted it.
+    /// The task that opened or accepted the connection.
     task: Label,
-    /// Whether its port was given out for it, and is not that of a listener.
+    /// Whether the port was allocated for this endpoint rather than shared with a listener.
     owns_port: bool,
-    /// The listener that it belongs to until it is accepted.
+    /// The listener that owns the endpoint until it is accepted.
     listener: Option<(Bound, u64)>,
     pub(super) readers: Waiters,
     pub(super) writers: Waiters,
-    /// The entry of the event queue that it waits for.
+    /// The endpoint's pending entry in the event queue.
     timer: Option<(u64, u64)>,
-    /// When its last segment arrives: on a healthy link none overtakes another.
+    /// The arrival time of its last segment, which keeps segments in order on a healthy
+    /// link.
     arrival: u64,
 }
 
 impl Sockets {
-    /// Ports that are given out, as on Linux.
+    /// The ephemeral port range, as on Linux.
     const PORTS: std::ops::RangeInclusive<u16> = 32_768..=60_999;
 
     pub(crate) fn new(hosts: usize) -> Self {
@@ -97,12 +99,13 @@ impl Sockets {
         &mut self.hosts[host.0 as usize - 1]
     }
 
-    /// Whether packets still find an operating system where no program runs.
+    /// Returns whether the host's operating system still handles packets after its program
+    /// exited.
     pub(crate) fn outlive_program(&self, host: NodeId) -> bool {
         self.hosts[host.0 as usize - 1].outlives_program
     }
 
-    /// The end of a connection, as long as it is there.
+    /// Returns the endpoint, if it still exists.
     pub(super) fn end(&mut self, id: EndId) -> Option<&mut End> {
         let end = self.ends.get_mut(id.slot);
         end.filter(|end| end.number == id.number)
@@ -113,14 +116,14 @@ impl Sockets {
         self.made
     }
 
-    /// The listener that is reached under an address.
+    /// Returns the binding of the listener that accepts connections to `to`.
     fn listener_at(&self, host: NodeId, to: SocketAddr) -> Option<Bound> {
         let listeners = &self.hosts[host.0 as usize - 1].listeners;
         bound_at(to, |bound| listeners.contains_key(&bound))
     }
 }
 
-/// What is bound under an address: the address itself, or all addresses.
+/// Returns the binding that matches an address, either exactly or by wildcard.
 pub(super) fn bound_at(to: SocketAddr, is_bound: impl Fn(Bound) -> bool) -> Option<Bound> {
     let all = [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()];
     let addresses = [to.ip().to_canonical(), all[0], all[1]];
@@ -129,7 +132,7 @@ pub(super) fn bound_at(to: SocketAddr, is_bound: impl Fn(Bound) -> bool) -> Opti
 }
 
 impl HostSockets {
-    /// A port that nobody uses.
+    /// Returns an unused ephemeral port.
     pub(super) fn free_port(&mut self, is_taken: impl Fn(&Self, u16) -> bool) -> io::Result<u16> {
         for _ in Sockets::PORTS {
             let next = self.last_port.wrapping_add(1);
@@ -151,14 +154,14 @@ impl HostSockets {
     }
 }
 
-/// Whether anything is bound to a port.
+/// Returns whether any socket is bound to the port.
 pub(super) fn has_port<T>(bound: &BTreeMap<Bound, T>, port: u16) -> bool {
     let least: Bound = (port, Ipv4Addr::UNSPECIFIED.into());
     let first = bound.range(least..).next();
     first.is_some_and(|((first, _), _)| *first == port)
 }
 
-/// Whether a socket that is bound to `new` would get what others are bound to.
+/// Returns whether the binding `new` conflicts with an existing one.
 pub(super) fn is_in_use<T>(bound: &BTreeMap<Bound, T>, new: Bound) -> bool {
     let least: Bound = (new.0, Ipv4Addr::UNSPECIFIED.into());
     let of_port = bound.range(least..);
@@ -168,14 +171,15 @@ pub(super) fn is_in_use<T>(bound: &BTreeMap<Bound, T>, new: Bound) -> bool {
     })
 }
 
-/// The operating systems at one moment. Whom they wake is woken without the world's lock.
+/// The socket layer at one instant. The collected wakers must be woken outside the world's
+/// lock.
 pub(crate) struct Kernel<'a> {
     pub(super) state: &'a mut State,
     pub(super) now: u64,
     pub(super) wakers: &'a mut Vec<Waker>,
 }
 
-/// Has the operating systems do something for a program.
+/// Runs `work` in the socket layer, then wakes the collected wakers.
 pub(super) fn with_kernel<T>(runtime: &SimRuntime, work: impl FnOnce(&mut Kernel<'_>) -> T) -> T {
     let shared = &runtime.0.shared;
     let now = shared.now();
@@ -188,7 +192,7 @@ pub(super) fn with_kernel<T>(runtime: &SimRuntime, work: impl FnOnce(&mut Kernel
     answer
 }
 
-/// What a socket answers whose host has crashed.
+/// Returns the error for a socket whose host has crashed.
 pub(super) fn crashed() -> io::Error {
     io::Error::new(io::ErrorKind::NotConnected, "the node has crashed")
 }
@@ -198,7 +202,7 @@ impl<'a> Kernel<'a> {
         Self { state, now, wakers }
     }
 
-    /// Checks what a program wants a socket to be bound to.
+    /// Checks that the host can bind to the address.
     pub(super) fn check_bindable(&self, host: NodeId, address: SocketAddr) -> io::Result<IpAddr> {
         let ip = address.ip().to_canonical();
         let is_own = ip.is_unspecified() || ip.is_loopback() || ip == self.state.address_of(host);
@@ -234,7 +238,7 @@ impl<'a> Kernel<'a> {
         Ok((SocketAddr::new(address.ip(), port), number))
     }
 
-    /// The next connection of a listener; `None` is to wait.
+    /// Accepts the listener's next connection, or returns `None` if that would block.
     pub(super) fn accept(
         &mut self,
         host: NodeId,
@@ -276,7 +280,7 @@ impl<'a> Kernel<'a> {
         self.let_go(true, |end| end.listener == key);
     }
 
-    /// Begins to connect.
+    /// Starts connecting.
     pub(super) fn connect(
         &mut self,
         host: NodeId,
@@ -328,7 +332,7 @@ impl<'a> Kernel<'a> {
         EndId { slot, number }
     }
 
-    /// Sends all that an end has to say now, and sees when it must be looked at again.
+    /// Sends the endpoint's pending segments and schedules its next timer.
     pub(super) fn flush(&mut self, id: EndId) {
         let now = self.now;
         while let Some(end) = self.state.sockets.end(id)
@@ -364,7 +368,7 @@ impl<'a> Kernel<'a> {
         let Some(deadline) = end.connection.deadline() else {
             return;
         };
-        // An entry that is too early costs less than one for each deadline.
+        // Keep an earlier entry: a spurious tick is cheaper than one entry per deadline.
         if end.timer.is_none_or(|(due, _)| deadline < due) {
             let due = Due::Socket(id.slot);
             let sequence = self.state.event_queue.push(now, deadline, due);
@@ -387,7 +391,7 @@ impl<'a> Kernel<'a> {
         }
     }
 
-    /// The entry of an end in the event queue is due.
+    /// Handles an endpoint's due entry in the event queue.
     pub(crate) fn tick(&mut self, slot: u32, sequence: u64) {
         let Some(end) = self.state.sockets.ends.get_mut(slot) else {
             return;
@@ -404,7 +408,7 @@ impl<'a> Kernel<'a> {
         self.change(id, Connection::tick);
     }
 
-    /// A segment arrives.
+    /// Processes an incoming segment.
     pub(crate) fn receive(&mut self, from: NodeId, to: NodeId, packet: &TcpPacket) {
         let segment = &packet.segment;
         let id = match packet.to {
@@ -431,7 +435,8 @@ impl<'a> Kernel<'a> {
         self.change(id, |connection, now| connection.receive(now, segment));
     }
 
-    /// Does something to a connection, and all that follows from it.
+    /// Applies `change` to a connection, then wakes waiters and sends the resulting
+    /// segments.
     fn change(&mut self, id: EndId, change: impl FnOnce(&mut Connection, u64)) {
         let now = self.now;
         let Some(end) = self.state.sockets.end(id) else {
@@ -460,7 +465,7 @@ impl<'a> Kernel<'a> {
         self.flush(id);
     }
 
-    /// A connection that a listener was asked for is there, or will not be.
+    /// Updates the listener after a handshake has completed or failed.
     fn has_opened(&mut self, id: EndId, bound: Bound, number: u64, opens: bool) {
         let Some(end) = self.state.sockets.end(id) else {
             return;
@@ -480,7 +485,7 @@ impl<'a> Kernel<'a> {
         }
     }
 
-    /// Somebody asks for a connection.
+    /// Processes a connection request.
     fn receive_syn(
         &mut self,
         from: NodeId,
@@ -503,7 +508,7 @@ impl<'a> Kernel<'a> {
             return;
         };
         if listener.opening + listener.ready.len() >= listener.backlog {
-            // As on Linux: whoever asks will ask again.
+            // Drop the SYN, as Linux does. The client retransmits it.
             return;
         }
         listener.opening += 1;
@@ -527,7 +532,7 @@ impl<'a> Kernel<'a> {
         self.flush(id);
     }
 
-    /// Says that there is no such connection.
+    /// Sends a reset for a connection that does not exist.
     fn refuse(&mut self, host: NodeId, to_host: NodeId, from: EndId, to: EndId) {
         let packet = TcpPacket {
             from,
@@ -539,7 +544,7 @@ impl<'a> Kernel<'a> {
         self.state.transmit(self.now, host, to_host, packet, 0);
     }
 
-    /// A host crashes. The other ends are told, unless that is lost as well.
+    /// Handles a host crash. Peers are sent resets, which may be lost.
     pub(crate) fn crash(&mut self, host: NodeId) {
         self.exit(host, true);
         let sockets = std::mem::take(self.state.sockets.host(host));
@@ -548,8 +553,8 @@ impl<'a> Kernel<'a> {
         left.into_iter().for_each(|id| self.forget(id));
     }
 
-    /// The program of a host has ended, and its operating system closes what it left open;
-    /// with `at_once` it breaks all connections off. From here on nobody listens.
+    /// Closes the sockets that an exited program left open, including its listeners. If
+    /// `at_once` is set, resets all connections.
     pub(crate) fn exit(&mut self, host: NodeId, at_once: bool) {
         let sockets = self.state.sockets.host(host);
         sockets.outlives_program = true;
@@ -562,12 +567,12 @@ impl<'a> Kernel<'a> {
         if self.state.concluded.is_some() {
             return;
         }
-        // Nobody will accept what was not accepted.
+        // Reset the connections that were never accepted.
         self.let_go(true, |end| end.host == host && end.listener.is_some());
         self.let_go(at_once, |end| end.host == host);
     }
 
-    /// Lets go of connections that no program will.
+    /// Closes the matching connections on behalf of the program.
     fn let_go(&mut self, at_once: bool, which: impl Fn(&End) -> bool) {
         for id in self.select(which) {
             if let Some(end) = self.state.sockets.end(id) {
@@ -586,7 +591,7 @@ impl<'a> Kernel<'a> {
         selected.collect()
     }
 
-    /// A program closes its end.
+    /// Closes an endpoint at the program's request.
     pub(super) fn close(&mut self, id: EndId, at_once: bool) {
         let Some(end) = self.state.sockets.end(id) else {
             return;
@@ -603,7 +608,7 @@ impl<'a> Kernel<'a> {
         self.flush(id);
     }
 
-    /// Writes into the trace why a connection broke off.
+    /// Records in the trace why a connection was aborted.
     fn note_end(&mut self, id: EndId) {
         let end = self.state.sockets.end(id);
         let what = match end.and_then(|end| end.connection.error()) {
@@ -615,7 +620,7 @@ impl<'a> Kernel<'a> {
         self.note(id, what);
     }
 
-    /// Writes into the trace what became of a connection.
+    /// Records a connection event in the trace.
     pub(super) fn note(&mut self, id: EndId, what: &str) {
         let Some(end) = self.state.sockets.end(id) else {
             return;
@@ -636,7 +641,7 @@ impl<'a> Kernel<'a> {
 }
 
 impl State {
-    /// The name of the task that runs on a host at this moment.
+    /// Returns the name of the task that is currently running on a host.
     fn polled_task(&self, host: NodeId) -> Label {
         let state = self.node(host);
         let polled = state.instance.as_ref();

@@ -1,17 +1,19 @@
-//! Sockets of simulated hosts: TCP and UDP over the links that messages travel.
+//! TCP and UDP sockets for simulated hosts, carried over the same links as messages.
 //!
-//! Each node has an [`address`], the same in all its incarnations, and so has the workload.
-//! Whatever is wrong with a link is wrong for sockets too, with the effect that it has on
-//! real ones: a stream over a link that is cut stands still, and goes on within about a
-//! second after the link has healed; a node that stands still has an operating system that
-//! goes on, until nobody has room for more; a node that crashes resets its connections, and
-//! answers nobody until it is up again. Connections to the own host have no faults.
+//! Each node has an [`address`] that is the same for all its incarnations, and the workload
+//! has one too. Link and node faults affect sockets as they would real ones:
 //!
-//! The trace says which task has connected, accepted or closed which connection, and what
-//! broke it off. What sockets send between nodes is in the trace as messages are.
+//! - A stream over a cut link stalls, and resumes within about a second after the link
+//!   heals.
+//! - The operating system of a paused node keeps running until the buffers are full.
+//! - A crashed node resets its connections and does not respond until it is up again.
+//! - Loopback connections are not subject to faults.
 //!
-//! The types have what a socket of an asynchronous runtime needs, in the style of `poll`.
-//! Programs written for tokio use them through `steadfast-tokio`.
+//! The trace records which task connected, accepted or closed each connection, and why a
+//! connection was aborted. Socket traffic between nodes is traced like messages.
+//!
+//! The types provide the `poll`-style primitives that an async runtime's sockets need.
+//! tokio programs use them through `steadfast-tokio`.
 
 mod address;
 mod connection;

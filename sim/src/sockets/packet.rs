@@ -1,36 +1,35 @@
-//! What sockets send over links.
+//! The packets that sockets send over links.
 
 use std::net::SocketAddr;
 
 use super::connection::Segment;
 
-/// One end of a connection, for as long as it is there.
+/// Identifies a connection endpoint during its lifetime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct EndId {
     pub(super) slot: u32,
-    /// Tells it from others that have had the same slot.
+    /// Distinguishes the endpoint from earlier ones in the same slot.
     pub(super) number: u64,
 }
 
-/// What sockets send over links.
+/// A packet sent by a socket.
 #[derive(Debug, Clone)]
 pub(crate) enum SocketPacket {
-    /// A segment of a connection.
+    /// A TCP segment.
     Tcp(TcpPacket),
-    /// A datagram.
+    /// A UDP datagram.
     Udp(Datagram),
-    /// Nobody has bound the port that a datagram was for.
+    /// A notification that a datagram's destination port is not bound.
     Unreachable {
-        /// Who sent the datagram.
+        /// The source of the datagram.
         from: SocketAddr,
-        /// Where it was sent.
+        /// The destination of the datagram.
         to: SocketAddr,
     },
 }
 
 impl SocketPacket {
-    /// The port that it is for and the bytes that it carries, if it is one that programs
-    /// would call a message.
+    /// Returns the destination port and payload, if the packet carries application data.
     pub(crate) fn content(&self) -> Option<(u16, &[u8])> {
         match self {
             Self::Tcp(packet) => {
@@ -52,12 +51,12 @@ pub(crate) struct TcpPacket {
     pub(super) segment: Segment,
 }
 
-/// Whom a segment is for.
+/// The destination of a segment.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Destination {
-    /// The other end of a connection.
+    /// The peer endpoint of a connection.
     End(EndId),
-    /// Whoever listens.
+    /// The listener on a port.
     Port { from: SocketAddr, to: SocketAddr },
 }
 

@@ -1,4 +1,4 @@
-//! Listeners and streams as programs on simulated hosts use them.
+//! TCP listeners and streams for programs on simulated hosts.
 
 use std::fmt;
 use std::io;
@@ -13,7 +13,7 @@ use super::kernel::{Bound, End, crashed, with_kernel};
 use super::packet::EndId;
 use crate::runtime::SimRuntime;
 
-/// Waits for connections on a simulated host.
+/// A TCP listener on a simulated host.
 pub struct TcpListener {
     runtime: SimRuntime,
     local: SocketAddr,
@@ -21,12 +21,13 @@ pub struct TcpListener {
 }
 
 impl TcpListener {
-    /// Listens on an address of the runtime's host; port 0 is one that is free. At most
-    /// `backlog` connections wait to be accepted, further ones must ask again.
+    /// Listens on an address of the runtime's host. Port 0 selects a free port. At most
+    /// `backlog` connections wait to be accepted; further attempts are dropped and
+    /// retransmitted.
     ///
     /// # Errors
     ///
-    /// The address is not of this host, or in use.
+    /// Returns an error if the address is in use or does not belong to this host.
     pub fn bind(runtime: &SimRuntime, address: SocketAddr, backlog: u32) -> io::Result<Self> {
         if !runtime.0.is_alive() {
             return Err(crashed());
@@ -40,11 +41,11 @@ impl TcpListener {
         })
     }
 
-    /// The next connection, and the address of its other end.
+    /// Polls for the next connection and its peer address.
     ///
     /// # Errors
     ///
-    /// The node has crashed.
+    /// Returns an error if the node has crashed.
     pub fn poll_accept(
         &self,
         context: &mut Context<'_>,
@@ -60,7 +61,7 @@ impl TcpListener {
         Poll::Ready(accepted.map(stream))
     }
 
-    /// Where it listens.
+    /// Returns the local address.
     #[must_use]
     pub const fn local_addr(&self) -> SocketAddr {
         self.local
@@ -89,12 +90,12 @@ impl fmt::Debug for TcpListener {
     }
 }
 
-/// One end of a connection on a simulated host. Dropping it closes the connection; what was
-/// written is still sent.
+/// A TCP stream on a simulated host. Dropping it closes the connection; buffered data is
+/// still sent.
 pub struct TcpStream {
     runtime: SimRuntime,
     end: EndId,
-    /// Dropping it breaks the connection off.
+    /// Whether dropping the stream resets the connection.
     resets: AtomicBool,
 }
 
@@ -107,12 +108,12 @@ impl TcpStream {
         }
     }
 
-    /// Begins to connect to an address, from one of the runtime's host if it matters;
-    /// [`poll_connected`](Self::poll_connected) says how it went.
+    /// Starts connecting to `to`, optionally from a given local address. Use
+    /// [`poll_connected`](Self::poll_connected) to get the result.
     ///
     /// # Errors
     ///
-    /// No host has the address, or `from` cannot be used.
+    /// Returns an error if no host has the address or `from` cannot be bound.
     pub fn connect(
         runtime: &SimRuntime,
         from: Option<SocketAddr>,
@@ -126,11 +127,11 @@ impl TcpStream {
         end.map(|end| Self::new(runtime, end))
     }
 
-    /// Waits until the connection is there.
+    /// Polls until the connection is established.
     ///
     /// # Errors
     ///
-    /// Nobody listens, or nobody has answered for two minutes.
+    /// Returns an error if the connection is refused, or times out after two minutes.
     pub fn poll_connected(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let connected = with_kernel(&self.runtime, |kernel| {
             let Some(end) = kernel.state.sockets.end(self.end) else {
@@ -150,12 +151,12 @@ impl TcpStream {
         connected.map_or(Poll::Pending, Poll::Ready)
     }
 
-    /// Reads at most `max` bytes and hands them to `take`, in one or two parts. 0 is the end
-    /// of the stream.
+    /// Reads up to `max` bytes and passes them to `take`, in one or two slices. Returns 0
+    /// at the end of the stream.
     ///
     /// # Errors
     ///
-    /// The connection has broken off; this is said once.
+    /// Returns an error, once, if the connection was aborted.
     pub fn poll_read(
         &self,
         context: &mut Context<'_>,
@@ -165,11 +166,11 @@ impl TcpStream {
         self.read(context, max, false, take)
     }
 
-    /// As [`poll_read`](Self::poll_read), and leaves the bytes to be read again.
+    /// Reads like [`poll_read`](Self::poll_read) without consuming the bytes.
     ///
     /// # Errors
     ///
-    /// The connection has broken off; this is said once.
+    /// Returns an error, once, if the connection was aborted.
     pub fn poll_peek(
         &self,
         context: &mut Context<'_>,
@@ -201,11 +202,11 @@ impl TcpStream {
         read.map_or(Poll::Pending, Poll::Ready)
     }
 
-    /// Writes as much of the parts, one after the other, as there is room for.
+    /// Writes as much of `parts`, in order, as fits in the send buffer.
     ///
     /// # Errors
     ///
-    /// The connection has broken off, or was shut down.
+    /// Returns an error if the connection was aborted or shut down.
     pub fn poll_write(
         &self,
         context: &mut Context<'_>,
@@ -226,7 +227,7 @@ impl TcpStream {
         written.map_or(Poll::Pending, Poll::Ready)
     }
 
-    /// Waits until reading would not wait.
+    /// Polls for read readiness.
     pub fn poll_readable(&self, context: &mut Context<'_>) -> Poll<()> {
         self.poll_ready(|wakers, end| {
             let is_ready = end.connection.is_readable();
@@ -237,7 +238,7 @@ impl TcpStream {
         })
     }
 
-    /// Waits until there is room to write.
+    /// Polls for write readiness.
     pub fn poll_writable(&self, context: &mut Context<'_>) -> Poll<()> {
         self.poll_ready(|wakers, end| {
             let is_ready = end.connection.is_writable();
@@ -260,11 +261,12 @@ impl TcpStream {
         }
     }
 
-    /// Writes no more: the other end reads what was written, and then the end of the stream.
+    /// Shuts down the write side. The peer reads the remaining data and then the end of the
+    /// stream.
     ///
     /// # Errors
     ///
-    /// There is no connection any more.
+    /// Returns an error if the stream is not connected.
     pub fn shutdown(&self) -> io::Result<()> {
         with_kernel(&self.runtime, |kernel| {
             let end = kernel.state.sockets.end(self.end).ok_or_else(crashed)?;
@@ -274,11 +276,11 @@ impl TcpStream {
         })
     }
 
-    /// What has broken the connection off, if nobody was told yet.
+    /// Takes the error that aborted the connection, if it has not been reported yet.
     ///
     /// # Errors
     ///
-    /// The node has crashed.
+    /// Returns an error if the node has crashed.
     pub fn take_error(&self) -> io::Result<Option<io::Error>> {
         with_kernel(&self.runtime, |kernel| {
             let end = kernel.state.sockets.end(self.end).ok_or_else(crashed)?;
@@ -286,16 +288,17 @@ impl TcpStream {
         })
     }
 
-    /// Whether dropping the stream breaks the connection off instead of closing it.
+    /// Sets whether dropping the stream resets the connection instead of closing it
+    /// gracefully.
     pub fn set_reset_on_drop(&self, resets: bool) {
         self.resets.store(resets, Ordering::Relaxed);
     }
 
-    /// The address of this end.
+    /// Returns the local address.
     ///
     /// # Errors
     ///
-    /// The node has crashed.
+    /// Returns an error if the node has crashed.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         with_kernel(&self.runtime, |kernel| {
             let end = kernel.state.sockets.end(self.end).ok_or_else(crashed)?;
@@ -303,11 +306,11 @@ impl TcpStream {
         })
     }
 
-    /// The address of the other end.
+    /// Returns the peer address.
     ///
     /// # Errors
     ///
-    /// There is no connection any more.
+    /// Returns an error if the stream is no longer connected.
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
         with_kernel(&self.runtime, |kernel| {
             let end = kernel.state.sockets.end(self.end).ok_or_else(crashed)?;

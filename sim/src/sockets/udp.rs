@@ -1,4 +1,4 @@
-//! Datagrams: they arrive once, twice or not at all, and in any order.
+//! UDP sockets. Datagrams may be lost, duplicated or reordered.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -17,14 +17,14 @@ use super::waiters::Waiters;
 use crate::runtime::SimRuntime;
 use crate::trace::DropCause;
 
-/// What is kept for one socket.
+/// The kernel state of a bound socket.
 pub(super) struct BoundUdp {
     number: u64,
     local: SocketAddr,
-    /// The only one that it talks to, if it is connected.
+    /// The peer, if the socket is connected.
     peer: Option<(NodeId, SocketAddr)>,
     queue: VecDeque<(SocketAddr, Vec<u8>)>,
-    /// What the queue takes, as Linux counts it.
+    /// The memory used by the queue, as Linux accounts for it.
     len: usize,
     error: Option<Errno>,
     pub(super) readers: Waiters,
@@ -32,11 +32,11 @@ pub(super) struct BoundUdp {
 
 impl BoundUdp {
     const LEN_MAX: usize = 212_992;
-    /// What Linux counts for a datagram beside its bytes.
+    /// The per-datagram overhead in Linux's accounting.
     const OVERHEAD: usize = 768;
 }
 
-/// A socket for datagrams on a simulated host.
+/// A UDP socket on a simulated host.
 pub struct UdpSocket {
     runtime: SimRuntime,
     bound: Bound,
@@ -44,14 +44,14 @@ pub struct UdpSocket {
 }
 
 impl UdpSocket {
-    /// The longest datagram, in bytes.
+    /// The maximum datagram size, in bytes.
     pub const LEN_MAX: usize = 65_507;
 
-    /// Binds a socket; port 0 is one that is free.
+    /// Binds a socket. Port 0 selects a free port.
     ///
     /// # Errors
     ///
-    /// The address is not of this host, or in use.
+    /// Returns an error if the address is in use or does not belong to this host.
     pub fn bind(runtime: &SimRuntime, address: SocketAddr) -> io::Result<Self> {
         if !runtime.0.is_alive() {
             return Err(crashed());
@@ -86,11 +86,12 @@ impl UdpSocket {
         })
     }
 
-    /// Talks to this address only from here on.
+    /// Connects the socket to `to`, making it the default destination and the only accepted
+    /// source.
     ///
     /// # Errors
     ///
-    /// No host has the address.
+    /// Returns an error if no host has the address.
     pub fn connect(&self, to: SocketAddr) -> io::Result<()> {
         self.with(|kernel, _| {
             let host = self.runtime.node();
@@ -105,13 +106,12 @@ impl UdpSocket {
         })
     }
 
-    /// Sends a datagram; without an address to where the socket is connected to. This never
-    /// waits.
+    /// Sends a datagram to `to`, or to the connected peer if `to` is `None`. Never blocks.
     ///
     /// # Errors
     ///
-    /// The datagram is too long, there is no such host, or an earlier datagram of a
-    /// connected socket has found nobody.
+    /// Returns an error if the datagram is too long, the host does not exist, or the socket
+    /// is connected and an earlier datagram reached a closed port.
     pub fn send(&self, bytes: &[u8], to: Option<SocketAddr>) -> io::Result<usize> {
         self.with(|kernel, host| {
             let socket = kernel.udp(host, self)?;
@@ -141,12 +141,14 @@ impl UdpSocket {
         })
     }
 
-    /// Takes the next datagram, or only looks at it: at most `max` bytes of it are handed to
-    /// `take`, the rest is lost. Answers the number of these bytes and who sent it.
+    /// Receives the next datagram, or peeks at it if `keep` is set. Passes up to `max`
+    /// bytes to `take` and truncates the rest. Returns the number of bytes passed and the
+    /// sender's address.
     ///
     /// # Errors
     ///
-    /// A datagram of a connected socket has found nobody.
+    /// Returns an error if the socket is connected and an earlier datagram reached a closed
+    /// port.
     pub fn poll_receive(
         &self,
         context: &mut Context<'_>,
@@ -177,7 +179,7 @@ impl UdpSocket {
         )
     }
 
-    /// Waits until receiving would not wait.
+    /// Polls for read readiness.
     pub fn poll_readable(&self, context: &mut Context<'_>) -> Poll<()> {
         let is_readable = self.with(|kernel, host| {
             let sockets = kernel.state.sockets.host(host);
@@ -195,20 +197,20 @@ impl UdpSocket {
         }
     }
 
-    /// Where it is bound to.
+    /// Returns the local address.
     ///
     /// # Errors
     ///
-    /// The node has crashed.
+    /// Returns an error if the node has crashed.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.with(|kernel, host| Ok(kernel.udp(host, self)?.local))
     }
 
-    /// Where it is connected to.
+    /// Returns the address of the connected peer.
     ///
     /// # Errors
     ///
-    /// It is not connected.
+    /// Returns an error if the socket is not connected.
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
         self.with(|kernel, host| {
             let peer = kernel.udp(host, self)?.peer;
@@ -270,9 +272,9 @@ impl Kernel<'_> {
         })
     }
 
-    /// The address that a datagram comes from.
+    /// Returns the source address of a datagram.
     fn source(&self, host: NodeId, peer_host: NodeId, to: SocketAddr) -> std::net::IpAddr {
-        // A node could not answer the workload under a loopback address.
+        // A node could not reply to the workload at a loopback address.
         if host == peer_host && to.ip().is_loopback() {
             to.ip()
         } else {
@@ -280,7 +282,7 @@ impl Kernel<'_> {
         }
     }
 
-    /// A datagram arrives.
+    /// Processes an incoming datagram.
     pub(crate) fn receive_datagram(
         &mut self,
         from: NodeId,
@@ -314,7 +316,7 @@ impl Kernel<'_> {
         Ok(())
     }
 
-    /// A datagram has found nobody. Only a connected socket is told.
+    /// Processes a port-unreachable notification. Only a connected socket reports it.
     pub(crate) fn receive_unreachable(&mut self, host: NodeId, from: SocketAddr, to: SocketAddr) {
         let sockets = self.state.sockets.host(host);
         let bound = bound_at(from, |bound| sockets.udp.contains_key(&bound));

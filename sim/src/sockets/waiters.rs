@@ -1,17 +1,18 @@
-//! Who waits for a socket.
+//! Wait lists for sockets.
 
 use std::task::Waker;
 
-/// Tasks that wait for the same thing.
+/// Tasks waiting for the same socket event.
 #[derive(Default)]
 pub(super) struct Waiters(Vec<Waker>);
 
 impl Waiters {
-    /// How many tasks are kept. Whoever has waited longest is woken for one more, and looks
-    /// again: a task may have asked under many wakers and not wait any more.
+    /// The maximum number of wakers. When full, the oldest is woken and evicted, and its
+    /// task polls again. This bounds stale entries from tasks that polled with many
+    /// different wakers.
     const MAX: usize = 64;
 
-    /// Has `waker` woken with the others.
+    /// Registers `waker`.
     pub(super) fn add(&mut self, waker: &Waker, wakers: &mut Vec<Waker>) {
         let is_known = |known: &Waker| known.will_wake(waker);
         if self.0.iter().any(is_known) || waker.will_wake(Waker::noop()) {
@@ -23,7 +24,7 @@ impl Waiters {
         self.0.push(waker.clone());
     }
 
-    /// Leaves everybody to the caller, who wakes them without the world's lock.
+    /// Moves all wakers to `wakers`. The caller wakes them outside the world's lock.
     pub(super) fn wake(&mut self, wakers: &mut Vec<Waker>) {
         wakers.append(&mut self.0);
     }
