@@ -1,4 +1,4 @@
-//! A process that meets others at barriers.
+//! A client that exercises barriers and double barriers.
 
 use std::time::Duration;
 
@@ -11,30 +11,29 @@ use steadfast_sim::check::{Claims, Leaving};
 use super::fenced_resources::FencedResources;
 use super::lock_client::{TTL, millis};
 
-/// The barrier that so many enter together.
+/// Name of the double barrier.
 const ROUND: &str = "round";
 
-/// How many that are.
+/// Number of participants of the double barrier.
 const EXPECTED: u64 = 3;
 
-/// The barrier that one holds while others wait.
+/// Name of the barrier that one client holds while others wait.
 const GATE: &str = "gate";
 
-/// The barrier that one enters alone.
+/// Name of the single-participant barrier of the final check.
 const LAST: &str = "last";
 
-/// How much later than its time limit a call may end: what one operation of the store
-/// may take, and some.
+/// Time by which a call may overrun its timeout: one store operation plus a margin.
 const SLACK: Duration = Duration::from_secs(3);
 
-/// One who meets others, under one session.
+/// A barrier participant with one session.
 struct Participant<'a> {
     runtime: &'a SimRuntime,
     session: &'a Session<SimRuntime>,
     draw: &'a mut EntropyStream,
 }
 
-/// Meets others until it is asked to end.
+/// Uses the barriers until the workload is closed.
 pub(crate) async fn use_barriers(
     context: Context<SimRuntime>,
     name: &'static str,
@@ -53,10 +52,11 @@ pub(crate) async fn use_barriers(
             session: &session,
             draw: &mut draw,
         };
-        // Whoever failed may still be counted: it comes again under another session.
+        // A participant whose call failed may still be counted, so it continues with a new
+        // session.
         while !guards.is_closing() && guest.turn().await {}
         match draw.below(3) {
-            // Unconfirmed: it goes by itself.
+            // If the close fails, the session expires.
             0 => drop(session.close().await),
             1 => session.orphan(),
             _ => drop(session),
@@ -66,7 +66,7 @@ pub(crate) async fn use_barriers(
 }
 
 impl Participant<'_> {
-    /// Takes part once. Whether all went well.
+    /// Performs one random operation. Returns whether the session can be reused.
     async fn turn(&mut self) -> bool {
         self.runtime.sleep(millis(self.draw, 80)).await;
         match self.draw.below(12) {
@@ -75,7 +75,7 @@ impl Participant<'_> {
                 let reset = round.reset();
                 self.in_time(Duration::ZERO, reset).await.is_some()
             }
-            // One who expects others than those who are there.
+            // Use a participant count that differs from the other clients'.
             1 => self.meets(EXPECTED - 1).await,
             2 => self.holds().await,
             3 | 4 => {
@@ -87,8 +87,8 @@ impl Participant<'_> {
         }
     }
 
-    /// What a call answers, if it is not an error; one that does not end in time is a
-    /// failure of the run.
+    /// Returns the result of a call, or `None` on error. Fails the run if the call overruns
+    /// its timeout.
     async fn in_time<T, E>(
         &self,
         within: Duration,
@@ -110,7 +110,7 @@ impl Participant<'_> {
         };
         self.runtime.sleep(millis(self.draw, 200)).await;
         if self.draw.below(3) > 0 {
-            // What is not confirmed goes with the session.
+            // If the release fails, the key is removed with the session.
             drop(held.release().await);
         }
         true
@@ -120,7 +120,7 @@ impl Participant<'_> {
         let round = DoubleBarrier::new(self.session, ROUND, expected);
         let within = millis(self.draw, 1_500);
         if self.draw.below(10) == 0 {
-            // The call is dropped in its midst.
+            // Cancel the call while it is in flight.
             let soon = millis(self.draw, 60);
             drop(timeout(self.runtime, soon, round.enter(within)).await);
             return false;
@@ -130,7 +130,7 @@ impl Participant<'_> {
         };
         self.runtime.sleep(millis(self.draw, 100)).await;
         if self.draw.below(8) == 0 {
-            // Leaves alone.
+            // Leave without waiting for the others.
             return false;
         }
         let (barrier, session) = (ROUND, self.session.id());
@@ -139,10 +139,12 @@ impl Participant<'_> {
     }
 }
 
-/// Whether those who still wait are let go, and one who waits for nobody passes.
+/// Returns whether the double barrier can be reset, which releases its waiters, and a
+/// single-participant barrier can be passed.
 ///
-/// No more is asked for: a leader outside of the healed core that loses every other
-/// message makes a meeting of several take longer than their sessions last.
+/// The check goes no further because a leader outside the healed quorum that loses every
+/// other message can make a barrier with several participants take longer than their
+/// session TTL.
 pub(crate) async fn barriers_work(coordinator: Coordinator<SimRuntime>, within: Duration) -> bool {
     let Ok(session) = coordinator.session(SessionOptions::ttl(within)).await else {
         return false;

@@ -1,5 +1,5 @@
-//! A barrier that one holds while others wait, written by hand over a store, with one
-//! bug, announcing what happens as the right one would.
+//! A hand-written barrier over a store, with one planted bug. It emits the same events as
+//! the library's barrier.
 
 use std::time::Duration;
 
@@ -13,26 +13,26 @@ use steadfast_sim::SimRuntime;
 use super::fenced_resources::FencedResources;
 use super::lock_client::{TTL, millis};
 
-/// The barrier, and the key that stands for it while it is held.
+/// The barrier's name, and the key that exists while it is held.
 const GATE: &str = "gate";
 const KEY: &str = "homemade/gate";
 
-/// How often one who waits looks again, and one who holds says so again.
+/// Interval at which a waiter polls and the holder rewrites the key.
 const PACE: Duration = Duration::from_millis(15);
 
-/// How often one who waits looks at most.
+/// Maximum number of polls per wait.
 const LOOKS_MAX: u32 = 60;
 
-/// What is wrong with a barrier.
+/// A bug planted in a barrier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BarrierBug {
-    /// Who finds it free holds it, though another one may have found the same.
+    /// Checks that the barrier is free and then takes it, non-atomically.
     LooksThenHolds,
-    /// Who waits takes any news of it for its end.
+    /// A waiter treats any change to the key as a release.
     TakesNewsForTheEnd,
 }
 
-/// Holds the barrier or waits at it until it is asked to end.
+/// Holds or waits at the barrier until the workload is closed.
 pub(crate) async fn use_broken_barrier(
     context: Context<SimRuntime>,
     coordinator: Coordinator<SimRuntime>,
@@ -49,7 +49,7 @@ pub(crate) async fn use_broken_barrier(
                 session: &session,
                 bug,
             };
-            // Whoever waited wants to hold it next, as others do.
+            // A released waiter tries to hold the barrier next, racing with the others.
             if draw.below(3) > 0 {
                 use_broken_barrier.waits().await;
             }
@@ -59,7 +59,7 @@ pub(crate) async fn use_broken_barrier(
     std::future::pending::<()>().await;
 }
 
-/// One who takes part under a session.
+/// A participant with one session.
 struct BrokenBarrier<'a> {
     runtime: &'a SimRuntime,
     session: &'a Session<SimRuntime>,
@@ -72,7 +72,7 @@ impl BrokenBarrier<'_> {
         self.runtime.observe(&event);
     }
 
-    /// The generation that goes on, and the last news of it.
+    /// Reads the current generation and the revision of its last change.
     async fn looks(&self) -> Option<Option<(Revision, Revision)>> {
         let found = self.session.store().get(KEY).await.ok()?;
         Some(found.map(|entry| (entry.create_revision, entry.mod_revision)))
@@ -130,14 +130,14 @@ impl BrokenBarrier<'_> {
             self.runtime.sleep(PACE).await;
             let again = Operation::put_leased(KEY, "still", session);
             let again = Transaction::when([same()]).then([again]);
-            // One that comes to nothing is followed by the next.
+            // A failed write is superseded by the next one.
             drop(self.session.store().transact(again).await);
         }
         self.announce(BarrierEvent::Lifted {
             barrier: GATE.into(),
             generation,
         });
-        // What is not confirmed goes with the session.
+        // If the delete fails, the key is removed with the session.
         drop(self.session.store().delete(KeyRange::key(KEY)).await);
     }
 }

@@ -1,5 +1,5 @@
-//! A double barrier written by hand over a store, with one bug, announcing what happens
-//! as the right one would.
+//! A hand-written double barrier over a store, with one planted bug. It emits the same
+//! events as the library's.
 
 use std::time::Duration;
 
@@ -15,29 +15,29 @@ use steadfast_sim::check::Leaving;
 use super::fenced_resources::FencedResources;
 use super::lock_client::{TTL, millis};
 
-/// The barrier that these meet at.
+/// Name of the barrier.
 const ROUND: &str = "round";
 
-/// How many are expected: one of each node.
+/// Number of participants: one per node.
 const EXPECTED: u64 = 3;
 
-/// Where the generation that goes on stands, and its places.
+/// The key of the current generation, and the prefix of its participant keys.
 const GENERATION: &str = "homemade/generation";
 const PLACES: &str = "homemade/place";
 
-/// How often one who waits looks again.
+/// Polling interval of a waiter.
 const PACE: Duration = Duration::from_millis(25);
 
-/// What is wrong with a barrier.
+/// A bug planted in a double barrier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DoubleBarrierBug {
-    /// One who gives up leaves its place behind.
+    /// A participant that times out leaves its key behind.
     CountsGhosts,
-    /// Those who wait when it is reset are not told.
+    /// A reset does not notify the waiters.
     ForgetsWhoWaits,
 }
 
-/// Meets others until it is asked to end, under one session after the other.
+/// Uses the barrier, with a new session each time, until the workload is closed.
 pub(crate) async fn use_broken_double_barrier(
     context: Context<SimRuntime>,
     coordinator: Coordinator<SimRuntime>,
@@ -60,7 +60,7 @@ pub(crate) async fn use_broken_double_barrier(
     std::future::pending::<()>().await;
 }
 
-/// One who takes part in such a barrier under a session.
+/// A participant with one session.
 struct BrokenDoubleBarrier<'a> {
     runtime: &'a SimRuntime,
     session: &'a Session<SimRuntime>,
@@ -77,7 +77,7 @@ impl BrokenDoubleBarrier<'_> {
         self.runtime.observe(&event);
     }
 
-    /// Takes part once, or resets the barrier.
+    /// Enters and leaves the barrier once, or resets it.
     async fn play(&self, draw: &mut EntropyStream) {
         if self.bug == DoubleBarrierBug::ForgetsWhoWaits && draw.below(6) == 0 {
             self.reset().await;
@@ -85,7 +85,7 @@ impl BrokenDoubleBarrier<'_> {
         }
         let within = match self.bug {
             DoubleBarrierBug::CountsGhosts => millis(draw, 400),
-            // It waits until it is told.
+            // In effect, wait until notified.
             DoubleBarrierBug::ForgetsWhoWaits => Duration::from_secs(60),
         };
         if let Some(generation) = self.enter(within).await {
@@ -94,14 +94,14 @@ impl BrokenDoubleBarrier<'_> {
         }
     }
 
-    /// How many places there are in a generation.
+    /// Returns the number of participant keys in a generation.
     async fn count(&self, generation: Revision) -> u64 {
         let read = Read::new(KeyRange::prefix(places(generation)));
         let found = self.session.store().read(read).await;
         found.map_or(0, |found| found.entries.len() as u64)
     }
 
-    /// The generation that goes on; one begins if there is none.
+    /// Returns the current generation, creating one if there is none.
     async fn current(&self) -> Option<Revision> {
         let begin = Transaction::when([Compare::missing(GENERATION)])
             .then([Operation::put(GENERATION, "")]);
@@ -149,7 +149,7 @@ impl BrokenDoubleBarrier<'_> {
             session,
             why: "too late".into(),
         });
-        // It takes its session along only after a while.
+        // Keep the session, and with it the stale key, alive for a while.
         self.runtime.sleep(within).await;
         None
     }
@@ -157,7 +157,7 @@ impl BrokenDoubleBarrier<'_> {
     async fn leave(&self, generation: Revision) {
         let (barrier, session) = (ROUND, self.session.id());
         self.runtime.note(Leaving { barrier, session }.to_string());
-        // What is not confirmed goes with the session.
+        // If the delete fails, the key is removed with the session.
         let place = format!("{}{}", places(generation), session.0);
         drop(self.session.store().delete(KeyRange::key(place)).await);
         for _ in 0..40 {
@@ -174,7 +174,8 @@ impl BrokenDoubleBarrier<'_> {
         self.end(generation).await;
     }
 
-    /// Ends a generation, if it still goes on. Whether that is certain.
+    /// Ends a generation if it is still current. Returns whether this call is known to have
+    /// ended it.
     async fn end(&self, generation: Revision) -> bool {
         let same = Compare::create_revision(GENERATION, generation);
         let end = Transaction::when([same]).then([Operation::delete(GENERATION)]);

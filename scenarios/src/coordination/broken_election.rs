@@ -1,5 +1,5 @@
-//! Elections written by hand over a store, with one bug each, announcing what happens as
-//! the right ones would.
+//! Hand-written elections over a store, with one planted bug each. They emit the same
+//! events as the library's.
 
 use std::time::Duration;
 
@@ -12,28 +12,28 @@ use steadfast_sim::SimRuntime;
 
 use super::lock_client::millis;
 
-/// The election that these play, and where its leader stands.
+/// The election's name, and its leader key.
 const NAME: &str = "homemade";
 const KEY: &str = "homemade/leader";
 
-/// How often a candidate or an observer looks again.
+/// Polling interval.
 const PACE: Duration = Duration::from_millis(30);
 
-/// How long an observer waits for an answer.
+/// Timeout of an observer's read.
 const PATIENCE: Duration = Duration::from_millis(40);
 
-/// What is wrong with an election.
+/// A bug planted in an election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ElectionBug {
-    /// Whoever sees that nobody leads, leads.
+    /// Checks that there is no leader and then becomes leader, non-atomically.
     LeadsWhatSeemsFree,
-    /// Terms come from the clock of the leader's node.
+    /// Derives terms from the clock of the leader's node.
     CountsByClock,
-    /// An observer that gets no answer shows what it knew at first.
+    /// An observer whose read fails reports the first state that it saw.
     ShowsThePast,
 }
 
-/// One who plays such an election under a session.
+/// A participant with one session.
 pub(super) struct BrokenElection<'a> {
     pub(super) runtime: &'a SimRuntime,
     pub(super) session: &'a Session<SimRuntime>,
@@ -46,7 +46,7 @@ fn announce(runtime: &SimRuntime, event: ElectionEvent) {
 }
 
 impl BrokenElection<'_> {
-    /// Looks who leads for a while, as the observer of this number.
+    /// Observes the election for a while, using `observer` as the observer ID.
     pub(super) async fn watch(&self, observer: u64, draw: &mut EntropyStream) {
         let (mut first, mut shown) = (None, None);
         for _ in 0..draw.below(16) {
@@ -73,7 +73,7 @@ impl BrokenElection<'_> {
         }
     }
 
-    /// Who leads, in which state of the store.
+    /// Reads the current term and the store revision.
     async fn look(&self) -> Option<(Option<FencingToken>, Revision)> {
         let read = Read::new(KeyRange::key(KEY));
         let found = self.session.store().read(read).await.ok()?;
@@ -83,7 +83,7 @@ impl BrokenElection<'_> {
         Some((term, revision))
     }
 
-    /// Campaigns for a while, and leads for a while if it is elected.
+    /// Campaigns for a limited time and, if elected, leads for a while.
     pub(super) async fn stand(&self, draw: &mut EntropyStream) {
         let (began, within) = (self.runtime.now(), millis(draw, 2_000));
         let created = loop {
@@ -120,11 +120,11 @@ impl BrokenElection<'_> {
         drop(reign);
         let same = Compare::create_revision(KEY, created);
         let gone = Transaction::when([same]).then([Operation::delete(KEY)]);
-        // What is not confirmed goes with the session.
+        // If the delete fails, the key is removed with the session.
         drop(self.session.store().transact(gone).await);
     }
 
-    /// Takes the place of the leader, if it is free. Answers since when it has it.
+    /// Creates the leader key if it is free. Returns the revision of the write.
     async fn take(&self) -> Option<Revision> {
         let store = self.session.store();
         let put = Operation::put_leased(KEY, "here", self.session.id());
@@ -142,7 +142,7 @@ impl BrokenElection<'_> {
     }
 }
 
-/// Leads until it is dropped, also if that is because somebody is killed.
+/// A guard that emits the resignation event on drop, including when the process is killed.
 struct Reign<'a> {
     election: &'a BrokenElection<'a>,
     term: FencingToken,

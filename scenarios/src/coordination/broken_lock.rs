@@ -1,5 +1,5 @@
-//! Locks written by hand over a store, with one bug each, announcing what they do as
-//! the right ones would.
+//! Hand-written locks over a store, with one planted bug each. They emit the same events as
+//! the library's.
 
 use std::time::Duration;
 
@@ -14,30 +14,30 @@ use steadfast_sim::SimRuntime;
 
 use super::lock::LOCKS;
 
-/// How often a request looks again.
+/// Polling interval of a request.
 const PACE: Duration = Duration::from_millis(30);
 
-/// What is wrong with a lock.
+/// A bug planted in a lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LockBug {
-    /// It looks whether the lock is free, and then takes it.
+    /// Checks that the lock is free and then takes it, non-atomically.
     ChecksThenTakes,
-    /// A release removes whatever place there is, and does so again to be sure.
+    /// A release deletes the key regardless of its owner, and is repeated after a delay.
     ReleasesAnyone,
-    /// It keeps those apart who want different locks.
+    /// Excludes requests for different locks instead of requests for the same lock.
     Inverted,
-    /// A request whose time is over stays in line.
+    /// A timed-out request stays in the queue.
     LeavesItsPlace,
-    /// It waits for what happens after it has looked and begun to wait.
+    /// Starts its watch after reading the queue, and misses changes in between.
     MissesWakeUps,
-    /// Its tokens come from the clock of the node.
+    /// Derives fencing tokens from the node's clock.
     CountsByClock,
-    /// It does not look whether its session has ended.
+    /// Does not check whether its session has expired.
     OutlivesItsSession,
 }
 
 impl LockBug {
-    /// Whether requests stand in line, or try again and again.
+    /// Returns whether requests queue, as opposed to retrying.
     const fn queues(self) -> bool {
         match self {
             Self::LeavesItsPlace
@@ -49,7 +49,7 @@ impl LockBug {
     }
 }
 
-/// One request for such a lock.
+/// A request for a broken lock.
 pub(crate) struct BrokenLock {
     session: Session<SimRuntime>,
     runtime: SimRuntime,
@@ -99,7 +99,7 @@ impl BrokenLock {
             .observe(&Event::Coordination(CoordinationEvent::Lock(event)));
     }
 
-    /// Asks for it, for `within` at most.
+    /// Acquires the lock, waiting at most `within`.
     pub(super) async fn acquire(self, within: Duration) -> Option<Place> {
         let began = self.runtime.now();
         let deadline = began + within;
@@ -144,7 +144,7 @@ impl BrokenLock {
         Some(place)
     }
 
-    /// Takes the only place there is, as soon as it is free.
+    /// Polls until the lock's single key is free, and creates it.
     async fn take(&self, deadline: Timestamp) -> Option<Revision> {
         while self.runtime.now() < deadline {
             let condition = match self.bug {
@@ -172,7 +172,7 @@ impl BrokenLock {
             let change = Transaction::when(condition).then([self.put()]);
             match self.store().transact(change).await {
                 Ok(done) if done.succeeded => return Some(done.revision),
-                // Whether it happened is not known: the session is not used any more.
+                // The write is indeterminate, so abandon the session.
                 Err(TransactError::Unknown(_)) => {
                     self.session.orphan();
                     return None;
@@ -217,7 +217,7 @@ impl BrokenLock {
             if self.bug != LockBug::MissesWakeUps {
                 self.runtime.sleep(PACE.min(rest)).await;
             } else if let Ok(mut watch) = self.store().watch(range).await {
-                // Whoever is before it may have gone already.
+                // The predecessor may already have released the lock.
                 timeout(&self.runtime, rest * 100, watch.next()).await.ok();
             }
         }
@@ -238,7 +238,7 @@ impl BrokenLock {
     }
 }
 
-/// Such a lock that is held.
+/// A guard for a held broken lock.
 pub(crate) struct Place {
     lock: BrokenLock,
     token: FencingToken,
@@ -248,7 +248,7 @@ pub(crate) struct Place {
 }
 
 impl Drop for Place {
-    /// Whoever is killed while it holds the lock has it no more.
+    /// Emits the release event even if the holder is killed.
     fn drop(&mut self) {
         self.let_go();
     }

@@ -1,4 +1,4 @@
-//! A process that stands in one election after the other, and one that watches.
+//! A client that repeatedly campaigns in an election and observes it.
 
 use std::time::Duration;
 
@@ -16,23 +16,23 @@ use super::fenced_resources::FencedResources;
 use super::lock_client::{TTL, millis};
 use super::rare_elections::RareElections;
 
-/// The election of these scenarios.
+/// Name of the election.
 pub(crate) const ELECTION: &str = "captain";
 
-/// For how long clients of a broken election rely on a session: only a crash ends it,
-/// in most runs.
+/// Session TTL for broken elections. In most runs only a crash makes such a session expire.
 const LONG: Duration = Duration::from_secs(4);
 
-/// Who holds elections.
+/// The election implementation under test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ElectionImpl {
-    /// The library.
+    /// The library's implementation.
     Library,
-    /// A broken one.
+    /// An implementation with a planted bug.
     Broken(ElectionBug),
 }
 
-/// Stands in the election until it is asked to end, and leads when it is elected; watches meanwhile.
+/// Alternately observes the election and campaigns, leading when elected, until the
+/// workload is closed.
 pub(crate) async fn candidate(
     context: Context<SimRuntime>,
     name: &'static str,
@@ -62,7 +62,7 @@ pub(crate) async fn candidate(
                 if guards.is_closing() {
                     break;
                 }
-                // No observer of this node has the number of another one.
+                // Observer IDs must be unique on this node.
                 let number = draw.next_u64();
                 election.watch(number, &mut draw).await;
                 election.stand(&mut draw).await;
@@ -92,14 +92,14 @@ pub(crate) async fn candidate(
 
 async fn end(session: Session<SimRuntime>, draw: &mut EntropyStream) {
     match draw.below(3) {
-        // Unconfirmed: it goes by itself.
+        // If the close fails, the session expires.
         0 => drop(session.close().await),
         1 => session.orphan(),
         _ => drop(session),
     }
 }
 
-/// Follows the election for a while.
+/// Observes the election for a while.
 async fn watch(runtime: &SimRuntime, election: &Election<SimRuntime>, draw: &mut EntropyStream) {
     let mut observer = election.observe();
     for _ in 0..draw.below(4) {
@@ -113,7 +113,7 @@ async fn watch(runtime: &SimRuntime, election: &Election<SimRuntime>, draw: &mut
     }
 }
 
-/// What a leader says of itself: its session, and a word.
+/// Returns the value that a leader proclaims: its session ID and a word.
 fn says(session: &Session<SimRuntime>, word: &str) -> String {
     format!("{} {word}", session.id().0)
 }
@@ -125,7 +125,7 @@ fn must(runtime: &SimRuntime, holds: bool, invariant: &str, detail: impl std::fm
     }
 }
 
-/// Whoever sees a leader sees what that leader says.
+/// Checks that an observed leader's value matches its session and term.
 fn says_what_it_said(runtime: &SimRuntime, leader: &Leader) {
     let value = leader.value.to_string();
     let session = value.split_once(' ').and_then(|(id, _)| id.parse().ok());
@@ -142,7 +142,7 @@ async fn stand(
 ) {
     let within = millis(draw, 2_500);
     let patience = if draw.below(6) == 0 {
-        // The campaign is dropped in its midst.
+        // Cancel the campaign while it is in flight.
         millis(draw, 60)
     } else {
         within * 4
@@ -156,7 +156,8 @@ async fn stand(
     lead(runtime, coordinator, leadership, draw).await;
 }
 
-/// As long as somebody leads, everybody says so, and it can do what only a leader may.
+/// Checks that queries report the current leader, and that its guarded transactions are
+/// ordered by term.
 async fn knows_that_it_leads(
     runtime: &SimRuntime,
     election: &Election<SimRuntime>,
@@ -179,7 +180,7 @@ async fn knows_that_it_leads(
     leader
         .iter()
         .for_each(|leader| says_what_it_said(runtime, leader));
-    // Of all who did this, each led later than the one before.
+    // The terms written to this key must never decrease.
     let mark = Operation::put("led", term.0.0.to_string());
     if let Ok(done) = leadership.transact([mark]).await
         && let Some(Done::Put {
@@ -200,7 +201,7 @@ async fn lead(
 ) {
     for _ in 0..draw.below(4) {
         runtime.sleep(millis(draw, 150)).await;
-        // Whoever leads no more is told, and may go on trying.
+        // A deposed leader gets an error, and may campaign again.
         let value = says(leadership.session(), "again");
         if leadership.proclaim(value).await.is_err() {
             break;
@@ -209,12 +210,12 @@ async fn lead(
     match draw.below(4) {
         0 => pass_on(runtime, coordinator, leadership, draw).await,
         1 => drop(leadership),
-        // Unconfirmed: it goes with its session.
+        // If the resignation fails, the key is removed with the session.
         _ => drop(leadership.resign().await),
     }
 }
 
-/// Goes on under another session, as after a restart.
+/// Resumes the leadership under a new session, as after a restart.
 async fn pass_on(
     runtime: &SimRuntime,
     coordinator: &Coordinator<SimRuntime>,
@@ -231,7 +232,7 @@ async fn pass_on(
     let election = Election::new(&session, ELECTION);
     if let Ok(resumed) = election.resume(&record, says(&session, "resumed")).await {
         runtime.sleep(millis(draw, 200)).await;
-        // Unconfirmed: it goes with its session.
+        // If the resignation fails, the key is removed with the session.
         drop(resumed.resign().await);
     }
 }

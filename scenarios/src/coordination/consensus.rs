@@ -1,4 +1,4 @@
-//! Agreements as proposers use them, whoever decides.
+//! A common interface to the correct and the broken consensus implementations.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -15,42 +15,44 @@ use steadfast::store::{
 use steadfast_sim::SimRuntime;
 use steadfast_sim::check::Claims;
 
-/// How long a decider by clocks waits for others.
+/// Time that the clock-based implementation waits for other proposals.
 const OTHERS: Duration = Duration::from_millis(60);
 
-/// What is wrong with a decider.
+/// A bug planted in a consensus implementation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ConsensusBug {
-    /// It looks whether its own node knows of a decision, and decides by itself if not.
+    /// Checks only the local replica for a decision, and decides unilaterally if there is
+    /// none.
     TrustsItsView,
-    /// It decides for whoever proposed first, by the clocks of the proposers.
+    /// Decides for the earliest proposal according to the proposers' clocks.
     TrustsClocks,
-    /// It takes a proposal of unknown outcome for one that came to nothing.
+    /// Treats an indeterminate proposal as aborted.
     TakesUnknownForNothing,
 }
 
-/// Who decides.
+/// The consensus implementation under test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ConsensusImpl {
-    /// The library.
+    /// The library's implementation.
     Library,
-    /// A broken one.
+    /// An implementation with a planted bug.
     Broken(ConsensusBug),
 }
 
-/// What somebody was told of each agreement.
+/// The decision returned to clients so far, per instance.
 #[derive(Default)]
 struct Decided(Mutex<BTreeMap<String, Decision>>);
 
 impl Decided {
-    /// What is known before somebody asks.
+    /// Returns the decision that is known before a call starts.
     fn of(coordinator: &Coordinator<SimRuntime>, instance: &str) -> Option<Decision> {
         let board = coordinator.node().runtime().board::<Self>();
         let known = board.0.lock().unwrap_or_else(PoisonError::into_inner);
         known.get(instance).cloned()
     }
 
-    /// Fails the run unless everybody is told what others were told before.
+    /// Records a result, and fails the run if it contradicts a decision that was known
+    /// before the call.
     fn tell(
         coordinator: &Coordinator<SimRuntime>,
         instance: &str,
@@ -73,7 +75,7 @@ impl Decided {
 }
 
 impl ConsensusImpl {
-    /// Proposes a value, for `within` at most. Whether a decision is known then.
+    /// Proposes a value, waiting at most `within`. Returns whether a decision is known.
     pub(super) async fn propose(
         self,
         coordinator: &Coordinator<SimRuntime>,
@@ -105,7 +107,7 @@ impl ConsensusImpl {
         }
     }
 
-    /// Asks what is decided, for `within` at most. Whether it was answered.
+    /// Queries the decision, waiting at most `within`. Returns whether the query succeeded.
     pub(super) async fn learn(
         self,
         coordinator: &Coordinator<SimRuntime>,
@@ -122,13 +124,13 @@ impl ConsensusImpl {
                 }
                 told.is_ok()
             }
-            // Who proposes learns.
+            // Broken implementations learn a decision only by proposing.
             Self::Broken(_) => true,
         }
     }
 }
 
-/// A proposal written by hand, announcing what it does as the right one would.
+/// A hand-written proposal that emits the same events as the library's.
 struct BrokenConsensus<'a> {
     store: &'a Store,
     runtime: &'a SimRuntime,
@@ -162,7 +164,7 @@ impl BrokenConsensus<'_> {
         false
     }
 
-    /// The store did not do what was asked.
+    /// Emits the event for a failed transaction and returns `false`.
     fn failed(&self, error: &TransactError) -> bool {
         if !matches!(error, TransactError::Unknown(_)) {
             return self.aborted("refused");

@@ -1,4 +1,4 @@
-//! A process that proposes values in one round after the other.
+//! A client that proposes values in successive rounds.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -13,31 +13,31 @@ use super::consensus::ConsensusImpl;
 use super::fenced_resources::FencedResources;
 use super::lock_client::millis;
 
-/// After how many calls of all nodes the next round begins.
+/// Number of calls per round, summed over all nodes.
 const ROUND: u64 = 20;
 
-/// How many rounds before the one that goes on are still proposed in.
+/// Number of most recent rounds in which clients still propose.
 const LATE_MAX: u64 = 4;
 
-/// How much later than its time limit a call may end: a node may stand still that long.
+/// Time by which a call may overrun its timeout. A node may be paused for this long.
 const SLACK: Duration = Duration::from_secs(5);
 
 fn round(number: u64) -> String {
     format!("round {number}")
 }
 
-/// How many calls there were, on all nodes.
+/// Number of calls so far, summed over all nodes.
 #[derive(Default)]
 struct Calls(AtomicU64);
 
 impl Calls {
-    /// Counts one. Answers the round that goes on.
+    /// Counts a call and returns the current round.
     fn next(&self) -> u64 {
         self.0.fetch_add(1, Ordering::Relaxed) / ROUND
     }
 }
 
-/// Proposes and learns until it is asked to end.
+/// Proposes and learns values until the workload is closed.
 pub(crate) async fn use_consensus(
     context: Context<SimRuntime>,
     name: &'static str,
@@ -55,7 +55,7 @@ pub(crate) async fn use_consensus(
         let value = format!("{node}/{name}/{}", draw.below(1_000_000));
         let within = millis(&mut draw, 1_500);
         let (learns, dropped) = (draw.below(4) == 0, draw.below(10) == 0);
-        // A call that is dropped in its midst, or one that must end in time.
+        // Either cancel the call while it is in flight, or require it to complete in time.
         let patience = if dropped {
             millis(&mut draw, 40)
         } else {
@@ -84,7 +84,8 @@ pub(crate) async fn use_consensus(
     std::future::pending::<()>().await;
 }
 
-/// Whether somebody can still have a value decided, and every round can be learned.
+/// Returns whether the decision of every round can be queried and a new value can be
+/// decided.
 pub(crate) async fn all_can_be_learned(
     coordinator: Coordinator<SimRuntime>,
     implementation: ConsensusImpl,

@@ -1,4 +1,4 @@
-//! Counters as clients use them, whoever makes them.
+//! A common interface to the correct and the broken counter implementations.
 
 use std::time::Duration;
 
@@ -8,38 +8,38 @@ use steadfast::store::{Compare, Entry, Operation, TransactError, Transaction};
 use steadfast_sim::SimRuntime;
 use steadfast_sim::history::Value;
 
-/// How often a broken counter looks again.
+/// Retry interval of a broken counter.
 const PACE: Duration = Duration::from_millis(20);
 
-/// How long one that adds again waits for an answer: about as long as most of them take.
+/// Request timeout of the `AddsAgain` counter. It is close to the typical latency.
 const HASTE: Duration = Duration::from_millis(3);
 
-/// What is wrong with a counter.
+/// A bug planted in a counter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CounterBug {
-    /// It reads, and then writes, whatever came between.
+    /// Uses a non-atomic read-modify-write.
     WritesWhatItRead,
-    /// It adds again what may have been added.
+    /// Retries an indeterminate increment.
     AddsAgain,
 }
 
-/// Who makes counters.
+/// The counter implementation under test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CounterImpl {
-    /// The library.
+    /// The library's implementation.
     Library,
-    /// A broken one.
+    /// An implementation with a planted bug.
     Broken(CounterBug),
 }
 
-/// What a client was told.
+/// The result of a counter operation.
 pub(super) enum Told {
     Done(Value),
     Failed,
     Unknown,
 }
 
-/// What a client asks of a counter.
+/// A counter operation.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Ask {
     Load,
@@ -49,7 +49,7 @@ pub(super) enum Ask {
 }
 
 impl Ask {
-    /// As it is written in a history.
+    /// Returns the operation name and argument to record in a history.
     pub(super) fn written(self) -> (&'static str, Value) {
         match self {
             Self::Load => ("read", Value::Null),
@@ -70,7 +70,7 @@ fn told<T>(answer: Result<T, CounterError>, says: impl Fn(T) -> Value) -> Told {
 }
 
 impl CounterImpl {
-    /// Asks the counter of this name, for `within` at most.
+    /// Performs an operation on the named counter, waiting at most `within`.
     pub(super) async fn ask(
         self,
         coordinator: &Coordinator<SimRuntime>,
@@ -99,7 +99,7 @@ impl CounterImpl {
     }
 }
 
-/// A counter written by hand over a store, with one bug.
+/// A hand-written counter over a store, with one planted bug.
 struct BrokenCounter<'a> {
     coordinator: &'a Coordinator<SimRuntime>,
     key: String,
@@ -117,7 +117,7 @@ impl BrokenCounter<'_> {
         }
     }
 
-    /// The value, and where it stands; `None` if the store does not say.
+    /// Reads the value and its store entry. Returns `None` if the read fails.
     async fn found(&self) -> Option<(i64, Option<Entry>)> {
         let entry = self.coordinator.store().get(self.key.as_str()).await.ok()?;
         let value = entry.as_ref().map(|entry| entry.value.to_string());

@@ -1,4 +1,4 @@
-//! A client of counters.
+//! A client that exercises counters.
 
 use std::time::Duration;
 
@@ -16,14 +16,14 @@ use super::merged::Copies;
 /// The name of the history that clients record, and of its checker.
 pub(crate) const COUNTERS: &str = "counters";
 
-/// A counter that is only added to.
+/// A counter that is only incremented.
 const VISITS: &str = "visits";
 
-/// A counter that is replaced, too.
+/// A counter that is also overwritten.
 const SCORE: &str = "score";
 
 impl Told {
-    /// Writes it down. Answers the number, if it is one.
+    /// Records the result in the history. Returns the value if it is an integer.
     fn end(self, call: RecordedCall) -> Option<i64> {
         match self {
             Self::Done(Value::Int(value)) => {
@@ -38,7 +38,7 @@ impl Told {
     }
 }
 
-/// One who uses counters under a name, and records it.
+/// A named client that records its counter operations.
 struct Client<'a> {
     implementation: CounterImpl,
     coordinator: &'a Coordinator<SimRuntime>,
@@ -58,7 +58,7 @@ impl Client<'_> {
     }
 }
 
-/// What is asked next; `seen` is what the score was when this client last knew it.
+/// Generates the next operation. `seen` is the last score that this client observed.
 fn drawn(draw: &mut EntropyStream, seen: i64) -> (&'static str, Ask) {
     match draw.below(10) {
         0..4 => (VISITS, Ask::Add(1 + draw.below(3) as i64)),
@@ -70,7 +70,7 @@ fn drawn(draw: &mut EntropyStream, seen: i64) -> (&'static str, Ask) {
     }
 }
 
-/// Asks one thing after the other until it is asked to end.
+/// Performs random operations until the workload is closed.
 pub(crate) async fn use_counters(
     context: Context<SimRuntime>,
     name: &'static str,
@@ -96,7 +96,8 @@ pub(crate) async fn use_counters(
         let within = millis(&mut draw, 1_500);
         let dropped = draw.below(10) == 0 && implementation == CounterImpl::Library;
         let patience = if dropped {
-            // The call is dropped in its midst. What a broken one does must be known.
+            // Cancel the call while it is in flight. Calls to broken counters are never
+            // cancelled, because their outcome must be known.
             millis(&mut draw, 40)
         } else {
             within * 4
@@ -111,7 +112,8 @@ pub(crate) async fn use_counters(
     std::future::pending::<()>().await;
 }
 
-/// Whether both counters can be read once all is over, which is recorded, too.
+/// Returns whether both counters can be read at the end of the run. The reads are recorded
+/// too.
 pub(crate) async fn all_can_be_read(
     coordinator: Coordinator<SimRuntime>,
     implementation: CounterImpl,

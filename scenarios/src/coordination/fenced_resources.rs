@@ -1,4 +1,4 @@
-//! What locks guard.
+//! The resources that the locks protect.
 
 use std::collections::BTreeMap;
 use std::fs::OpenOptions;
@@ -11,8 +11,8 @@ use std::sync::{Mutex, PoisonError};
 use steadfast_sim::SimRuntime;
 use steadfast_sim::check::Use;
 
-/// Things outside of the nodes that are used under locks, and refuse a lower token than
-/// the highest that they have seen.
+/// External resources that are accessed under locks and reject any fencing token lower than
+/// the highest they have seen.
 #[derive(Default)]
 pub(crate) struct FencedResources {
     highest: Mutex<BTreeMap<String, u64>>,
@@ -20,11 +20,12 @@ pub(crate) struct FencedResources {
 }
 
 impl FencedResources {
-    /// Uses something; answers whether that was allowed. What does not look at tokens
-    /// allows everything.
+    /// Accesses a resource and returns whether the access was accepted. If `looks` is
+    /// false, every token is accepted.
     pub(crate) fn used(&self, by: &SimRuntime, name: &str, token: u64, looks: bool) -> bool {
         if let Some(folder) = by.shared_folder() {
-            // If it cannot be reached, or somebody else is at it, it is not used.
+            // If the file is unavailable or locked by another process, the access is
+            // skipped.
             return used_in(folder, by, name, token, looks).unwrap_or(true);
         }
         let mut highest = self.highest.lock().unwrap_or_else(PoisonError::into_inner);
@@ -37,19 +38,19 @@ impl FencedResources {
         true
     }
 
-    /// Asks clients to finish and to begin nothing else.
+    /// Closes the workload: clients finish their current operation and start no new ones.
     pub(crate) fn close(&self) {
         self.closing.store(true, Ordering::Relaxed);
     }
 
-    /// Whether clients were asked to end.
+    /// Returns whether the workload is closed.
     pub(crate) fn is_closing(&self) -> bool {
         self.closing.load(Ordering::Relaxed)
     }
 }
 
-/// The same where nodes are processes and share nothing but a folder: each thing is a file with
-/// the highest token.
+/// Accesses a resource when nodes are OS processes that share only a directory. Each
+/// resource is a file that holds the highest token.
 fn used_in(
     folder: &Path,
     by: &SimRuntime,
@@ -68,7 +69,7 @@ fn used_in(
     if token < highest && looks {
         return Ok(false);
     }
-    // In one piece, and always as long: a process may be killed at any instant.
+    // Use a single fixed-length write, because the process may be killed at any time.
     file.write_all_at(format!("{:020}", token.max(highest)).as_bytes(), 0)?;
     by.note(Use { name, token }.to_string());
     Ok(true)

@@ -1,4 +1,5 @@
-//! Nodes with a replicated store and a coordinator, and scenarios in which clients use them.
+//! Nodes with a replicated store and a coordinator, and a scenario builder for their
+//! clients.
 
 use std::time::Duration;
 
@@ -16,16 +17,16 @@ use crate::handles::Handles;
 use crate::panics;
 use crate::settle::safety_ends;
 
-/// How many nodes decide, unless a plan has more.
+/// Number of voters, unless the plan has more nodes.
 pub(crate) const NODES: u32 = 3;
 
-/// How long the last calls of a run may take.
+/// Timeout of the final calls of a run.
 pub(crate) const LAST: Duration = Duration::from_secs(8);
 
-/// How long one operation of the store may take.
+/// Timeout of one store operation.
 const LIMIT: Duration = Duration::from_secs(1);
 
-/// What a node of these scenarios has.
+/// The store and coordinator of one node.
 pub(crate) struct Fixture {
     node: Node<SimRuntime>,
     store: ChildSpec<SimRuntime>,
@@ -34,11 +35,11 @@ pub(crate) struct Fixture {
 }
 
 impl Fixture {
-    /// The part of a node, before anything runs.
+    /// Creates the components of a node without starting them.
     pub(crate) fn new(node: Node<SimRuntime>, plan: &Plan) -> Self {
-        // A plan that was made smaller may have fewer than those who decide.
+        // A shrunk plan may have fewer nodes than there are voters.
         let voters = plan.topology.nodes.max(NODES);
-        // A short history and a short log: snapshots are made and sent.
+        // Keep the history and the log short, so that snapshots are created and sent.
         let options = RaftOptions::new((1..=voters).map(NodeId))
             .limits(Limits::default().history_len_max(400))
             .snapshot_after(150, 50);
@@ -54,7 +55,7 @@ impl Fixture {
         }
     }
 
-    /// Runs it with these clients.
+    /// Starts the node with the given clients.
     pub(crate) async fn run(self, clients: Vec<ChildSpec<SimRuntime>>) -> Result<(), TestError> {
         let mut spec = SupervisorSpec::new(Strategy::OneForOne)
             .intensity(100, Duration::from_secs(1))
@@ -69,7 +70,7 @@ impl Fixture {
         Ok(())
     }
 
-    /// Runs it with two clients, `a` and `b`, that do the same.
+    /// Starts the node with two identical clients, `a` and `b`.
     pub(crate) async fn run_two<F>(
         self,
         body: impl Fn(Context<SimRuntime>, &'static str, Coordinator<SimRuntime>) -> F
@@ -90,8 +91,8 @@ impl Fixture {
         self.run(clients.into()).await
     }
 
-    /// Asks the clients to end, and tries something until it works at one node of the
-    /// core.
+    /// Closes the workload, and retries `works` until it succeeds on one node of the healed
+    /// quorum.
     pub(crate) async fn settles<F>(
         world: &World,
         works: impl Fn(Coordinator<SimRuntime>) -> F + Send + Sync,
@@ -105,8 +106,8 @@ impl Fixture {
     }
 }
 
-/// A scenario in which two clients on each of three nodes do the same, under faults, until
-/// `works` holds at one node of the core.
+/// Returns a builder for a scenario in which two clients on each of three nodes run `body`
+/// under faults. The run ends when `works` succeeds on one node of the healed quorum.
 pub(crate) fn scenario<B, W>(
     name: &'static str,
     story: &'static str,

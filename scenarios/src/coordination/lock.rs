@@ -1,4 +1,4 @@
-//! Locks as clients ask for them, from any implementation.
+//! A common interface to the correct and the broken lock implementations.
 
 use std::time::Duration;
 
@@ -11,37 +11,37 @@ use steadfast_sim::check::{Claims, RequestAnswer};
 
 use super::broken_lock::{BrokenLock, LockBug, Place};
 
-/// The names of the locks of these scenarios.
+/// Names of the mutexes.
 pub(crate) const LOCKS: [&str; 2] = ["left", "right"];
 
-/// The name of the lock of those who read and write.
+/// Name of the read-write lock.
 const BOOK: &str = "book";
 
-/// The name of the semaphore.
+/// Name of the semaphore.
 const PERMITS_NAME: &str = "permits";
 
-/// How many permits there are.
+/// Capacity of the semaphore.
 const PERMITS: u64 = 3;
 
-/// What is asked for.
+/// A lock request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Wanted {
     /// A mutex.
     Mutex(&'static str),
     /// Both mutexes at once.
     Both,
-    /// To read.
+    /// A read lock.
     Read,
-    /// To write.
+    /// A write lock.
     Write,
-    /// To write, and to go on as a reader.
+    /// A write lock that is then downgraded to a read lock.
     WriteThenRead,
-    /// Permits.
+    /// Semaphore permits.
     Permits(u64),
 }
 
 impl Wanted {
-    /// What a drawn number means.
+    /// Maps a random number to a request.
     pub(crate) fn drawn(number: u64) -> Self {
         match number % 9 {
             0 | 1 => Self::Mutex(LOCKS[0]),
@@ -55,7 +55,7 @@ impl Wanted {
         }
     }
 
-    /// What it is called; of two locks the first one.
+    /// Returns the name of the lock, or of the first lock if there are two.
     pub(super) const fn name(self) -> &'static str {
         match self {
             Self::Mutex(name) => name,
@@ -65,7 +65,7 @@ impl Wanted {
         }
     }
 
-    /// What may be used under it that nobody else may use then.
+    /// Returns the resources to which the request grants exclusive access.
     pub(crate) fn guarded(self) -> Vec<&'static str> {
         match self {
             Self::Mutex(name) => vec![name],
@@ -76,16 +76,16 @@ impl Wanted {
     }
 }
 
-/// Who makes locks.
+/// The lock implementation under test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LockImpl {
-    /// The library.
+    /// The library's implementation.
     Library,
-    /// A broken one.
+    /// An implementation with a planted bug.
     Broken(LockBug),
 }
 
-/// A lock that is held.
+/// A guard for a held lock.
 pub(crate) enum Held {
     Guard(LockGuard<SimRuntime>),
     Write(steadfast::coordination::WriteGuard<SimRuntime>),
@@ -109,7 +109,8 @@ impl Held {
         }
     }
 
-    /// Lets go of it; whether that was confirmed. What was not goes with the session.
+    /// Releases the lock and returns whether the release was confirmed. Otherwise the lock
+    /// is removed with the session.
     pub(crate) async fn release(self) -> bool {
         match self {
             Self::Guard(guard) => guard.release().await.is_ok(),
@@ -123,7 +124,7 @@ impl Held {
 }
 
 impl LockImpl {
-    /// Asks for a lock, for `within` at most.
+    /// Acquires a lock, waiting at most `within`.
     pub(crate) async fn acquire(
         self,
         session: &Session<SimRuntime>,
@@ -146,7 +147,7 @@ impl LockImpl {
         wait(session, runtime, wanted, within).await
     }
 
-    /// Takes a lock if it is free. Broken ones cannot do that.
+    /// Acquires a lock if it is free. Broken locks do not support this.
     pub(super) async fn try_acquire(
         session: &Session<SimRuntime>,
         runtime: &SimRuntime,
@@ -169,7 +170,7 @@ impl LockImpl {
     }
 }
 
-/// Notes what somebody was told who asked for a lock.
+/// Records the result of a lock request as a trace note.
 fn tell<T>(
     session: &Session<SimRuntime>,
     runtime: &SimRuntime,
@@ -179,7 +180,7 @@ fn tell<T>(
     let word = match held {
         Ok(_) => "granted",
         Err(LockError::TimedOut { .. } | LockError::Locked { .. }) => "refused",
-        // Some have asked for nothing.
+        // Some other errors occur before a request is made.
         Err(_) => return,
     };
     let (name, session) = (wanted.name(), session.id());

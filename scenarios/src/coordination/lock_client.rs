@@ -1,4 +1,4 @@
-//! A process that takes one lock after the other.
+//! A client that repeatedly acquires and releases locks.
 
 use std::time::Duration;
 
@@ -12,31 +12,31 @@ use super::fenced_resources::FencedResources;
 use super::lock::{Held, LockImpl, Wanted};
 use super::rare_requests::RareRequests;
 
-/// For how long a client relies on its session after a renewal.
+/// Time for which a client relies on its session after a renewal.
 pub(crate) const TTL: Duration = Duration::from_millis(1_500);
 
-/// What a client of locks does.
+/// The configuration of a lock client.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LockClient {
-    /// Who makes its locks.
+    /// The lock implementation under test.
     pub(crate) implementation: LockImpl,
-    /// How long its sessions last without a renewal.
+    /// The session TTL.
     pub(crate) ttl: Duration,
-    /// For how long it holds a lock, in milliseconds, at most.
+    /// Maximum time for which a lock is held, in milliseconds.
     pub(crate) hold_max: u64,
-    /// Whether what is guarded looks at tokens.
+    /// Whether the protected resources check fencing tokens.
     pub(crate) looks: bool,
-    /// Whether whoever holds a lock must be allowed to use what it guards: so it is as
-    /// long as no node stands still and all clocks run at nearly the same pace.
+    /// Whether the resource must accept every access by a lock holder. This holds only if
+    /// no node is paused and clock drift is small.
     pub(crate) strict: bool,
 }
 
-/// A time from 1 to `below` milliseconds.
+/// Returns a random duration from 1 to `below` milliseconds.
 pub(super) fn millis(draw: &mut EntropyStream, below: u64) -> Duration {
     Duration::from_millis(1 + draw.below(below))
 }
 
-/// Fails the run unless a session that was just opened lasts as long as it was asked for.
+/// Fails the run unless a newly opened session is valid for the requested TTL.
 fn lasts(runtime: &SimRuntime, session: &Session<SimRuntime>, began: Timestamp, ttl: Duration) {
     let until = session.until();
     let latest = runtime.now() + ttl;
@@ -49,7 +49,7 @@ fn lasts(runtime: &SimRuntime, session: &Session<SimRuntime>, began: Timestamp, 
 }
 
 impl LockClient {
-    /// Takes locks until it is asked to end, and waits then, with the session that it has.
+    /// Acquires locks until the workload is closed, then idles with its current session.
     pub(crate) async fn run(
         self,
         context: Context<SimRuntime>,
@@ -72,7 +72,8 @@ impl LockClient {
                     break;
                 }
                 if guards.is_closing() {
-                    // What it has left in a line stays there: its session lives.
+                    // Keep the session alive, so that any leaked queue entry stays in the
+                    // queue.
                     std::future::pending::<()>().await;
                 }
                 let seldom = self.implementation == LockImpl::Library && self.strict;
@@ -90,7 +91,7 @@ impl LockClient {
                 runtime.sleep(millis(&mut draw, 80)).await;
             }
             match draw.below(4) {
-                // Unconfirmed: it goes by itself.
+                // If the close fails, the session expires.
                 0 | 1 => drop(session.close().await),
                 2 => session.orphan(),
                 _ => drop(session),
@@ -109,9 +110,10 @@ impl LockClient {
         let within = millis(draw, 2_000);
         let dropped = millis(draw, 60);
         let patience = match self.implementation {
-            // Some requests are dropped in their midst.
+            // Cancel some requests while they are in flight.
             LockImpl::Library if draw.below(6) == 0 => dropped,
-            // A request for a broken lock would stay for ever, and has another bug.
+            // A cancelled request for a broken lock would stay queued forever, which is not
+            // the planted bug.
             LockImpl::Library | LockImpl::Broken(_) => Duration::from_secs(60),
         };
         let hold = millis(draw, self.hold_max);
@@ -144,19 +146,20 @@ impl LockClient {
         }
     }
 
-    /// Uses what a lock guards. Broken locks guard nothing: their events are enough.
+    /// Accesses the resources that a lock protects. Broken locks protect none, because
+    /// their events suffice to detect the bug.
     fn used(&self, runtime: &SimRuntime, wanted: Wanted, held: &Held) {
         if matches!(held, Held::Broken(_)) {
             return;
         }
         let guards = runtime.board::<FencedResources>();
         for name in wanted.guarded() {
-            // Others do not look: what is guarded must know.
+            // Non-strict clients skip this check and rely on fencing.
             if self.strict && !held.is_held() {
                 return;
             }
             let allowed = guards.used(runtime, name, held.token(), self.looks);
-            // On a real machine the loss may have come between the two.
+            // With real processes, the lock may be lost between the check and the access.
             if !allowed && self.strict && held.is_held() {
                 let token = held.token();
                 runtime.note(format!(

@@ -1,4 +1,4 @@
-//! Counters and clocks that nodes merge, without asking a store.
+//! PN counters and vector clocks that nodes merge without using a store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
@@ -8,8 +8,8 @@ use steadfast::runtime::{EntropyStream, Identity as _, NodeId};
 use steadfast_sim::SimRuntime;
 use steadfast_sim::check::Claims;
 
-/// What one node has seen, once in the types of the library and once as a plain set of changes:
-/// who made each, the how many-th it was, and what it added.
+/// The state of one node, both in the library's types and as a reference set of updates
+/// (origin, sequence number, amount).
 #[derive(Debug, Clone, Default)]
 struct Copy {
     counter: PnCounter<NodeId>,
@@ -17,13 +17,13 @@ struct Copy {
     seen: BTreeSet<(NodeId, u64, i64)>,
 }
 
-/// The copies of all nodes, which outlive these.
+/// The replicas of all nodes. They survive node crashes.
 #[derive(Default)]
 pub(super) struct Copies(Mutex<BTreeMap<NodeId, Copy>>);
 
 impl Copies {
-    /// A node changes its copy, or merges that of another one; then both must say what the set
-    /// says.
+    /// Updates the node's replica or merges another one into it, then checks the counter
+    /// and the clock against the reference set.
     pub(super) fn turn(&self, runtime: &SimRuntime, draw: &mut EntropyStream) {
         let me = runtime.node();
         let mut copies = self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,6 +1,6 @@
-//! What scenarios about coordination share: nodes with a replicated store and a coordinator,
-//! clients of locks, elections, counters, consensus and barriers, broken implementations of
-//! these, and resources that check fencing tokens.
+//! Shared code for the coordination scenarios: nodes with a replicated store and a
+//! coordinator; clients for locks, elections, counters, consensus and barriers; broken
+//! implementations of these; and resources that check fencing tokens.
 
 mod barrier_client;
 mod broken_barrier;

@@ -1,5 +1,5 @@
-//! What candidates do seldom: go on where they lead, use the record of another election, and
-//! lead after they have resigned.
+//! Election edge cases: campaigning while already leader, resuming the record of another
+//! election, and proclaiming after resignation.
 
 use std::time::Duration;
 
@@ -9,17 +9,17 @@ use steadfast::runtime::timeout;
 use steadfast_sim::SimRuntime;
 use steadfast_sim::check::Claims;
 
-/// How long something may take in an election that nobody else stands in.
+/// Timeout of an operation in an uncontended election.
 const WITHIN: Duration = Duration::from_millis(900);
 
-/// One who does it, in an election of its own.
+/// A client that runs the edge cases in a private election.
 pub(super) struct RareElections<'a> {
     pub(super) runtime: &'a SimRuntime,
     pub(super) session: &'a Session<SimRuntime>,
     pub(super) number: u64,
 }
 
-/// Whether an error says something of the store or the session, and nothing of the election.
+/// Returns whether an error concerns the store or the session rather than the election.
 const fn is_outage(error: &ElectionError) -> bool {
     matches!(
         error,
@@ -31,7 +31,7 @@ const fn is_outage(error: &ElectionError) -> bool {
 }
 
 impl RareElections<'_> {
-    /// Fails the run unless an answer is the right one, or there was none.
+    /// Fails the run unless the result is the expected one or an outage.
     fn must<T: std::fmt::Debug>(
         &self,
         invariant: &str,
@@ -46,7 +46,7 @@ impl RareElections<'_> {
         }
     }
 
-    /// Does all of it.
+    /// Runs all edge cases.
     pub(super) async fn make(&self) {
         let of = |kind: &str| -> Label {
             format!("{kind}/{}/{}", self.session.id().0, self.number).into()
@@ -60,7 +60,7 @@ impl RareElections<'_> {
         let again = again.map(|again| again.term());
         self.must("whoever leads goes on", &again, |again| *again == Ok(term));
         if again.is_err() {
-            // What it wanted to say may still be said, and seen.
+            // The indeterminate value may still be applied and observed.
             return;
         }
         if let Some(record) = leads.record() {

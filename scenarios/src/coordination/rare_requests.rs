@@ -1,5 +1,5 @@
-//! What clients of locks do seldom: ask for what makes no sense, ask a holder to let go, and
-//! end a place or a session in the store under its holder.
+//! Lock edge cases: invalid requests, revocation requests, and deleting a holder's queue
+//! entry or lease directly in the store.
 
 use std::time::Duration;
 
@@ -13,13 +13,13 @@ use steadfast::store::{Consistency, KeyRange, Read};
 use steadfast_sim::SimRuntime;
 use steadfast_sim::check::Claims;
 
-/// How long a lock may take that nobody else wants.
+/// Timeout for acquiring an uncontended lock.
 const WITHIN: Duration = Duration::from_millis(900);
 
-/// How long a holder may take to learn something of its lock.
+/// Maximum time for a holder to be notified of a change to its lock.
 const LEARNS: Duration = Duration::from_secs(6);
 
-/// One who does it, with names that nobody else has.
+/// A client that runs the edge cases with private lock names.
 pub(super) struct RareRequests<'a> {
     pub(super) runtime: &'a SimRuntime,
     pub(super) coordinator: &'a Coordinator<SimRuntime>,
@@ -30,7 +30,7 @@ pub(super) struct RareRequests<'a> {
 type Guard = LockGuard<SimRuntime>;
 
 impl RareRequests<'_> {
-    /// Does what belongs to the number.
+    /// Runs the edge case that `number` selects.
     pub(super) async fn make(&self) {
         match self.number % 5 {
             0 => self.deadlocks().await,
@@ -53,7 +53,7 @@ impl RareRequests<'_> {
         }
     }
 
-    /// Asks again for what it has.
+    /// Requests a lock that the session already holds.
     async fn deadlocks(&self) {
         let (session, name) = (self.session, self.name());
         let mutex = Mutex::new(session, &name);
@@ -63,7 +63,7 @@ impl RareRequests<'_> {
                 let lost = !guard.is_held();
                 self.must(refused || lost, "nobody waits for itself", again);
             }
-            // Unconfirmed: it goes with the session.
+            // If the release fails, the lock is removed with the session.
             drop(guard.release().await);
             let again = mutex.try_lock().await;
             let refused = matches!(again, Err(LockError::WouldDeadlock { .. }));
@@ -82,7 +82,7 @@ impl RareRequests<'_> {
         }
     }
 
-    /// Asks for what nobody can have.
+    /// Makes requests that can never be granted.
     async fn impossible(&self) {
         let (session, name) = (self.session, self.name());
         let permits = Semaphore::new(session, &name, 2);
@@ -118,7 +118,7 @@ impl RareRequests<'_> {
             .ok()
     }
 
-    /// Somebody else asks it to let go, and it learns that.
+    /// Checks that a holder is notified when another session requests revocation.
     async fn asked_to_let_go(&self) {
         let name = self.name();
         let Some(other) = self.other(LEARNS * 2).await else {
@@ -141,7 +141,7 @@ impl RareRequests<'_> {
         drop(other.close().await);
     }
 
-    /// Somebody deletes its place from the store.
+    /// Deletes the holder's queue entry from the store.
     async fn place_deleted(&self) {
         let Ok(guard) = Mutex::new(self.session, self.name()).lock(WITHIN).await else {
             return;
@@ -162,7 +162,7 @@ impl RareRequests<'_> {
         }
     }
 
-    /// Somebody revokes the lease of its session.
+    /// Revokes the lease of the holder's session.
     async fn session_revoked(&self) {
         let Some(other) = self.other(LEARNS).await else {
             return;
@@ -179,8 +179,8 @@ impl RareRequests<'_> {
         self.must(fits, "a session that was revoked ends", &other);
     }
 
-    /// What a holder hears from the store in time. `None` if it could hear nothing: a watch is
-    /// as late as the node's copy of the store, which stands still as long as its disk.
+    /// Waits for a notification, with a timeout. Returns `None` if it could not have
+    /// arrived: a watch lags with the local replica, which stalls while its disk does.
     async fn hears<F: Future>(&self, news: impl Fn() -> F) -> Option<Result<F::Output, Elapsed>> {
         let heard = timeout(self.runtime, LEARNS, news()).await;
         if heard.is_ok() {
@@ -195,7 +195,7 @@ impl RareRequests<'_> {
         if own.ok()?.revision < newest {
             return None;
         }
-        // The disk may have gone on just now.
+        // The disk may have only just recovered.
         Some(timeout(self.runtime, WITHIN, news()).await)
     }
 

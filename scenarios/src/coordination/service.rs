@@ -1,26 +1,26 @@
-//! A checker for scenarios in which the store must go on.
+//! A checker for scenarios in which the store must stay available.
 
 use std::time::Duration;
 
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{Phase, Record, RunEvent, TraceEvent};
 
-/// What a node notes when a write was confirmed.
+/// The note that a node records when a write is acknowledged.
 pub(super) const WROTE: &str = "wrote";
 
-/// Checks that somewhere a write is confirmed again and again, from the first one to the
-/// end of the safety phase.
+/// Checks that writes keep being acknowledged on some node, from the first write to the end
+/// of the safety phase.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `writes_go_on` | no write is confirmed for longer than a limit |
+/// | `writes_go_on` | no write is acknowledged for longer than the limit |
 pub(crate) struct Service {
     limit: Duration,
     last: Option<u64>,
 }
 
 impl Service {
-    /// With the longest time that may pass between two writes.
+    /// Creates a checker that allows at most `limit` between two writes.
     pub(crate) const fn new(limit: Duration) -> Self {
         Self { limit, last: None }
     }
@@ -30,7 +30,7 @@ impl Service {
         let since = Duration::from_nanos(since);
         if since > self.limit {
             findings.violated("writes_go_on", format!("no write for {since:?}"));
-            // Said once; the next write begins anew.
+            // Report each gap once; the next write restarts the timer.
             self.last = None;
         }
     }
@@ -46,7 +46,8 @@ impl Checker for Service {
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        // At every record, not only at the next write: what follows from a gap comes later.
+        // Check at every record, not only at the next write, so that a gap is reported
+        // before its consequences.
         self.look(record.time, findings);
         match &record.event {
             TraceEvent::Run(RunEvent::Note { text }) if text.as_str() == WROTE => {

@@ -1,4 +1,4 @@
-//! A process that relies on its session for as long as its node lives, and writes.
+//! A client that writes under a single session for the lifetime of its node.
 
 use std::time::Duration;
 
@@ -12,14 +12,14 @@ use super::fenced_resources::FencedResources;
 use super::lock_client::millis;
 use super::service::WROTE;
 
-/// For how long it relies on its session: longer than the store is without a leader.
+/// Session TTL. It is longer than any period in which the store has no leader.
 const TTL: Duration = Duration::from_secs(3);
 
-/// How long it waits for a lock that nobody else wants.
+/// Timeout for acquiring an uncontended lock.
 const LIMIT: Duration = Duration::from_secs(5);
 
-/// Opens one session, takes one lock, and writes until it is asked to end. Its session
-/// must not end, whatever becomes of other nodes.
+/// Opens one session, acquires one lock, and writes until the workload is closed. The
+/// session must not expire, whatever happens to other nodes.
 pub(crate) async fn hold_session(
     context: Context<SimRuntime>,
     coordinator: Coordinator<SimRuntime>,
@@ -27,7 +27,7 @@ pub(crate) async fn hold_session(
     let runtime = context.runtime();
     let mut draw = runtime.stream("keeper");
     let guards = runtime.board::<FencedResources>();
-    // Nobody else has a lock of this name, no earlier run of this process either.
+    // The lock name is unique, even across restarts of this process.
     let post = format!("post/{}/{}", context.id().node, draw.next_u64());
     let session = loop {
         match coordinator.session(SessionOptions::ttl(TTL)).await {

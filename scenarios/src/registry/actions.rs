@@ -1,5 +1,5 @@
-//! What a player does with names, groups, metadata and messages, and how it checks every
-//! answer.
+//! Client operations on names, groups, metadata and messages, each with a check of its
+//! result.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use super::player::{Player, home};
 use super::setup::{GROUPS, SERVICES, TEST, TESTS};
 
 impl Player {
-    /// Asks for a name.
+    /// Registers a name.
     pub(super) async fn claim(&self, command: Command) {
         let (scope, name, wanted) = (command.scope(), command.name(), command.metadata());
         let before = self.entry(scope, &name).map(|entry| entry.process);
@@ -35,7 +35,7 @@ impl Player {
             }
             Err(RegistryError::AlreadyRegistered { holder, .. }) => {
                 let now = self.reader.holder(scope, &name);
-                // All names of another node that comes in are seen at once, a little later.
+                // The names of a joining node become visible together, slightly later.
                 let comes = now.is_none() && holder.node != self.id().node;
                 if !comes && now != Some(holder) || holder == self.id() {
                     let detail = format!(
@@ -51,7 +51,7 @@ impl Player {
         self.reader.keys(self.id());
     }
 
-    /// Lets go of a name, if it holds it.
+    /// Unregisters a name if this client holds it.
     pub(super) async fn release(&self, command: Command) {
         let (scope, name) = (command.scope(), command.name());
         let before = self.entry(scope, &name).map(|entry| entry.process);
@@ -80,7 +80,7 @@ impl Player {
         self.reader.keys(self.id());
     }
 
-    /// Asks for several names, all or none.
+    /// Registers several names atomically.
     pub(super) async fn bulk(&self, command: Command) {
         let scope = command.scope();
         let wanted: Vec<_> = command
@@ -126,7 +126,7 @@ impl Player {
         }
     }
 
-    /// Asks for many names that nobody else wants, all or none.
+    /// Registers many uncontended names atomically.
     pub(super) async fn hoard(&self, command: Command) {
         let count = 8 + command.variant() % 25;
         let wanted = (0..count).map(|index| {
@@ -140,7 +140,7 @@ impl Player {
         self.reader.keys(self.id());
     }
 
-    /// Lets go of everything with a prefix.
+    /// Unregisters all of this client's names that have a prefix.
     pub(super) async fn sweep(&self, command: Command) {
         let scope = command.scope();
         let query = Query::all().prefix("w/");
@@ -164,7 +164,7 @@ impl Player {
         self.reader.keys(self.id());
     }
 
-    /// Takes a name away from whoever holds it, on its own behalf.
+    /// Unregisters a name regardless of its holder, with this client as the caller.
     pub(super) async fn steal(&self, command: Command) {
         let (scope, name) = (command.scope(), command.name());
         let Some(before) = self.entry(scope, &name) else {
@@ -190,10 +190,10 @@ impl Player {
         self.reader.keys(before.process);
     }
 
-    /// Clears a scope and opens it again. No other scope is touched.
+    /// Closes and reopens a scope, and checks that no other scope is affected.
     pub(super) async fn clear(&self) {
         use steadfast::registry::Keys;
-        // A replicated backend first completes the snapshots of other nodes that it is taking in.
+        // A replicated backend first finishes applying pending snapshots from other nodes.
         let is_replicated = self.registry().backend_kind() == "replicated";
         let count = |scope| {
             let entries = self.registry().list(scope)?;
@@ -239,7 +239,7 @@ impl Player {
             .count()
     }
 
-    /// Joins a group once more.
+    /// Joins a group, even if this client is already a member.
     pub(super) async fn join(&self, command: Command) {
         let group = command.group();
         let before = self.joins(&group);
@@ -259,7 +259,7 @@ impl Player {
         self.reader.keys(self.id());
     }
 
-    /// Leaves a group once, if it is a member.
+    /// Leaves a group once, if this client is a member.
     pub(super) async fn leave(&self, command: Command) {
         let group = command.group();
         let before = self.joins(&group);
@@ -279,7 +279,7 @@ impl Player {
     }
 }
 
-/// The field that players count in.
+/// The metadata field that clients increment.
 const COUNT: &str = "count";
 
 fn count(metadata: &Metadata) -> i64 {
@@ -296,7 +296,8 @@ fn count(metadata: &Metadata) -> i64 {
 }
 
 impl Player {
-    /// Replaces the metadata of a name, on its own behalf or on nobody's.
+    /// Replaces the metadata of a name, with or without requiring this client to be the
+    /// holder.
     pub(super) async fn update(&self, command: Command) {
         let (scope, name, wanted) = (command.scope(), command.name(), command.metadata());
         let before = self.entry(scope, &name);
@@ -317,8 +318,8 @@ impl Player {
         self.reader.holder(scope, &name);
     }
 
-    /// Replaces the metadata of a name if they are what they were a moment ago, or what
-    /// they have never been.
+    /// Runs a compare-and-set on a name's metadata, expecting either the current value or
+    /// one that it never had.
     pub(super) async fn swap(&self, command: Command) {
         let (scope, name, wanted) = (command.scope(), command.name(), command.metadata());
         let Some(before) = self.entry(scope, &name) else {
@@ -340,7 +341,8 @@ impl Player {
             }
             Ok(updated) => self.is(&updated.entry, &wanted),
             Err(RegistryError::Changed { actual, .. }) => {
-                // Nothing can have come between on one thread without a wait.
+                // On a single thread with no await point, no other write can have
+                // intervened.
                 if !stale {
                     let detail = format!("{scope}:{name} is {actual}, not {}", before.metadata);
                     self.failed("a swap succeeds if it may", detail);
@@ -351,7 +353,7 @@ impl Player {
         self.reader.holder(scope, &name);
     }
 
-    /// Counts one up in the metadata of a name, whoever holds it.
+    /// Increments a counter in a name's metadata, regardless of its holder.
     pub(super) async fn count(&self, command: Command) {
         let (scope, name) = (command.scope(), command.name());
         let before = self.entry(scope, &name);
@@ -379,7 +381,7 @@ impl Player {
         }
     }
 
-    /// The metadata before are those that were read a moment ago.
+    /// Checks that an update's previous metadata equals the metadata just read.
     fn was(&self, read: &Option<RegistryEntry>, before: &Metadata) {
         if read.as_ref().map(|entry| &entry.metadata) != Some(before) {
             let detail = format!("an update found {before}, a look-up {read:?}");
@@ -387,7 +389,8 @@ impl Player {
         }
     }
 
-    /// What was asked for holds, and is what everybody reads.
+    /// Checks that an entry has the requested metadata, and that a lookup returns the same
+    /// entry.
     pub(super) fn is(&self, entry: &RegistryEntry, wanted: &Metadata) {
         let key = &entry.key;
         if entry.metadata != *wanted {
@@ -426,12 +429,12 @@ impl Player {
     }
 }
 
-/// How long a player waits to be alone with a name.
+/// Timeout for locking a name.
 const PATIENCE: Duration = Duration::from_millis(400);
 
 impl Player {
-    /// Sends to whoever holds a name: the name of a player's own, or one of those that
-    /// everybody wants.
+    /// Sends a message to the holder of a name, either a client's private name or a
+    /// contended one.
     pub(super) fn send(&self, command: Command) {
         let is_home = command.variant().is_multiple_of(2);
         let (scope, name) = if is_home {
@@ -446,7 +449,7 @@ impl Player {
         let sent = sent.try_send(Command { action, value });
         let must_arrive = is_home || entry.as_ref().is_some_and(|entry| entry.handle.is_some());
         let fits = match &sent {
-            // A mailbox that is full, or whose process is about to end, takes nothing.
+            // Delivery fails if the mailbox is full or its process is exiting.
             Ok(()) | Err(ViaError::Delivery(_)) => {
                 must_arrive && entry.as_ref().is_some_and(|entry| self.is_here(entry))
             }
@@ -475,7 +478,7 @@ impl Player {
         entry.process.node == self.id().node
     }
 
-    /// Is reached by name or in a group.
+    /// Checks that a message sent by name or to a group reached the intended process.
     pub(super) fn hear(&self, command: Command) {
         if command.value != 0 && command.value != self.id().local {
             let detail = format!("{} was sent what was for {}", self.id(), command.value);
@@ -484,7 +487,7 @@ impl Player {
         }
     }
 
-    /// Tells all members of a group.
+    /// Sends a message to all members of a group.
     pub(super) fn tell(&self, command: Command) {
         let group = command.group();
         let members = self.reader.members(&group);
@@ -518,7 +521,7 @@ impl Player {
         }
     }
 
-    /// Locks a name, and is alone with it for a while.
+    /// Locks a name for a while and checks mutual exclusion.
     pub(super) async fn guard(&self, command: Command) {
         let name = command.name();
         let locked = self.registry().lock(SERVICES, &name, PATIENCE).await;

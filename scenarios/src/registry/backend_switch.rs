@@ -1,4 +1,4 @@
-//! Registries with processes of their own, that switch from one backend to another.
+//! Supervised registries that switch between backends.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,13 +18,13 @@ use super::replicated::replication;
 use super::setup::{Configured, Setup, Switches};
 use super::unhealthy_backend::UnhealthyBackend;
 
-/// The value of an operation that switches to a local backend.
+/// The operation value that selects a local backend.
 pub(super) const TO_ITSELF: u64 = 0;
-/// The value of an operation that switches to the backend that nodes share.
+/// The operation value that selects the shared backend.
 pub(super) const TO_SHARED: u64 = 2;
-/// The kind of the backend over a store.
+/// The kind of the store-backed backend.
 pub(super) const OVER_A_STORE: &str = "consistent";
-/// How long names stay in a store whose node is out of reach.
+/// Time for which the names of an unreachable node stay in the store.
 const TTL: Duration = Duration::from_secs(3);
 
 fn config(setup: &Setup) -> RegistryConfig {
@@ -36,12 +36,13 @@ fn config(setup: &Setup) -> RegistryConfig {
     }
 }
 
-/// A local backend that falls ill when it is told to, and a monitor that then replaces
-/// it. A switch puts it back, ill or not, or puts others in charge.
+/// Configures a local backend that can be marked unhealthy, and a monitor that then
+/// replaces it. A switch selects either this backend again, healthy or not, or another
+/// local one.
 pub(crate) fn monitored(node: &Node<SimRuntime>, setup: &Setup) -> Result<Configured, String> {
     let id = node.runtime().node();
     let fixture = node.runtime().board::<Fixture>();
-    // The backend of the incarnation before may have been ill.
+    // The backend of the previous incarnation may have been marked unhealthy.
     fixture.set_unhealthy(id, false);
     let parts = setup.clone();
     let switches: Switches = Arc::new(move |value| {
@@ -75,8 +76,8 @@ pub(crate) fn monitored(node: &Node<SimRuntime>, setup: &Setup) -> Result<Config
     })
 }
 
-/// A registry that is shared by the nodes for as long as its backend is the replicated
-/// one, and each node's own otherwise.
+/// Configures a registry that switches between the replicated backend and node-local
+/// backends.
 pub(crate) fn sometimes_shared(
     node: &Node<SimRuntime>,
     setup: &Setup,
@@ -100,8 +101,8 @@ pub(crate) fn sometimes_shared(
     })
 }
 
-/// A registry that is shared by the nodes in a store that they replicate, now and then, or
-/// among themselves, or is each node's own.
+/// Configures a registry that switches between a Raft-backed, a replicated and a node-local
+/// backend.
 pub(crate) fn sometimes_over_a_store(
     node: &Node<SimRuntime>,
     setup: &Setup,
@@ -128,7 +129,7 @@ pub(crate) fn sometimes_over_a_store(
     })
 }
 
-/// A backend of the node alone.
+/// Returns a node-local backend.
 fn own(setup: &Setup, partitions: usize) -> BackendSpec<SimRuntime> {
     let setup = Setup {
         partitions,
@@ -137,7 +138,7 @@ fn own(setup: &Setup, partitions: usize) -> BackendSpec<SimRuntime> {
     BackendSpec::new(move |node, host| setup.backend(node, host))
 }
 
-/// The membership of a node, and what makes its replicated backend.
+/// Returns the membership child of a node and a factory for its replicated backend.
 fn replicated(
     node: &Node<SimRuntime>,
     setup: &Setup,

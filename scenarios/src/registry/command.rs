@@ -1,70 +1,70 @@
-//! What a player can be told to do with names.
+//! The commands that a plan sends to registry clients.
 
 use steadfast::Label;
 use steadfast::registry::Metadata;
 
 use super::setup::{SERVICES, TEST, TESTS};
 
-/// How many names there are to compete for.
+/// Number of contended names.
 const TARGETS: u64 = 6;
-/// The most players of a node.
+/// Maximum number of clients per node.
 pub(crate) const PLAYERS_MAX: u64 = 8;
-/// One more than the largest value of a command that means something of its own.
+/// Exclusive upper bound of the command values that have distinct meanings.
 pub(crate) const VALUES: u64 = PLAYERS_MAX * TARGETS * 3 * 4 * 5;
 
-/// What is to be done.
+/// An operation that a client performs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
-    /// Ask for a name.
+    /// Register a name.
     Claim,
-    /// Let go of a name.
+    /// Unregister a name.
     Release,
     /// Replace the metadata of a name.
     Update,
-    /// Replace them if they are what they were a moment ago, or were once.
+    /// Compare-and-set the metadata of a name, with a current or a stale expected value.
     Swap,
-    /// Count one up in the metadata of a name.
+    /// Increment a counter in the metadata of a name.
     Count,
     /// Join a group.
     Join,
     /// Leave a group.
     Leave,
-    /// Ask for several names, all or none.
+    /// Register several names atomically.
     Bulk,
-    /// Ask for many names that nobody else wants.
+    /// Register many uncontended names.
     Hoard,
-    /// Let go of everything with a prefix.
+    /// Unregister all own names with a prefix.
     Sweep,
-    /// Take a name away from whoever holds it.
+    /// Unregister a name regardless of its holder.
     Steal,
     /// Clear a scope.
     Clear,
-    /// Look around.
+    /// Run a random query.
     Look,
-    /// Send to whoever holds a name, by the name.
+    /// Send a message by name.
     Send,
-    /// Tell all members of a group.
+    /// Send a message to all members of a group.
     Tell,
-    /// Be alone with a name for a while.
+    /// Lock a name for a while.
     Guard,
-    /// Ask for what cannot be.
+    /// Make invalid requests.
     Nonsense,
-    /// Set a value of the whole registry.
+    /// Set a registry-wide metadata value.
     Value,
-    /// Wait for a name.
+    /// Wait until a name is registered.
     Await,
     /// Open a small registry.
     Annex,
-    /// Be reached by one of these.
+    /// Receive a message sent by `Send` or `Tell`.
     Hear,
     /// Panic.
     Panic,
-    /// End normally.
+    /// Exit normally.
     Quit,
 }
 
 impl Action {
-    /// The action that an operation's action names.
+    /// Parses the action name of a plan operation.
     pub(crate) fn parse(action: &str) -> Option<Self> {
         Some(match action {
             "claim" => Self::Claim,
@@ -94,7 +94,7 @@ impl Action {
     }
 }
 
-/// A command of a plan: an action, and a number that says all the rest.
+/// A command from a plan: an action, and a number that encodes its arguments.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Command {
     pub(crate) action: Action,
@@ -102,17 +102,17 @@ pub(super) struct Command {
 }
 
 impl Command {
-    /// Which of so many players is meant.
+    /// Returns the index of the target client among `players` clients.
     pub(crate) const fn player(self, players: u64) -> u64 {
         self.value % PLAYERS_MAX % players
     }
 
-    /// Which name is meant.
+    /// Returns the target name.
     pub(crate) fn name(self) -> Label {
         target(self.target())
     }
 
-    /// Names next to it, for an action on several.
+    /// Returns the target name and its neighbours, for batch actions.
     pub(crate) fn names(self) -> Vec<Label> {
         let count = 2 + self.variant() % 2;
         (self.target()..self.target() + count)
@@ -120,12 +120,12 @@ impl Command {
             .collect()
     }
 
-    /// Which group is meant.
+    /// Returns the target group.
     pub(crate) fn group(self) -> Label {
         format!("g{}", self.target() % 3).into()
     }
 
-    /// In which scope of unique names: mostly the one that stays.
+    /// Returns the target scope of unique names, most often the one that is never cleared.
     pub(crate) const fn scope(self) -> &'static str {
         match self.variant() / 3 % 4 {
             0 => TEST,
@@ -134,7 +134,7 @@ impl Command {
         }
     }
 
-    /// What is to be known of a registration.
+    /// Returns the metadata for a registration.
     pub(crate) fn metadata(self) -> Metadata {
         let variant = self.variant();
         let roles = [vec!["a"], vec!["a", "b"], vec!["b"]];
@@ -143,7 +143,7 @@ impl Command {
             .with("roles", roles[(variant / 3 % 3) as usize].clone())
     }
 
-    /// A number for the details of an action.
+    /// Returns a number that selects a variant of the action.
     pub(crate) const fn variant(self) -> u64 {
         self.value / PLAYERS_MAX / TARGETS
     }
@@ -154,7 +154,7 @@ impl Command {
 }
 
 fn target(index: u64) -> Label {
-    // Some of them share a prefix with others.
+    // Some names share a prefix.
     match index {
         0..=2 => format!("w/{index}").into(),
         _ => format!("n{index}").into(),

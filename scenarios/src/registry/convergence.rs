@@ -1,4 +1,5 @@
-//! What scenarios about registries wait for once the core is healed.
+//! The settle phase of the registry scenarios, which runs after a quorum of nodes is
+//! healed.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,20 +18,20 @@ use super::setup::{GROUPS, SERVICES, TEST, TESTS};
 use super::unhealthy_backend::UnhealthyBackend;
 use crate::settle;
 
-/// How often the workload looks, in simulated time.
+/// Polling interval, in simulated time.
 const PACE: Duration = Duration::from_millis(100);
 
-/// How long the nodes of a core may take to see the same, once every player is at home.
+/// Time limit for the healed nodes to converge once every client holds its private name.
 const CONVERGED_WITHIN: Duration = Duration::from_secs(15);
 
-/// How long a switch may take. What is not healed may make every message late.
+/// Timeout of a backend switch. Unhealed faults may delay every message.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// How long the others may see what a node holds that shares no more.
+/// Time for which other nodes may still see the entries of a node that stopped sharing.
 const PARTED_WITHIN: Duration = Duration::from_secs(5);
 
-/// Waits until every player and watcher of the core runs and every player is at home,
-/// then looks at everything once more.
+/// Waits until all clients and watchers on the healed nodes are running and every client
+/// holds its private name, then records a final read of the whole registry.
 pub(super) async fn settled(world: &World, players: u64) -> Result<(), TestError> {
     at_home(world, players).await?;
     while world
@@ -40,21 +41,21 @@ pub(super) async fn settled(world: &World, players: u64) -> Result<(), TestError
     {
         world.sleep(PACE).await;
     }
-    // Whoever sleeps wakes, and tells what it has missed.
+    // Let sleeping watchers wake up and record their pending notices.
     world.sleep(PACE * 20).await;
     look_at_all(world, players);
     Ok(())
 }
 
-/// The same for nodes that share a registry: it also waits until they see the same, for
-/// as long as they may take. Whether they do is for the checkers to say.
+/// Like [`settled`], but for a shared registry: also waits, up to a time limit, until the
+/// nodes converge. The checkers decide whether they did.
 pub(super) async fn converged(world: &World, players: u64) -> Result<(), TestError> {
     at_home(world, players).await?;
     for node in world.core() {
         share(world, node).await;
     }
     if is_on_processes(world) {
-        // Here only the own node is seen. All are given the time that they may take.
+        // Only the local node is visible here, so wait for the full time limit.
         world.sleep(CONVERGED_WITHIN).await;
         look_at_all(world, players);
         return Ok(());
@@ -67,19 +68,21 @@ pub(super) async fn converged(world: &World, players: u64) -> Result<(), TestErr
     look_at_all(world, players);
     if agreed {
         hand_over(world).await;
-        // Where somebody had lost a name to that node, its end may be known before the loss.
+        // If a process lost a name to that node, the node's removal may be seen before the
+        // loss.
         agree(world, || common_view(world).is_some()).await;
     }
     Ok(())
 }
 
-/// Whether each node is a process of its own, whose workload sees no other.
+/// Returns whether each node is a separate OS process, whose workload cannot see other
+/// nodes.
 fn is_on_processes(world: &World) -> bool {
     let mut nodes = world.core().into_iter().filter_map(|node| world.node(node));
     nodes.any(|node| node.runtime().shared_folder().is_some())
 }
 
-/// Waits for as long as the core may take to see the same. Says whether it does.
+/// Waits up to [`CONVERGED_WITHIN`] for `agreed` to hold. Returns whether it did.
 async fn agree(world: &World, agreed: impl Fn() -> bool) -> bool {
     let limit = world.time() + CONVERGED_WITHIN;
     while !agreed() {
@@ -91,8 +94,8 @@ async fn agree(world: &World, agreed: impl Fn() -> bool) -> bool {
     true
 }
 
-/// Lets one node hand its names over, as before it leaves. The others must soon see nothing
-/// of it, though the node and its processes live on.
+/// Drains one node, as before a graceful leave. Its entries must soon disappear from the
+/// other nodes, although the node and its processes stay alive.
 async fn hand_over(world: &World) {
     let fixture = world.board::<Fixture>();
     let Some(node) = world.core().into_iter().next_back() else {
@@ -101,7 +104,7 @@ async fn hand_over(world: &World) {
     let Some(registry) = fixture.registry(node) else {
         return;
     };
-    // The store may be out of reach; and a node that shares with nobody has nothing to do.
+    // The store may be unreachable, and a node with a local registry has nothing to drain.
     if registry.drain().await.is_ok() {
         let detail = "who hands its names over is seen no longer";
         until_unseen(world, node, detail, || true).await;
@@ -118,7 +121,7 @@ async fn at_home(world: &World, players: u64) -> Result<(), TestError> {
     Ok(())
 }
 
-/// Whether a backend is ill that somebody is to replace.
+/// Returns whether a node's backend is unhealthy and has not been replaced yet.
 fn waits_for_fail_over(world: &World, node: NodeId) -> bool {
     let fixture = world.board::<Fixture>();
     let registry = fixture.registry(node);
@@ -126,8 +129,8 @@ fn waits_for_fail_over(world: &World, node: NodeId) -> bool {
     fixture.is_unhealthy(node) && kind == Some(UnhealthyBackend::KIND)
 }
 
-/// Lets a node that can switch keep its registry to itself for a while. What it holds must
-/// be gone from the others soon, though the node and its processes live on.
+/// Switches a node to a local backend, if it supports switching. Its entries must soon
+/// disappear from the other nodes, although the node and its processes stay alive.
 async fn part(world: &World, node: NodeId) {
     let fixture = world.board::<Fixture>();
     if fixture.offered(node, TO_ITSELF).is_none() {
@@ -148,8 +151,8 @@ async fn part(world: &World, node: NodeId) {
     .await;
 }
 
-/// Waits until no other node of the core sees what processes of a node hold, for as long as
-/// that is to be so. Fails the run if it takes too long.
+/// Waits, while `is_gone` holds, until no other healed node sees entries of `node`. Fails
+/// the run on timeout.
 async fn until_unseen(world: &World, node: NodeId, invariant: &str, is_gone: impl Fn() -> bool) {
     let fixture = world.board::<Fixture>();
     let limit = world.time() + PARTED_WITHIN;
@@ -169,14 +172,14 @@ async fn until_unseen(world: &World, node: NodeId, invariant: &str, is_gone: imp
     }
 }
 
-/// Whether a registry shows something of a node's processes.
+/// Returns whether a registry contains an entry of a process on `node`.
 fn sees_of(registry: &Registry<SimRuntime>, node: NodeId) -> bool {
     let scopes = [SERVICES, GROUPS, TEST, TESTS].into_iter();
     let mut entries = scopes.flat_map(|scope| registry.list(scope).unwrap_or_default());
     entries.any(|entry| entry.process.node == node)
 }
 
-/// Lets a node that can switch share its registry with the others.
+/// Switches a node to the shared backend, if it supports switching.
 async fn share(world: &World, node: NodeId) {
     let fixture = world.board::<Fixture>();
     while let Some(registry) = fixture.registry(node)
@@ -210,7 +213,7 @@ fn all_at_home(world: &World, node: NodeId, players: u64) -> bool {
     })
 }
 
-/// Whether the nodes of the core see the same, and every player of it.
+/// Returns whether the healed nodes have identical views that include all their clients.
 fn sees_everyone(world: &World, players: u64) -> bool {
     let Some(seen) = common_view(world) else {
         return false;
@@ -227,8 +230,8 @@ fn sees_everyone(world: &World, players: u64) -> bool {
 
 type Seen = Vec<(RegistryKey, ProcessId, Metadata)>;
 
-/// What the nodes of the core see of each other, if that is the same, and nothing of what
-/// is gone.
+/// Returns the common view of the healed nodes, or `None` if their views differ or contain
+/// entries of dead incarnations.
 fn common_view(world: &World) -> Option<Seen> {
     let core = world.core().into_iter();
     let mut views = core.map(|node| view(world, node));
@@ -237,7 +240,8 @@ fn common_view(world: &World) -> Option<Seen> {
     same.then_some(first)
 }
 
-/// What a node sees of the core; `None` while it sees something of what is gone.
+/// Returns a node's view of the entries of the healed nodes, or `None` while it contains an
+/// entry of a dead incarnation.
 fn view(world: &World, node: NodeId) -> Option<Seen> {
     let registry = world.board::<Fixture>().registry(node)?;
     let core = world.core();

@@ -1,4 +1,4 @@
-//! Where the workload finds the registries and the players of a run.
+//! Shared state through which the workload finds the registries and clients of a run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,27 +13,27 @@ use steadfast_sim::SimRuntime;
 use super::command::Command;
 use super::setup::Switches;
 
-/// A player of this run.
+/// The process ID and address of a client.
 type Entered = (ProcessId, Address<Command>);
 
-/// The registries and players of one run.
+/// The registries and clients of one run.
 #[derive(Default)]
 pub(crate) struct Fixture {
     registries: Mutex<BTreeMap<NodeId, Registry<SimRuntime>>>,
     players: Mutex<BTreeMap<(NodeId, u64), Entered>>,
     watches: AtomicU64,
-    /// What each registry can switch to, and what kind of backend nodes share.
+    /// The backends that each registry can switch to, and the kind of its shared backend.
     switches: Mutex<BTreeMap<NodeId, (Switches, &'static str)>>,
-    /// Whose backend says that it is ill.
+    /// The nodes whose backend reports itself unhealthy.
     ill: Mutex<BTreeSet<NodeId>>,
-    /// Who is where only one may be.
+    /// The critical sections that are currently occupied.
     rooms: Mutex<BTreeSet<Room>>,
 }
 
-/// Where only one may be: what a lock of one incarnation of a node guards.
+/// A critical section, protected by a name lock on one incarnation of a node.
 type Room = (NodeId, Incarnation, Label);
 
-/// Somebody who is where only one may be, until it is dropped.
+/// A guard that occupies a critical section until it is dropped.
 pub(super) struct Inside {
     fixture: Arc<Fixture>,
     room: Room,
@@ -50,51 +50,51 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Fixture {
-    /// Makes the registry of a node known.
+    /// Records the registry of a node.
     pub(crate) fn open(&self, node: NodeId, registry: Registry<SimRuntime>) {
         lock(&self.registries).insert(node, registry);
     }
 
-    /// The registry of a node, or of its last incarnation.
+    /// Returns the registry of a node's latest incarnation.
     pub(crate) fn registry(&self, node: NodeId) -> Option<Registry<SimRuntime>> {
         lock(&self.registries).get(&node).cloned()
     }
 
-    /// Makes a player known.
+    /// Records a client.
     pub(crate) fn enter(&self, player: u64, process: ProcessId, address: Address<Command>) {
         lock(&self.players).insert((process.node, player), (process, address));
     }
 
-    /// Sends a command to a player. Answers whether it was there to take it.
+    /// Sends a command to a client. Returns whether its mailbox accepted the command.
     pub(crate) fn send(&self, node: NodeId, player: u64, command: Command) -> bool {
         let address = lock(&self.players).get(&(node, player)).cloned();
         address.is_some_and(|(_, address)| address.try_send(command).is_ok())
     }
 
-    /// The process that last entered as a player.
+    /// Returns the latest process of a client.
     pub(crate) fn player(&self, node: NodeId, player: u64) -> Option<ProcessId> {
         let players = lock(&self.players);
         players.get(&(node, player)).map(|(process, _)| *process)
     }
 
-    /// Makes known what the registry of a node can switch to, and with what kind of backend
-    /// it is shared.
+    /// Records the backends that a node's registry can switch to, and the kind of its
+    /// shared backend.
     pub(super) fn offer(&self, node: NodeId, switches: Switches, shared: &'static str) {
         lock(&self.switches).insert(node, (switches, shared));
     }
 
-    /// The kind of backend with which the registry of a node is shared, if it can switch.
+    /// Returns the kind of a node's shared backend, if its registry supports switching.
     pub(super) fn shared_kind(&self, node: NodeId) -> Option<&'static str> {
         lock(&self.switches).get(&node).map(|(_, shared)| *shared)
     }
 
-    /// The backend that a value stands for, where there are others than local ones.
+    /// Returns the backend that `value` selects, if the node has recorded switch targets.
     pub(super) fn offered(&self, node: NodeId, value: u64) -> Option<BackendSpec<SimRuntime>> {
         let switches = lock(&self.switches).get(&node).cloned();
         switches.map(|(switches, _)| switches(value))
     }
 
-    /// The backend of a node falls ill, or is well again.
+    /// Marks the backend of a node as unhealthy or healthy.
     pub(super) fn set_unhealthy(&self, node: NodeId, ill: bool) {
         let mut all = lock(&self.ill);
         if ill {
@@ -104,12 +104,12 @@ impl Fixture {
         }
     }
 
-    /// Whether the backend of a node is ill.
+    /// Returns whether the backend of a node is marked unhealthy.
     pub(super) fn is_unhealthy(&self, node: NodeId) -> bool {
         lock(&self.ill).contains(&node)
     }
 
-    /// Goes where only one may be; `None` if somebody is there.
+    /// Enters a critical section. Returns `None` if it is occupied.
     pub(super) fn enter_room(self: &Arc<Self>, who: ProcessId, name: &Label) -> Option<Inside> {
         let room = (who.node, who.incarnation, name.clone());
         let fixture = self.clone();
@@ -117,7 +117,7 @@ impl Fixture {
         alone.then_some(Inside { fixture, room })
     }
 
-    /// A number for a subscription that no other has.
+    /// Returns a unique subscription ID.
     pub(crate) fn next_watch(&self) -> u64 {
         self.watches.fetch_add(1, Ordering::Relaxed)
     }

@@ -1,5 +1,5 @@
-//! What scenarios about registries share: how one is opened and filled, players that do
-//! with names what a plan tells them, readers and watchers that note what they are told.
+//! Shared code for the registry scenarios: registry setup, clients (called players) that
+//! execute a plan's commands, and readers and watchers that record their results.
 
 mod actions;
 mod backend_switch;

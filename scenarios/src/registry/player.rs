@@ -1,4 +1,4 @@
-//! A process that does with names what it is told, and checks every answer.
+//! A client process that executes registry commands and checks every result.
 
 use std::time::Duration;
 
@@ -15,26 +15,26 @@ use super::rare_actions::Rare;
 use super::reader::Reader;
 use super::setup::SERVICES;
 
-/// How long a player waits before it asks again for its own name.
+/// Delay before a client retries the registration of its private name.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The name that a player of a node has for itself alone.
+/// Returns the private name of a client, which no other client registers.
 pub(super) fn home(node: NodeId, player: u64) -> Label {
     format!("home/{node}.{player}").into()
 }
 
-/// A player.
+/// A registry client.
 pub(super) struct Player {
     pub(super) context: Context<SimRuntime>,
     pub(super) reader: Reader,
     pub(super) owner_only: bool,
-    /// Whether every answer is there without a wait, so that it is right at the instant at
-    /// which the player gets it. Otherwise others may have changed anything meanwhile, and
-    /// there may be no answer at all.
+    /// Whether every call completes without waiting, so that its result is still accurate
+    /// when the client receives it. Otherwise concurrent changes may intervene, and a call
+    /// may fail without a result.
     pub(super) at_once: bool,
-    /// The name that it has for itself alone.
+    /// The client's private name.
     home: Label,
-    /// Where it gets its commands.
+    /// The address on which the client receives commands.
     pub(super) address: Address<Command>,
 }
 
@@ -51,7 +51,8 @@ impl Player {
         self.reader.entry(scope, name)
     }
 
-    /// Takes its own name. Whoever had it before it has ended: the name must be free.
+    /// Registers the client's private name. Its predecessor has exited, so the name must be
+    /// free.
     async fn take_home(&self) {
         let home = &self.home;
         loop {
@@ -67,7 +68,8 @@ impl Player {
         self.is_at_home();
     }
 
-    /// Looks for its own name, which nobody else ever wants: whoever loses it ends.
+    /// Checks that the client still holds its private name. The name is uncontended, and a
+    /// client that loses it is terminated.
     fn is_at_home(&self) {
         let holder = self.reader.holder(SERVICES, &self.home);
         if holder != Some(self.id()) {
@@ -77,14 +79,14 @@ impl Player {
         }
     }
 
-    /// Fails the run, if the answer was there at once.
+    /// Fails the run, but only if calls complete without waiting.
     pub(super) fn failed(&self, invariant: &str, detail: impl std::fmt::Display) {
         if self.at_once {
             self.reader.failed(invariant, detail);
         }
     }
 
-    /// Does what it is told; answers how it ends, if it does.
+    /// Executes a command. Returns an exit reason if the client should exit.
     async fn action(&self, command: Command) -> Option<ExitReason> {
         match command.action {
             Action::Claim => self.claim(command).await,
@@ -117,7 +119,7 @@ impl Player {
     }
 }
 
-/// The body of a player.
+/// Runs a client.
 pub(super) async fn play(
     context: Context<SimRuntime>,
     registry: Registry<SimRuntime>,

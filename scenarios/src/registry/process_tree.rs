@@ -1,4 +1,4 @@
-//! The tree of a node in a scenario about registries, and how it is driven.
+//! The supervision tree of a node in a registry scenario, and the driver of its operations.
 
 use std::time::Duration;
 
@@ -24,19 +24,19 @@ use crate::draw::Draw;
 use crate::settle;
 use crate::workers::Workers;
 
-/// How often the workload looks, in simulated time.
+/// Polling interval, in simulated time.
 const PACE: Duration = Duration::from_millis(100);
 
-/// The processes of every node of a scenario.
+/// The processes that run on each node.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ProcessTree {
-    /// How many players.
+    /// Number of clients.
     pub(crate) players: u64,
-    /// How many watchers.
+    /// Number of watchers.
     pub(crate) watchers: u64,
-    /// How long watchers sleep after each notice, at most.
+    /// Maximum time that a watcher sleeps after each notice.
     pub(crate) naps: Duration,
-    /// A node that is started for the first time only so long after the others.
+    /// A node whose first start is delayed, and the delay.
     pub(crate) late: Option<(NodeId, Duration)>,
 }
 
@@ -45,8 +45,8 @@ fn child(role: &str, index: u64) -> Label {
 }
 
 impl ProcessTree {
-    /// Opens the registry of a node, then starts players and watchers: a group
-    /// `players` and a group `watchers` below the top.
+    /// Opens the registry of a node, then starts the groups `players` and `watchers` under
+    /// the top supervisor.
     pub(crate) async fn grow(
         self,
         node: &Node<SimRuntime>,
@@ -92,7 +92,7 @@ impl ProcessTree {
         Ok(())
     }
 
-    /// What a watcher watches, and how long it sleeps.
+    /// Generates a watcher's scope, filter and sleep time.
     fn drawn(self, seed: u64, watcher: u64) -> (&'static str, Asked, Duration) {
         let mut draw = Draw::new(seed, &format!("watcher{watcher}"));
         let scope = draw.one_of(&[SERVICES, SERVICES, GROUPS, TEST]);
@@ -107,10 +107,10 @@ impl ProcessTree {
     }
 }
 
-/// Tells the players what an operation says. `race` makes all of them ask for the same
-/// name at the same instant, `rush` those of all nodes, `kill` ends one without asking it,
-/// `fell` all of them, `switch` changes the backend, and `ail` and `heal` say how that is
-/// doing.
+/// Executes a plan operation. Most actions are sent to one client. `race` makes all clients
+/// of a node register the same name at once, and `rush` does so on all nodes. `kill` kills
+/// one client and `fell` all of them. `switch` changes the backend, and `ail` and `heal`
+/// set its health.
 pub(crate) async fn perform(world: &World, operation: &Operation, players: u64) {
     let fixture = world.board::<Fixture>();
     let (node, value) = (operation.node, operation.value);
@@ -143,7 +143,7 @@ pub(crate) async fn perform(world: &World, operation: &Operation, players: u64) 
     }
 }
 
-/// Stops everybody who is registered in a scope, and opens it again.
+/// Stops all processes registered in a scope, and reopens the scope.
 async fn vacate(world: &World, node: NodeId) {
     let Some(registry) = world.board::<Fixture>().registry(node) else {
         return;
@@ -158,11 +158,11 @@ async fn vacate(world: &World, node: NodeId) {
         Reader::new(registry.clone()).failed("a cleared scope is gone", detail);
     }
     let opened = registry.open_scope(TEST, Keys::Unique);
-    // Of a node that is gone nothing can be expected.
+    // Ignore the result, because the node may be down.
     settle::in_time(world, PACE * 20, opened).await;
 }
 
-/// Kills the supervisor of the players, and with it all of them.
+/// Kills the clients' supervisor, which terminates all of them.
 async fn fell(world: &World, node: NodeId) {
     let Some(leader) = world.board::<Workers>().supervisor(node) else {
         return;
@@ -174,7 +174,7 @@ async fn fell(world: &World, node: NodeId) {
     }
 }
 
-/// Changes the backend of a node to another one that it offers, or to a local one.
+/// Switches a node to one of its recorded backends, or to a local one if it has none.
 pub(super) async fn switch(world: &World, node: NodeId, value: u64, limit: Duration) {
     let Some(registry) = world.board::<Fixture>().registry(node) else {
         return;
@@ -192,9 +192,9 @@ pub(super) async fn switch(world: &World, node: NodeId, value: u64, limit: Durat
     let over_a_store = world.board::<Fixture>().shared_kind(node) == Some(OVER_A_STORE);
     match switched {
         Ok(_) => reader.look_at_all(&[]),
-        // Of a node that stands still or is gone nothing can be expected.
+        // Expected if the node is paused or down.
         Err(SwitchError::Driver { .. } | SwitchError::NoSupervisor | SwitchError::Busy { .. }) => {}
-        // Nor of a store that may be out of reach.
+        // Expected if the store is unreachable.
         Err(
             SwitchError::NotReady { .. }
             | SwitchError::Underway { .. }

@@ -1,4 +1,4 @@
-//! Questions to a registry, drawn.
+//! Random registry queries.
 
 use steadfast::Label;
 use steadfast::process::ProcessId;
@@ -7,7 +7,7 @@ use steadfast_sim::check::Asked;
 
 use crate::draw::Draw;
 
-/// A question that belongs to a number.
+/// Generates a query deterministically from `number`.
 pub(crate) fn drawn(number: u64, processes: &[ProcessId]) -> Asked {
     let mut draw = Draw::new(number, "question");
     let mut asked = Asked::default();
@@ -47,7 +47,7 @@ fn condition(draw: &mut Draw) -> (Label, Condition) {
     }
 }
 
-/// The same question in the words of the library.
+/// Converts a query to the library's type.
 pub(crate) fn query(asked: &Asked) -> Query {
     let mut query = Query::all();
     if let Some(name) = &asked.name {

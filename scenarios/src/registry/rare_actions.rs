@@ -1,5 +1,5 @@
-//! What a player does seldom: requests that make no sense, values of the whole registry,
-//! waiting for a name, and a small registry of its own.
+//! Less common client operations: invalid requests, registry-wide metadata, waiting for a
+//! name, and a small private registry.
 
 use std::ops::Deref;
 use std::time::Duration;
@@ -18,10 +18,10 @@ use super::fixture::Fixture;
 use super::player::Player;
 use super::setup::{GROUPS, SERVICES};
 
-/// How many registrations a small registry takes.
+/// Capacity of the small registry.
 const ROOM: usize = 3;
 
-/// The rare actions of a player.
+/// The less common operations of a client.
 pub(super) struct Rare<'a>(pub(super) &'a Player);
 
 impl Deref for Rare<'_> {
@@ -39,7 +39,7 @@ impl Rare<'_> {
         }
     }
 
-    /// Asks for what cannot be. Nothing of it may change anything.
+    /// Makes invalid requests, and checks that they are rejected without effect.
     pub(super) async fn nonsense(&self, command: Command) {
         let (me, registry) = (self.id(), self.registry());
         let before = registry.held_by(me);
@@ -79,12 +79,12 @@ impl Rare<'_> {
             again,
         );
         let after = registry.held_by(me);
-        // Others may take something away while an answer is waited for.
+        // Other clients may remove names while a call is waiting.
         let same = after == before || !self.at_once;
         self.must(same, "what is refused changes nothing", (before, after));
     }
 
-    /// Asks for names for those who cannot have any here.
+    /// Checks that registrations for remote and dead processes are rejected.
     async fn nobody_else(&self, command: Command) {
         let mut elsewhere = self.id();
         elsewhere.node = NodeId(elsewhere.node.0 + 1);
@@ -126,7 +126,7 @@ impl Rare<'_> {
         self.must(fits, "open scopes are listed in order", scopes);
     }
 
-    /// Sets or deletes a value of the whole registry.
+    /// Sets or deletes a registry-wide metadata value.
     pub(super) async fn value(&self, command: Command) {
         let field = format!("field {}", command.variant() % 3);
         let registry = self.registry();
@@ -146,7 +146,7 @@ impl Rare<'_> {
         }
     }
 
-    /// Waits for a name that is held, or may be soon.
+    /// Waits for a name that is registered or may be registered soon.
     pub(super) async fn wait_for(&self, command: Command) {
         let (scope, name) = (command.scope(), command.name());
         let before = self.entry(scope, &name);
@@ -162,7 +162,7 @@ impl Rare<'_> {
         self.must(fits, "whoever waits for a name finds it", (before, found));
     }
 
-    /// Opens a small registry, fills it, and lets it go.
+    /// Opens a small registry, fills it and drops it.
     pub(super) async fn annex(&self, command: Command) {
         let fixture = self.context.runtime().board::<Fixture>();
         let name = format!("annex {}", fixture.next_watch());

@@ -1,4 +1,4 @@
-//! Reads a registry and notes at the same instant what it was told.
+//! Reads a registry and records each result in the trace at the same instant.
 
 use steadfast::process::ProcessId;
 use steadfast::registry::{Registry, RegistryEntry, RegistryError, RegistryKey};
@@ -8,13 +8,13 @@ use steadfast_sim::check::{Asked, Claims, Reading, Row};
 use super::query::{drawn, query};
 use super::setup::{GROUPS, SERVICES, TEST, TESTS};
 
-/// Notes readings of one registry.
+/// A wrapper that records the reads of one registry.
 #[derive(Clone)]
 pub(crate) struct Reader {
     registry: Registry<SimRuntime>,
 }
 
-/// An entry as a checker reads it.
+/// Converts an entry to the form that checkers read.
 pub(crate) fn row(entry: &RegistryEntry) -> Row {
     Row {
         name: entry.key.name.clone(),
@@ -45,9 +45,10 @@ impl Reader {
         runtime.note(format!("{}{invariant}: {detail}", Claims::PREFIX));
     }
 
-    /// The registration of a unique name, asked in every way there is.
+    /// Looks up a unique name through every lookup method and checks that the results
+    /// agree.
     pub(crate) fn entry(&self, scope: &str, name: &str) -> Option<RegistryEntry> {
-        // A scope that is being cleared is no scope for a moment.
+        // A scope that is being cleared briefly does not exist.
         let entry = self.registry.lookup(scope, name).ok()?;
         self.rows(scope, named(name), entry.as_slice());
         let holder = entry.as_ref().map(|entry| entry.process);
@@ -63,12 +64,12 @@ impl Reader {
         entry
     }
 
-    /// Who holds a unique name.
+    /// Returns the holder of a unique name.
     pub(crate) fn holder(&self, scope: &str, name: &str) -> Option<ProcessId> {
         self.entry(scope, name).map(|entry| entry.process)
     }
 
-    /// The members of a group, as they are listed.
+    /// Returns the members of a group in listing order.
     pub(crate) fn members(&self, group: &str) -> Vec<ProcessId> {
         let Ok(members) = self.registry.members(GROUPS, group) else {
             return Vec::new();
@@ -77,7 +78,7 @@ impl Reader {
         members.iter().map(|member| member.process).collect()
     }
 
-    /// A question that belongs to a number, to each scope.
+    /// Runs the query that `number` selects on the scope that it selects.
     pub(crate) fn look(&self, number: u64, processes: &[ProcessId]) {
         let asked = drawn(number, processes);
         let scopes = [SERVICES, GROUPS, TEST, TESTS];
@@ -91,7 +92,7 @@ impl Reader {
         }
     }
 
-    /// Everything, in every way.
+    /// Reads all scopes, the keys of `processes` and the statistics, and runs an audit.
     pub(crate) fn look_at_all(&self, processes: &[ProcessId]) {
         for scope in [SERVICES, GROUPS, TEST, TESTS] {
             self.ask(scope, Asked::default());
@@ -129,7 +130,7 @@ impl Reader {
         }
     }
 
-    /// The keys that a process holds.
+    /// Records the keys that a process holds.
     pub(crate) fn keys(&self, process: ProcessId) {
         self.note(&Reading::Keys {
             registry: self.registry.name().clone(),
@@ -138,7 +139,7 @@ impl Reader {
         });
     }
 
-    /// Notes that a process is about to ask for a name.
+    /// Records that a process is about to register a name.
     pub(crate) fn wants(&self, key: &RegistryKey, process: ProcessId) {
         self.note(&Reading::Wants {
             registry: self.registry.name().clone(),
@@ -147,7 +148,7 @@ impl Reader {
         });
     }
 
-    /// Notes that a process is about to let go of a name.
+    /// Records that a process is about to unregister a name.
     pub(crate) fn leaves(&self, key: &RegistryKey, process: ProcessId) {
         self.note(&Reading::Leaves {
             registry: self.registry.name().clone(),
@@ -174,7 +175,7 @@ impl Reader {
         });
     }
 
-    /// Notes a reading of this very instant.
+    /// Records a reading taken at the current instant.
     pub(crate) fn note(&self, reading: &Reading) {
         self.registry.node().runtime().note(reading.to_string());
     }

@@ -1,4 +1,4 @@
-//! How a registry is opened that several nodes share.
+//! Setup of a registry that is replicated across nodes.
 
 use std::time::Duration;
 
@@ -11,12 +11,12 @@ use steadfast_sim::SimRuntime;
 
 use super::setup::{NAMES, Opened, Setup};
 
-/// The `replicated` backend over the members of the cluster.
+/// Opens a registry with the `replicated` backend over the cluster's members.
 pub(crate) fn replicated(node: &Node<SimRuntime>, setup: &Setup) -> Result<Opened, String> {
     replicated_with(node, setup, None)
 }
 
-/// The same with a resolver.
+/// Opens a replicated registry with an optional conflict resolver.
 pub(crate) fn replicated_with(
     node: &Node<SimRuntime>,
     setup: &Setup,
@@ -27,7 +27,7 @@ pub(crate) fn replicated_with(
     })
 }
 
-/// How the nodes of a scenario replicate their registry.
+/// Returns the replication settings for a scenario.
 pub(super) fn replication(setup: &Setup, losers_live: bool) -> ReplicatedConfig {
     let mut config = ReplicatedConfig::default()
         .sync_timing(Duration::from_millis(500), Duration::from_millis(500))
@@ -47,7 +47,8 @@ pub(super) fn replication(setup: &Setup, losers_live: bool) -> ReplicatedConfig 
     config
 }
 
-/// The same with something in front of the backend, which is given what makes it.
+/// Opens a replicated registry behind a wrapper. `front` receives the host and a
+/// constructor for the backend.
 pub(crate) fn replicated_behind<B: Backend + 'static>(
     node: &Node<SimRuntime>,
     setup: &Setup,

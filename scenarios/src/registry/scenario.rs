@@ -1,4 +1,4 @@
-//! Scenarios about registries: what differs from one to the next.
+//! The parameters that distinguish one registry scenario from another.
 
 use std::sync::Arc;
 
@@ -11,23 +11,23 @@ use super::setup::{NAMES, Open};
 use crate::draw::network;
 use crate::panics;
 
-/// A scenario about registries: of nodes that do not know of each other, or of one that
-/// all nodes share.
+/// A registry scenario, with either an independent registry per node or one that all nodes
+/// share.
 #[derive(Clone, Copy)]
 pub(crate) struct RegistryScenario {
-    /// Its name.
+    /// The scenario's name.
     pub(crate) name: &'static str,
-    /// One line for people.
+    /// A one-line description.
     pub(crate) story: &'static str,
-    /// The processes of every node, drawn from the seed.
+    /// Generates the processes of each node from the seed.
     pub(crate) tree: fn(u64) -> ProcessTree,
-    /// Draws operations and faults into a plan without any.
+    /// Adds generated operations and faults to an empty plan.
     pub(crate) draw: fn(&mut Plan),
-    /// How many nodes there are, drawn from the seed.
+    /// Generates the number of nodes from the seed.
     pub(crate) nodes: fn(u64) -> u32,
-    /// Where the registries come from.
+    /// The constructor of each node's registry.
     pub(crate) open: Open,
-    /// Whether all nodes are to see the same in the end.
+    /// Whether all nodes must eventually converge.
     pub(crate) shared: bool,
 }
 
@@ -56,7 +56,7 @@ impl RegistryScenario {
             .single_threaded()
             .checker(Reports::new);
         if shared {
-            // Of nodes that never share a store `Exclusive` finds nothing.
+            // `Exclusive` reports nothing for nodes that never share a store.
             scenario
                 .checker(|| Agreement::of(NAMES))
                 .checker(Exclusive::new)

@@ -1,4 +1,4 @@
-//! How a registry is opened for a scenario.
+//! Registry setup for scenarios.
 
 use std::sync::Arc;
 
@@ -13,46 +13,46 @@ use steadfast_sim::SimRuntime;
 use super::fixture::Fixture;
 use crate::draw::Draw;
 
-/// The registry of every scenario.
+/// Name of the registry in every scenario.
 pub(crate) const NAMES: &str = "names";
-/// A scope of unique names that stays.
+/// A scope of unique names that is never cleared.
 pub(crate) const SERVICES: &str = "services";
-/// A scope of groups that stays.
+/// A scope of groups that is never cleared.
 pub(crate) const GROUPS: &str = "groups";
-/// A scope of unique names that is cleared now and then.
+/// A scope of unique names that is cleared occasionally.
 pub(crate) const TEST: &str = "test";
-/// A scope whose name begins like that of the one that is cleared.
+/// A scope whose name has the cleared scope's name as a prefix.
 pub(crate) const TESTS: &str = "test/other";
 
-/// Makes the registry of a node.
+/// A function that creates the registry of a node.
 pub(crate) type Make = fn(&Node<SimRuntime>, &Setup) -> Result<Opened, String>;
 
-/// Gives a node its registry.
+/// The constructor of a node's registry.
 #[derive(Clone, Copy)]
 pub(crate) enum Open {
-    /// One that has no processes of its own.
+    /// A registry without processes of its own.
     Bare(Make),
-    /// One with a configuration, and with the processes that this needs.
+    /// A configured registry, with the processes that it needs.
     Configured(fn(&Node<SimRuntime>, &Setup) -> Result<Configured, String>),
 }
 
-/// How a registry with processes of its own is made.
+/// The parts of a registry that has processes of its own.
 pub(crate) struct Configured {
     pub(crate) backend: BackendSpec<SimRuntime>,
     pub(crate) config: RegistryConfig,
-    /// To be started before the registry.
+    /// Children to start before the registry.
     pub(crate) children: Vec<ChildSpec<SimRuntime>>,
-    /// The backend that an operation's value switches to.
+    /// The backends that operations can switch to.
     pub(crate) switches: Switches,
-    /// The kind of backend with which nodes share it.
+    /// The kind of the shared backend.
     pub(crate) shared: &'static str,
 }
 
-/// The backends that a registry can switch to, by the value of an operation.
+/// A function that maps an operation's value to the backend to switch to.
 pub(crate) type Switches = Arc<dyn Fn(u64) -> BackendSpec<SimRuntime> + Send + Sync>;
 
 impl Open {
-    /// Makes it, and lets the workload know what it can switch to.
+    /// Creates the registry and records its switch targets for the workload.
     pub(super) async fn registry(
         self,
         node: &Node<SimRuntime>,
@@ -74,7 +74,7 @@ impl Open {
     }
 }
 
-/// A registry, and the children that it needs, to be started before all others.
+/// A registry and the children that it needs, which must start before all others.
 pub(crate) struct Opened {
     pub(crate) registry: Registry<SimRuntime>,
     pub(crate) children: Vec<ChildSpec<SimRuntime>>,
@@ -87,27 +87,28 @@ impl From<Registry<SimRuntime>> for Opened {
     }
 }
 
-/// What is drawn from the seed about the registry of a run, the same on all nodes.
+/// The registry settings of a run. They are generated from the seed and identical on all
+/// nodes.
 #[derive(Clone)]
 pub(crate) struct Setup {
-    /// How many nodes the run has.
+    /// Number of nodes in the run.
     pub(crate) nodes: u32,
-    /// Whether a loser of a conflict goes on without the name.
+    /// Whether the loser of a conflict keeps running without the name.
     pub(crate) losers_live: bool,
-    /// How many partitions it has; one is the `memory` backend.
+    /// Number of partitions. One selects the `memory` backend.
     pub(crate) partitions: usize,
-    /// Whether only a holder may change what it holds.
+    /// Whether only the holder may modify an entry.
     pub(crate) owner_only: bool,
-    /// Which fields have an index.
+    /// The indexed metadata fields.
     pub(crate) indexed: Vec<&'static str>,
-    /// How many changes are queued for one watcher, where this is configured.
+    /// Queue capacity of each watcher, in configured registries.
     pub(crate) watch_capacity: usize,
-    /// Whether nodes replicate little at a time, and keep few of their changes.
+    /// Whether replication uses small batches and a short change log.
     pub(crate) narrow: bool,
 }
 
 impl Setup {
-    /// The setup that belongs to a seed.
+    /// Generates the setup for a seed.
     pub(crate) fn of(seed: u64, nodes: u32) -> Self {
         let mut draw = Draw::new(seed, "registry");
         let indexes: [&[&str]; 3] = [&[], &["tier"], &["roles", "tier"]];
@@ -122,7 +123,7 @@ impl Setup {
         }
     }
 
-    /// The local backend that is drawn.
+    /// Creates the local backend that the setup selects.
     pub(crate) fn backend(&self, node: &Node<SimRuntime>, host: SharedHost) -> Local {
         let (runtime, options) = (node.runtime(), self.options());
         match self.partitions {
@@ -131,7 +132,7 @@ impl Setup {
         }
     }
 
-    /// The options of a local backend.
+    /// Returns the options of a local backend.
     pub(crate) fn options(&self) -> MemoryOptions {
         let mut options = MemoryOptions::new();
         for field in &self.indexed {
@@ -144,13 +145,13 @@ impl Setup {
     }
 }
 
-/// The local backend that the setup names.
+/// Opens a registry with the local backend that the setup selects.
 pub(crate) fn local(node: &Node<SimRuntime>, setup: &Setup) -> Result<Opened, String> {
     let backend = |host| setup.backend(node, host);
     Ok(Registry::with_backend(node, NAMES, backend).into())
 }
 
-/// Opens the scopes of the scenarios.
+/// Opens the scopes that the scenarios use.
 pub(crate) async fn open_scopes(registry: &Registry<SimRuntime>) -> Result<(), RegistryError> {
     for scope in [SERVICES, TEST, TESTS] {
         registry.open_scope(scope, Keys::Unique).await?;

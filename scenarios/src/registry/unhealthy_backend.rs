@@ -1,4 +1,4 @@
-//! A backend that is right, and says that it is ill when it is told to.
+//! A correct backend that reports itself unhealthy on demand.
 
 use std::fmt;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use super::fixture::Fixture;
 
 type Outcome<T> = Answer<Result<T, RegistryError>>;
 
-/// The backend.
+/// A local backend whose health status is set through the fixture.
 pub(super) struct UnhealthyBackend {
     pub(super) right: Local,
     pub(super) node: NodeId,
@@ -25,7 +25,7 @@ pub(super) struct UnhealthyBackend {
 }
 
 impl UnhealthyBackend {
-    /// What it calls itself.
+    /// The backend's kind.
     pub(super) const KIND: &str = "ailing";
 }
 

@@ -1,4 +1,4 @@
-//! A process that watches a registry and notes what it is told.
+//! A process that watches a registry and records the notices that it receives.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use super::query::query;
 use super::reader::{Reader, row};
 use super::setup::{GROUPS, SERVICES};
 
-/// The body of a watcher. Between two looks it may sleep, so that changes queue up.
+/// Runs a watcher. It may sleep between reads, so that changes queue up.
 pub(super) async fn watch(
     context: Context<SimRuntime>,
     registry: Registry<SimRuntime>,
@@ -65,12 +65,12 @@ pub(super) async fn watch(
 
 struct Watching {
     reader: Reader,
-    /// The filters of the subscription, each of another scope, and a number for each.
+    /// The ID, scope and query of each filter of the subscription. The scopes are distinct.
     filters: Vec<(u64, Label, Asked)>,
 }
 
 impl Watching {
-    /// Takes all that there is, and says that there is no more.
+    /// Drains all pending notices and records that the queue is empty.
     fn take_all(&mut self, subscription: &mut RegistrySubscription) {
         while let Some(notice) = subscription.try_next() {
             self.take(notice);
@@ -80,13 +80,13 @@ impl Watching {
         }
     }
 
-    /// Adds a filter: everything in a scope that it does not watch yet.
+    /// Adds a filter for all entries of a scope that is not watched yet.
     fn add(&mut self, subscription: &mut RegistrySubscription, watch: u64) {
         let scopes = [SERVICES, GROUPS].into_iter();
         let mut others = scopes.filter(|other| *self.filters[0].1 != **other);
         let Some(scope) = others.next() else { return };
         for _ in 0..2 {
-            // The second time changes nothing.
+            // Adding the same filter again has no effect.
             if let Err(error) = subscription.add(scope, Query::all()) {
                 self.reader.failed("an open scope can be watched", error);
             }
@@ -94,7 +94,7 @@ impl Watching {
         self.filters.push((watch, scope.into(), Asked::default()));
     }
 
-    /// Ends the second filter, with what is queued for it.
+    /// Removes the second filter and its queued notices.
     fn drop_second(&mut self, subscription: &mut RegistrySubscription) {
         if self.filters.len() < 2 {
             return;
@@ -109,11 +109,11 @@ impl Watching {
         self.reader.note(&Reading::Ended { watch });
     }
 
-    /// The filter of a scope.
+    /// Returns the filter for a scope.
     fn filter(&self, scope: &Label) -> (u64, Asked) {
         let mut filters = self.filters.iter();
         let found = filters.find(|(_, known, _)| known == scope);
-        // Whatever comes for no filter is told of a watch that nobody began.
+        // A notice that matches no filter is attributed to a watch that was never started.
         found.map_or((u64::MAX, Asked::default()), |(watch, _, asked)| {
             (*watch, asked.clone())
         })

@@ -1,4 +1,4 @@
-//! Every answer of a store is what a plain model of it says.
+//! Checks every store response against a reference model.
 #![expect(
     clippy::wildcard_enum_match_arm,
     reason = "what is not named is no answer about the past"
@@ -13,31 +13,32 @@ use super::call::{Bounds, Call, Change, Done, Keys, Note, Refusal, Step, Told};
 use super::leases::Leases;
 use super::model::{Rows, bytes, bytes_with_puts, carry_out, find, holds, makes_sense};
 
-/// What the workload notes when it ends the process of a store, to see it started again.
+/// The note that the workload records when it stops a store process to force a restart.
 pub(crate) const RESTARTS: &str = "the store is restarted";
 
-/// For how long a revision may have been confirmed before a watch tells it, in nanoseconds.
+/// Maximum delay between the acknowledgement of a revision and its delivery to a watch, in
+/// nanoseconds.
 const TOLD_WITHIN: u64 = 8_000_000_000;
 
-/// What a client is told whose answer the store did not keep.
+/// The result that a client receives if the store did not retain its response.
 const FORGOTTEN: &str = "Unknown(Forgotten)";
 
 /// The revision of an empty store.
 const FIRST: u64 = 1;
 
-/// A call that is under way, or of unknown outcome.
+/// A call that is in flight or indeterminate.
 #[derive(Debug, Clone)]
 struct Asked {
     what: Call,
-    /// When it was asked.
+    /// The time of invocation.
     at: u64,
-    /// The highest revision that anybody had been told by then.
+    /// The highest revision returned to any client before the invocation.
     newest: u64,
-    /// The last compaction that had been confirmed by then.
+    /// The last compaction acknowledged before the invocation.
     compacted: u64,
 }
 
-/// What a watch told that is to be compared once everything up to there is known.
+/// A watch event, to be checked once all revisions up to its own are known.
 struct Glance {
     keys: Keys,
     from: u64,
@@ -45,43 +46,45 @@ struct Glance {
     changes: Vec<Change>,
 }
 
-/// Checks what clients of a store note against a plain model: a map from keys to rows.
+/// Checks the calls that store clients record against a reference model: a map from keys to
+/// rows.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `an_answer_follows_from_the_state` | a read or a transaction is answered otherwise than the model answers it at the revision that the answer names |
-/// | `nobody_sees_the_past` | an answer is older than what somebody had been told before the question |
-/// | `every_change_was_asked_for` | a revision has changes that no call made that may have been carried out, and no lease that ended; each call makes one revision at most |
-/// | `watches_agree` | two watches tell different changes of one revision, or changes that do not follow from those before |
-/// | `a_watch_misses_nothing` | a watch leaves out a revision with changes of its keys, or tells others |
-/// | `limits_hold` | something is done that a limit forbids, or refused that none does |
-/// | `leases_last` | a lease ends before its time, has another time than was asked for, or lives on |
-/// | `history_is_kept` | something can be read or watched that is compacted, or is refused as compacted that is not |
-/// | `a_healthy_store_answers` | a call gets no certain answer though nothing has gone wrong yet |
+/// | `an_answer_follows_from_the_state` | the result of a read or transaction differs from the model's at the revision in the response |
+/// | `nobody_sees_the_past` | a response is older than one that any client received before the request |
+/// | `every_change_was_asked_for` | a revision is explained neither by a call that may have been applied nor by the end of a lease; each call creates at most one revision |
+/// | `watches_agree` | two watches report different changes for one revision, or changes that do not follow from the previous state |
+/// | `a_watch_misses_nothing` | a watch skips a revision that changes its keys, or reports other changes |
+/// | `limits_hold` | a request that exceeds a limit is applied, or one within all limits is rejected |
+/// | `leases_last` | a lease expires early, has a TTL other than the requested one, or exists after its end |
+/// | `history_is_kept` | a compacted revision can be read or watched, or a retained one is rejected as compacted |
+/// | `a_healthy_store_answers` | a call is unavailable or indeterminate before any fault has occurred |
 ///
-/// Bounded by the revisions of the run.
+/// Memory use is bounded by the number of revisions in the run.
 #[derive(Default)]
 pub(crate) struct StoreAnswers {
     bounds: Option<Bounds>,
-    /// The changes of each revision, and when they were told first.
+    /// The changes of each revision, and the time at which a watch first reported them.
     told: BTreeMap<u64, (Vec<Change>, u64)>,
-    /// Everything that there was, by revision; without gaps from the last new beginning on.
+    /// The full state at each revision, without gaps since the last resync.
     rows: BTreeMap<u64, Rows>,
     known: u64,
-    /// The oldest revision that the limits of the history keep, by the newest one.
+    /// The oldest revision that the history limits retain, by current revision.
     kept: BTreeMap<u64, u64>,
     newest: u64,
-    /// The highest compactions that were asked for and confirmed.
+    /// The highest requested and the highest acknowledged compaction revision.
     compaction_asked: u64,
     compacted: u64,
-    /// What was said to be the oldest revision.
+    /// The revisions that the store reported as its oldest.
     oldest_told: Vec<u64>,
     open: BTreeMap<String, Asked>,
     waiting: BTreeMap<(u64, String), (Asked, Told, u64)>,
     glances: Vec<Glance>,
-    /// By whom each revision was made, as far as that is known.
+    /// The call that created each revision, where known.
     causes: BTreeMap<u64, String>,
-    /// Revisions that can be the end of a lease, and whether it came too early.
+    /// The revisions that may be the end of a lease, and whether that end would be
+    /// premature.
     ends: BTreeMap<u64, bool>,
     leases: Leases,
     serves: bool,
@@ -97,7 +100,7 @@ fn without_before(changes: &[Change]) -> Vec<Change> {
     bare.collect()
 }
 
-/// The revision that an answer is about.
+/// Returns the revision that a response refers to.
 const fn revision_of(answer: &Told) -> Option<u64> {
     match answer {
         Told::Found(found) => Some(found.revision),
@@ -237,7 +240,8 @@ impl StoreAnswers {
             }
             Call::Read(_) | Call::Compact(_) | Call::Watch(..) => None,
         };
-        // A revocation that is under way may end a lease that was granted after it was asked for.
+        // An in-flight revocation may end a lease that was granted after the revocation was
+        // requested.
         for other in self.open.values() {
             if let Call::Revoke(lease) = other.what {
                 self.leases.revoke(lease);
@@ -248,7 +252,7 @@ impl StoreAnswers {
         }
     }
 
-    /// Looks at what is said to be compacted, or not to exist yet.
+    /// Checks responses that concern compacted or future revisions.
     fn judge_history(&mut self, asked: &Asked, answer: &Told, findings: &mut Findings) {
         let wanted = match &asked.what {
             Call::Read(search) => search.at,
@@ -289,7 +293,7 @@ impl StoreAnswers {
         }
     }
 
-    /// Judges what was answered at revisions that are known by now.
+    /// Checks the pending responses whose revisions are now known.
     fn judge_waiting(&mut self, findings: &mut Findings) {
         while let Some(entry) = self.waiting.first_entry()
             && entry.key().0 <= self.known
@@ -368,7 +372,7 @@ impl StoreAnswers {
         }
     }
 
-    /// Whether what was put may have been.
+    /// Checks that a transaction's puts respect the size limit and use no dead lease.
     fn judge_room(
         &self,
         call: &str,
@@ -413,7 +417,7 @@ impl StoreAnswers {
         let fits = first.is_some_and(|(first, (told, _))| {
             first == revision && without_before(&inside(told)) == without_before(changes)
         });
-        // What came before a new beginning is not known.
+        // Revisions before a resync are unknown.
         if !fits && self.rows.contains_key(from) {
             let detail = format!("from {from} on, {keys:?} changed in {first:?}, not {changes:?}");
             findings.violated("a_watch_misses_nothing", detail);
@@ -436,7 +440,7 @@ impl StoreAnswers {
             }
         }
         for change in changes {
-            // Only what is compacted is left out.
+            // The previous value is omitted only if it was compacted.
             let missing = change.before().is_none();
             let old = self.rows.get(&(revision - 1));
             if let Some(old) = old.and_then(|rows| rows.get(change.key())) {
@@ -453,7 +457,7 @@ impl StoreAnswers {
         self.judge_waiting(findings);
     }
 
-    /// Follows the changes as far as they are known without a gap.
+    /// Applies the known changes up to the first gap.
     fn advance(&mut self, now: u64, findings: &mut Findings) {
         if self.known == 0 {
             self.rows.insert(FIRST, Rows::new());
@@ -486,7 +490,7 @@ impl StoreAnswers {
         }
     }
 
-    /// Whether a revision takes away exactly what a lease had.
+    /// Records whether a revision deletes exactly the keys of one lease.
     fn may_be_an_end(&mut self, revision: u64, now: u64) {
         let Some(before) = self.rows.get(&self.known) else {
             return;
@@ -507,7 +511,7 @@ impl StoreAnswers {
         }
     }
 
-    /// Finds out which revisions the limits of the history keep.
+    /// Computes the oldest revision that the history limits retain.
     fn keep(&mut self) {
         let Some(bounds) = &self.bounds else { return };
         let newest = self.known;
@@ -528,8 +532,8 @@ impl StoreAnswers {
         self.kept.insert(newest, kept);
     }
 
-    /// How much room everything takes that was replaced or deleted and is kept from a revision
-    /// on.
+    /// Returns the size of the replaced and deleted versions that are retained from
+    /// revision `first` on.
     fn old_bytes(&self, first: u64) -> usize {
         let now = &self.rows[&self.known];
         let is_old =
@@ -556,12 +560,14 @@ impl StoreAnswers {
         shown.sum::<usize>() + since.sum::<usize>()
     }
 
-    /// Looks for the calls of unknown outcome that made what no other call did.
+    /// Attributes each unexplained revision to an indeterminate call, or reports a
+    /// violation.
     fn find_causes(&mut self, findings: &mut Findings) {
         let Some(bounds) = self.bounds.clone() else {
             return;
         };
-        // A deletion can have several causes, and must not use up the only one of a put.
+        // Match puts first: a deletion can have several causes and must not consume the
+        // only cause of a put.
         let mut told = Vec::from_iter(&self.told);
         told.retain(|(revision, _)| self.ends.get(revision) != Some(&false));
         told.sort_by_key(|(_, (changes, _))| {

@@ -1,4 +1,4 @@
-//! Asks a store what a plain [`Call`] says, and puts its answer into plain words.
+//! Executes a [`Call`] on a store and converts the response to the model's types.
 #![expect(
     clippy::wildcard_enum_match_arm,
     reason = "what is not named is told as it is"
@@ -120,7 +120,7 @@ fn found(reading: &Reading) -> Found {
     }
 }
 
-/// Changes in plain words.
+/// Converts watch changes to the model's types.
 pub(super) fn changes(changes: &store::Changes) -> Vec<Change> {
     let changes = changes.changes.iter().map(|change| match change {
         store::Change::Put { entry, previous } => Change::Put {
@@ -203,7 +203,7 @@ fn compact_error(error: CompactError) -> Told {
     }
 }
 
-/// The end of a watch, or why there is none.
+/// Converts the error that terminated a watch or prevented its creation.
 pub(super) fn watch_error(error: WatchError) -> Told {
     match error {
         WatchError::Invalid(why) => Told::Refused(Refusal::Invalid(why.to_string())),
@@ -242,7 +242,7 @@ async fn change(store: &Store, tests: &[Test], then: &[Step], otherwise: &[Step]
     }
 }
 
-/// Asks, and answers what was told. A watch is no such call.
+/// Executes a call and returns its result. A watch is only opened, not consumed.
 pub(super) async fn ask(store: &Store, call: &Call) -> Told {
     match call {
         Call::Read(search) => match store.read(read(search)).await {

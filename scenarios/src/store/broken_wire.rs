@@ -1,4 +1,4 @@
-//! The wire of an etcd engine, with one bug.
+//! An etcd transport with one planted bug.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,22 +12,23 @@ use steadfast::store::{
 use steadfast_sim::SimRuntime;
 use steadfast_sim::etcd::MemberWire;
 
-/// For how long an impatient engine waits for a member.
+/// Timeout of a write under the `RepeatsWrites` bug.
 const SOON: Duration = Duration::from_millis(60);
 
-/// What is wrong with a wire.
+/// A bug planted in the transport.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum WireBug {
-    /// It says of a write that was not answered soon that no member took it, so that the
-    /// next one is asked for the same.
+    /// Reports a slow or lost write as not accepted, so that the engine retries it on the
+    /// next member.
     RepeatsWrites,
-    /// It reads what the member on its own node has, which may be cut off.
+    /// Reads locally from the member on its own node, which may be partitioned.
     ReadsNearby,
-    /// It has every watch begin at the present, also one that goes on elsewhere.
+    /// Starts every watch at the current revision, including one that resumes on another
+    /// member.
     ForgetsPlace,
 }
 
-/// Asks the members of a cluster as the right wire does, but for one slip.
+/// A wrapper that adds one bug to the correct transport.
 pub(crate) struct BrokenWire {
     runtime: SimRuntime,
     wire: MemberWire<SimRuntime>,
@@ -35,7 +36,7 @@ pub(crate) struct BrokenWire {
 }
 
 impl BrokenWire {
-    /// Members are the nodes from 1 on.
+    /// Wraps a transport whose members are the nodes numbered from 1.
     pub(crate) const fn new(
         runtime: SimRuntime,
         wire: MemberWire<SimRuntime>,

@@ -1,14 +1,14 @@
-//! What clients of a store ask and are told, in plain types: whoever judges the answers shares
-//! nothing with the library.
+//! Store requests and responses as plain types, so that the checker shares no code with the
+//! library.
 
 use serde::{Deserialize, Serialize};
 
-/// Some keys. Each character of a key stands for one byte.
+/// A key range. Each character of a key represents one byte.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Keys {
     One(String),
     Prefix(String),
-    /// From the first up to the second, which is not among them.
+    /// A half-open range that excludes the second key.
     Between(String, String),
     Since(String),
 }
@@ -24,7 +24,7 @@ impl Keys {
     }
 }
 
-/// A key with all that a store says of it.
+/// A key with its value and metadata.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Row {
     pub(super) key: String,
@@ -35,7 +35,7 @@ pub(super) struct Row {
     pub(super) lease: Option<u64>,
 }
 
-/// By what rows are sorted.
+/// The sort order of rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum By {
     Key,
@@ -43,7 +43,7 @@ pub(super) enum By {
     Changed,
 }
 
-/// A read.
+/// A read request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Search {
     pub(super) keys: Keys,
@@ -52,11 +52,11 @@ pub(super) struct Search {
     pub(super) limit: Option<usize>,
     pub(super) by: By,
     pub(super) descending: bool,
-    /// Whether what the own node has is enough.
+    /// Whether the read may be served from the local replica.
     pub(super) local: bool,
 }
 
-/// The answer to a read.
+/// The response to a read.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Found {
     pub(super) revision: u64,
@@ -65,7 +65,7 @@ pub(super) struct Found {
     pub(super) more: bool,
 }
 
-/// How what there is relates to what is given.
+/// The operator of a comparison.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Is {
     Same,
@@ -74,7 +74,7 @@ pub(super) enum Is {
     More,
 }
 
-/// What is given.
+/// The operand of a comparison.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Property {
     Value(String),
@@ -104,16 +104,16 @@ pub(super) enum Step {
     Read(Search),
 }
 
-/// What came of a step.
+/// The result of a step.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Done {
-    /// With what was there before.
+    /// A put, with the previous row.
     Put(Option<Row>),
     Deleted(usize),
     Read(Found),
 }
 
-/// What is asked of a store.
+/// A request to a store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Call {
     Read(Search),
@@ -131,11 +131,11 @@ pub(super) enum Call {
     Lease(u64),
     Leases,
     Compact(u64),
-    /// Watch some keys from a revision on.
+    /// A watch on a key range, starting at a revision.
     Watch(Keys, u64),
 }
 
-/// Why a store certainly did not do what it was asked for.
+/// The reason for which a store definitely rejected a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Refusal {
     Invalid(String),
@@ -148,7 +148,7 @@ pub(super) enum Refusal {
     TooManyWatches(usize),
 }
 
-/// The answer to a call.
+/// The result of a call.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Told {
     Found(Found),
@@ -162,7 +162,7 @@ pub(super) enum Told {
         ttl_ms: u64,
         revision: u64,
     },
-    /// Granted to somebody who renews it by itself.
+    /// A lease was granted to a client that keeps it alive automatically.
     Kept(u64),
     Renewed(u64),
     Revoked(u64),
@@ -173,18 +173,18 @@ pub(super) enum Told {
     },
     Leases(Vec<u64>),
     Compacted,
-    /// A watch begins with this revision.
+    /// A watch started at this revision.
     Watching(u64),
     Refused(Refusal),
-    /// As many requests are under way as may be.
+    /// The limit on in-flight requests was reached.
     Busy,
-    /// Nothing was done, because the store did not serve.
+    /// The store was unavailable, and the request had no effect.
     Nothing(String),
-    /// It may have been done, or may yet be.
+    /// The request is indeterminate: it may have been applied, or may be applied later.
     Unknown(String),
 }
 
-/// A change of a key, as a watch tells it.
+/// A change to a key, as reported by a watch.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Change {
     Put { row: Row, before: Option<Row> },
@@ -221,37 +221,39 @@ pub(super) struct Bounds {
     pub(super) ttl_min_ms: u64,
     pub(super) ttl_max_ms: u64,
     pub(super) watches: usize,
-    /// Whether so few answers are kept that a client may be told that its own is forgotten.
+    /// Whether the store retains so few responses that a client's may be forgotten.
     pub(super) forgets: bool,
 }
 
-/// What a workload notes of a store.
+/// A trace note that the store workload records.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Note {
-    /// The limits of the store of this run.
+    /// The limits of the store in this run.
     Bounds(Bounds),
-    /// Somebody is about to ask. Calls have names that differ.
+    /// A call is about to be made. Call names are unique.
     Asks { call: String, what: Call },
-    /// It was answered. A call without an answer may have been carried out.
+    /// A call returned. A call without this note may have been applied.
     Told { call: String, answer: Told },
-    /// A watch told the changes of a revision, the first ones from `from` on.
+    /// A watch reported the changes of a revision, the first matching ones at or after
+    /// `from`.
     Heard {
         keys: Keys,
         from: u64,
         revision: u64,
         changes: Vec<Change>,
     },
-    /// A watch of everything begins anew, since the store has forgotten changes: with these.
+    /// The watch on all keys resynchronized from these rows, because changes were
+    /// compacted.
     Anew { revision: u64, rows: Vec<Row> },
-    /// A lease that somebody renewed has ended, though nobody asked for that.
+    /// A lease that was being kept alive ended unexpectedly.
     Lapsed(u64),
 }
 
 impl Note {
-    /// How such a note begins.
+    /// Prefix of these notes.
     const PREFIX: &str = "store: ";
 
-    /// What a note says; `None` for any other note.
+    /// Parses a note. Returns `None` if it is not a store note.
     pub(super) fn parse(text: &str) -> Option<Result<Self, String>> {
         let text = text.strip_prefix(Self::PREFIX)?;
         Some(serde_json::from_str(text).map_err(|error| error.to_string()))

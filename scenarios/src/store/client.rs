@@ -1,4 +1,4 @@
-//! A client of registers.
+//! A client for the register workload.
 
 use std::time::Duration;
 
@@ -9,17 +9,18 @@ use steadfast_sim::history::{HistoryRecorder, Value};
 
 use super::registers::{HISTORY, Registers};
 
-/// The longest between two operations of a client, in milliseconds.
+/// Maximum delay between two operations of a client, in milliseconds.
 const PAUSE_MAX: u64 = 120;
 
-/// Asks one thing after the other, for ever, and records it all under its name.
+/// Performs random register operations forever, and records them in the history under
+/// `name`.
 pub(crate) async fn client(context: Context<SimRuntime>, name: String, registers: Registers) {
     let runtime = context.runtime();
     let recorder = HistoryRecorder::of_node(runtime, HISTORY);
     let process = format!("{}/{name}", context.id().node);
     let mut draw = runtime.stream(&process);
     let mut seen = Value::Null;
-    // Values that tell where they come from, and differ from all others.
+    // Values are unique and identify their writer.
     let mut value = u64::from(context.id().node.0) * 1_000_000_000 + draw.below(900_000) * 1_000;
     loop {
         runtime

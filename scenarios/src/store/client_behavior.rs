@@ -1,26 +1,26 @@
-//! How a client takes what the store tells it.
+//! Correct and incorrect ways for a client to use the store's results.
 
 use steadfast::store::Consistency;
 
-/// How a client takes what the store tells it.
+/// The way in which a client interprets the store's results.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ClientBehavior {
-    /// As it was said.
+    /// Records each result as returned.
     Correct,
-    /// Reads what its own node has, and takes that for the newest.
+    /// Reads from the local replica and treats the result as current.
     ReadsLocally,
-    /// Takes an unknown outcome for success.
+    /// Treats an indeterminate write as successful.
     TakesUnknownForDone,
-    /// Takes an unknown outcome for a failure without effect.
+    /// Treats an indeterminate write as failed without effect.
     TakesUnknownForFailed,
-    /// Compares by itself, and then writes.
+    /// Implements compare-and-set as a non-atomic read followed by a write.
     ComparesItself,
-    /// Asks the same again after an unknown outcome, and goes by the second answer.
+    /// Retries an indeterminate write and records only the second result.
     AsksAgain,
 }
 
 impl ClientBehavior {
-    /// How fresh its reads are.
+    /// Returns the consistency level of the client's reads.
     pub(super) const fn consistency(self) -> Consistency {
         match self {
             Self::ReadsLocally => Consistency::Local,

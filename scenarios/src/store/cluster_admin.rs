@@ -1,4 +1,4 @@
-//! Somebody outside of the nodes who decides which of them decide.
+//! An external administrator that changes the voters of a Raft cluster.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,25 +10,25 @@ use steadfast_sim::{Operation, SimRuntime, World};
 use crate::handles::Handles;
 use crate::settle::in_time;
 
-/// How long one change may take. One that takes longer may be under way while the next
-/// one is asked for.
+/// Timeout of one membership change. A change that times out may still be in progress when
+/// the next one is requested.
 const LIMIT: Duration = Duration::from_millis(400);
 
-/// How much later than its time limit a call may answer.
+/// Time by which a call may overrun its timeout.
 const SLACK: Duration = Duration::from_millis(100);
 
-/// How often somebody who leads is looked for.
+/// Interval at which the leader is polled for.
 const PACE: Duration = Duration::from_millis(50);
 
-/// How few nodes are left to decide.
+/// Minimum number of voters.
 const VOTERS_MIN: usize = 2;
 
-/// What an administrator does, in the words of plans.
+/// The plan actions of the administrator.
 pub(crate) const CHANGES: [&str; 6] = ["follow", "decide", "decide", "leave", "abdicate", "lead"];
 
 type Part = RaftStore<SimRuntime>;
 
-/// Changes the members of a replicated store, asking whoever leads it.
+/// Changes the membership of a replicated store through its current leader.
 pub(crate) struct ClusterAdmin<'a> {
     world: &'a World,
 }
@@ -38,7 +38,8 @@ impl<'a> ClusterAdmin<'a> {
         Self { world }
     }
 
-    /// Who leads and knows it, of several the latest; with what it knows.
+    /// Returns the node that considers itself leader, with its handle and status. If there
+    /// are several, returns the one with the highest term.
     pub(crate) fn leader(&self) -> Option<(NodeId, Part, RaftStatus)> {
         let parts = Handles::<Part>::present(self.world).into_iter();
         let known = parts.filter_map(|(node, part)| {
@@ -50,7 +51,7 @@ impl<'a> ClusterAdmin<'a> {
             .max_by_key(|(node, _, status)| (status.term, *node))
     }
 
-    /// Tries one change of a plan. Without a leader it is left out.
+    /// Attempts one membership change from a plan. Skips it if there is no leader.
     pub(crate) async fn perform(&self, operation: &Operation) {
         let Some((leader, part, status)) = self.leader() else {
             return;
@@ -60,7 +61,7 @@ impl<'a> ClusterAdmin<'a> {
             "follow" => drop(self.lets_follow(&part, node).await),
             "lead" => {
                 let handed = part.transfer_lead(node, LIMIT);
-                // Whoever leads afterwards does.
+                // Any outcome of the transfer is acceptable.
                 drop(in_time(self.world, LIMIT + SLACK, handed).await);
             }
             action => {
@@ -81,7 +82,8 @@ impl<'a> ClusterAdmin<'a> {
         added.await.is_some_and(|added| added.is_ok())
     }
 
-    /// Asks a leader to let exactly these decide. Whether that is certain.
+    /// Requests that the leader change the voters to `voters`. Returns whether the change
+    /// was confirmed.
     async fn lets_decide(&self, leader: &Part, voters: &BTreeSet<NodeId>) -> bool {
         let change = leader.change_voters(voters.iter().copied(), LIMIT);
         let changed = in_time(self.world, LIMIT + SLACK, change).await;
@@ -93,7 +95,7 @@ impl<'a> ClusterAdmin<'a> {
         done
     }
 
-    /// Lets exactly these decide, however often it has to be asked for.
+    /// Changes the voters to `voters`, retrying until the change is confirmed.
     pub(crate) async fn settle_on(&self, voters: &BTreeSet<NodeId>) {
         loop {
             if let Some((_, part, status)) = self.leader() {

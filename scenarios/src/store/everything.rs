@@ -1,4 +1,4 @@
-//! Clients that use everything that a store offers, and note what they ask and are told.
+//! Workload that exercises the whole store API and records each request and response.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,26 +15,26 @@ use super::asking::{self, ask};
 use super::call::{Bounds, By, Call, Is, Keys, Note, Property, Row, Search, Step, Test, Told};
 use crate::draw::Draw;
 
-/// The keys that there are. The last ones begin with the highest byte.
+/// The key space. The last keys start with the highest byte.
 const KEYS: [&str; 11] = [
     "a", "a/1", "a/2", "a/3", "b", "b/1", "b/2", "c", "d/1", "\u{ff}", "\u{ff}1",
 ];
 
-/// Beginnings of some of them.
+/// Prefixes for range requests.
 const STARTS: [&str; 7] = ["", "a", "a/", "b/", "d", "x", "\u{ff}"];
 
-/// The leases that are asked for by their identity.
+/// Number of leases that are requested with an explicit ID.
 const NAMED_LEASES: u64 = 3;
 
-/// The longest between two calls of a client, in milliseconds.
+/// Maximum delay between two calls of a client, in milliseconds.
 const PAUSE_MAX: u64 = 120;
 
-/// How far all changes were told to anybody.
+/// The revision up to which all changes have been delivered to some watch.
 #[derive(Default)]
 pub(crate) struct Progress(AtomicU64);
 
 impl Progress {
-    /// Up to which revision.
+    /// Returns the revision.
     pub(crate) fn revision(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -44,14 +44,14 @@ impl Progress {
     }
 }
 
-/// One who asks, under a name of its own.
+/// A store client with a unique name.
 struct Client<'a> {
     runtime: &'a SimRuntime,
     store: Store,
     name: String,
     draw: EntropyStream,
     calls: u64,
-    /// What it has seen last.
+    /// The last row that the client read for each key.
     seen: BTreeMap<String, Row>,
     leases: Vec<u64>,
     newest: u64,
@@ -72,7 +72,7 @@ impl<'a> Client<'a> {
     }
 }
 
-/// Calls for ever.
+/// Makes random calls forever.
 pub(crate) async fn use_everything(context: Context<SimRuntime>, name: &'static str, store: Store) {
     let runtime = context.runtime();
     let mut client = Client::new(runtime, store, format!("{}/{name}", context.id()));
@@ -108,7 +108,8 @@ impl Client<'_> {
         format!("{}/{}", self.name, self.calls)
     }
 
-    /// Asks, and notes both. Some calls are dropped in their midst.
+    /// Makes a call and records the request and the response. Some calls are cancelled
+    /// while in flight.
     async fn ask(&mut self, what: Call) -> Option<Told> {
         let call = self.next_call();
         self.note(&Note::Asks {
@@ -151,7 +152,7 @@ impl Client<'_> {
 
     fn keys(&mut self) -> Keys {
         if self.below(40) == 0 {
-            // As long as a key may be, or one byte longer.
+            // The maximum key length, or one byte more.
             let long = "k".repeat(16 + self.below(2) as usize);
             return match self.below(3) {
                 0 => Keys::One(long),
@@ -170,7 +171,7 @@ impl Client<'_> {
         }
     }
 
-    /// A revision around the newest that it knows, or from the past.
+    /// Generates a revision near the newest one that the client knows, or an older one.
     fn revision(&mut self) -> u64 {
         match self.below(4) {
             0 => self.newest + self.draw.below(3),
@@ -202,7 +203,7 @@ impl Client<'_> {
         }
     }
 
-    /// A condition, mostly one that holds as far as it knows.
+    /// Generates a condition that usually holds according to the client's last reads.
     fn test(&mut self) -> Test {
         let keys = self.keys();
         let row = match &keys {
@@ -229,7 +230,7 @@ impl Client<'_> {
         Test { keys, is, property }
     }
 
-    /// Steps whose values differ from all others.
+    /// Generates transaction steps with unique values.
     fn steps(&mut self, list: char) -> Vec<Step> {
         let count = self.below(4);
         let call = self.calls + 1;
@@ -252,7 +253,7 @@ impl Client<'_> {
         steps
     }
 
-    /// What is asked next.
+    /// Generates the next call.
     fn call(&mut self) -> Call {
         match self.below(30) {
             0..=7 => Call::Read(self.search(false)),
@@ -280,7 +281,7 @@ impl Client<'_> {
             26 => Call::Lease(self.lease()),
             27 => Call::Leases,
             28 => {
-                // Nothing that a watch of everything has still to tell.
+                // Do not compact revisions that the watch on all keys has yet to deliver.
                 let told = self.runtime.board::<Progress>().revision();
                 Call::Compact(self.revision().min(told))
             }
@@ -288,7 +289,7 @@ impl Client<'_> {
         }
     }
 
-    /// Something that a limit or a rule forbids, or nearly.
+    /// Generates a call that is invalid or exactly at a limit.
     fn nonsense(&mut self) -> Call {
         let put = |key: String, value: usize| Step::Put {
             key,
@@ -308,7 +309,7 @@ impl Client<'_> {
                 Step::Delete(Keys::Prefix("a".to_owned())),
             ],
             _ => {
-                // As much as a transaction may hold, or one byte more.
+                // The maximum transaction size, or one byte more.
                 let last = 98 + self.below(2) as usize;
                 let puts = [("aa", 98), ("bb", 98), ("cc", 98), ("dd", last)];
                 puts.map(|(key, len)| put(key.to_owned(), len)).into()
@@ -321,7 +322,7 @@ impl Client<'_> {
         }
     }
 
-    /// Watches some keys for a moment, from now on or from an earlier revision.
+    /// Briefly watches a key range, starting at a current or past revision.
     async fn glance(&mut self) {
         let (keys, from) = (self.keys(), self.revision().max(2));
         let call = self.next_call();
@@ -355,7 +356,7 @@ impl Client<'_> {
         }
     }
 
-    /// Has a lease renewed for a while, and ends it in one of the ways there are.
+    /// Keeps a lease alive for a while, then closes or orphans it.
     async fn keep(&mut self) {
         let ttl_ms = 300 + self.below(1_000);
         let (call, ttl) = (self.next_call(), Duration::from_millis(ttl_ms));
@@ -408,7 +409,7 @@ impl Client<'_> {
         }
     }
 
-    /// Carries out a step while a lease is renewed; answers how that ended.
+    /// Executes a step while a lease is kept alive. Returns how the keep-alive ended.
     async fn ask_beside(
         &mut self,
         step: Step,
@@ -430,7 +431,7 @@ impl Client<'_> {
         }
     }
 
-    /// Nothing may be left of a lease that was closed.
+    /// Checks that a key is not attached to a closed lease.
     async fn must_be_gone(&mut self, key: String, lease: u64) {
         let search = Search {
             keys: Keys::One(key),
@@ -456,10 +457,11 @@ impl Client<'_> {
     }
 }
 
-/// How long the last lease of a run may stay, and how long until a watch tells its end.
+/// Time limit for the final lease of a run to expire and for a watch to report the expiry.
 const LAST: Duration = Duration::from_secs(3);
 
-/// Whether a store takes something, tells everybody, and takes it away with its lease.
+/// Returns whether the store accepts a leased write, delivers it to a watch, and deletes it
+/// when the lease expires.
 pub(crate) async fn keeps_its_promises(runtime: SimRuntime, store: Store) -> bool {
     let attempt = runtime
         .board::<Attempts>()
@@ -475,7 +477,7 @@ pub(crate) async fn keeps_its_promises(runtime: SimRuntime, store: Store) -> boo
         then,
         otherwise: Vec::new(),
     };
-    // There may be no room.
+    // Delete all keys first, because the store may be full.
     let all = Keys::Prefix(String::new());
     client.ask(change(vec![Step::Delete(all)])).await;
     let (lease, ttl_ms) = (None, 200);
@@ -503,11 +505,11 @@ pub(crate) async fn keeps_its_promises(runtime: SimRuntime, store: Store) -> boo
     false
 }
 
-/// How often a run has tried whether its store works.
+/// Number of attempts at the final check in this run.
 #[derive(Default)]
 struct Attempts(AtomicU64);
 
-/// Watches everything for ever, and notes it.
+/// Watches all keys forever and records every change.
 pub(crate) async fn hear_everything(context: Context<SimRuntime>, store: Store) {
     let runtime = context.runtime();
     let progress = runtime.board::<Progress>();
@@ -541,7 +543,7 @@ pub(crate) async fn hear_everything(context: Context<SimRuntime>, store: Store) 
     }
 }
 
-/// Reads everything, page by page, in place of changes that the store has forgotten.
+/// Resynchronizes after compaction by reading all keys, page by page.
 async fn begin_anew(runtime: &SimRuntime, store: &Store, progress: &Progress) {
     let mut rows: Vec<Row> = Vec::new();
     let mut revision = None;
@@ -569,15 +571,15 @@ async fn begin_anew(runtime: &SimRuntime, store: &Store, progress: &Progress) {
     }
 }
 
-/// So many clients and answers are remembered that none of a run is forgotten.
+/// A limit on sessions and responses that is high enough for none to be forgotten in a run.
 const KEPT: usize = 1_024;
 
-/// The limits of a store, small enough to be reached.
+/// Store limits that are small enough to be reached.
 #[derive(Debug, Clone)]
 pub(crate) struct Bounded(pub(crate) Limits);
 
 impl Bounded {
-    /// Limits that belong to a seed.
+    /// Generates the limits for a seed.
     pub(crate) fn of(seed: u64) -> Self {
         let mut draw = Draw::new(seed, "limits");
         let mut limits = Limits::default()
@@ -596,7 +598,7 @@ impl Bounded {
         Self(limits)
     }
 
-    /// Tells the limits to whoever judges the answers.
+    /// Records the limits for the checker.
     pub(crate) fn tell(&self, runtime: &SimRuntime, watches: usize) {
         let limits = &self.0;
         let bounds = Bounds {

@@ -1,4 +1,4 @@
-//! Followers of registers: they watch them, and note every change that they are told of.
+//! Followers: clients that watch the registers and record every change that they receive.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,14 +12,14 @@ use steadfast_sim::trace::{Record, RunEvent, TraceEvent};
 
 use super::registers::PREFIX;
 
-/// The first word of what followers note: then come the watch, the register and how often
-/// that has been written.
+/// The first word of a follower's note. It is followed by the watch, the register and the
+/// register's version.
 const FOLLOWED: &str = "followed";
 
-/// How long to wait before another watch begins.
+/// Delay before a watch is reopened.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Watches all registers for ever; begins anew where the store ends a watch.
+/// Watches all registers forever, opening a new watch whenever the store terminates one.
 pub(crate) async fn follow(context: Context<SimRuntime>, store: Store) {
     let runtime = context.runtime();
     for number in 0_u64.. {
@@ -38,20 +38,20 @@ pub(crate) async fn follow(context: Context<SimRuntime>, store: Store) {
     }
 }
 
-/// Checks what followers are told.
+/// Checks the changes that followers receive.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `every_change` | a watch tells of a change that is not the next one of its key |
-/// | `told` | no watch tells anything |
+/// | `every_change` | a watch reports a change that is not the next version of its key |
+/// | `told` | no watch reports any change |
 #[derive(Default)]
 pub(crate) struct Followers {
-    /// By watch and register, how often that had been written when the watch told it last.
+    /// The last reported version, by watch and register.
     versions: BTreeMap<String, u64>,
 }
 
 impl Followers {
-    /// The name of the checker, and what it is there for.
+    /// The names of the checker and of its main invariant.
     pub(crate) const NAME: &str = "followers";
     pub(crate) const EVERY_CHANGE: &str = "every_change";
 }

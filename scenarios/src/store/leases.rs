@@ -1,4 +1,5 @@
-//! What is known for certain of the leases of a store, from what clients were told.
+//! The definite state of a store's leases, inferred from the responses that clients
+//! received.
 #![expect(
     clippy::wildcard_enum_match_arm,
     reason = "what is not named is no answer about leases"
@@ -8,39 +9,40 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::call::{Bounds, Refusal, Told};
 
-/// Of the time of a lease, the part that certainly passes before it ends, whatever clocks do
-/// in these scenarios.
+/// The fraction of a lease's TTL that is guaranteed to elapse before it expires, given the
+/// clock drift in these scenarios.
 const CERTAIN: f64 = 0.9;
 
-/// A lease that somebody was granted.
+/// A granted lease.
 #[derive(Debug, Clone)]
 struct Lease {
     ttl_ms: u64,
-    /// When its grant was told.
+    /// The time at which the grant was acknowledged.
     granted: u64,
-    /// When its last renewal was asked for that was answered.
+    /// The invocation time of the last acknowledged renewal.
     renewed: u64,
-    /// Since when it is known to be gone.
+    /// The time since which the lease is known to be gone.
     gone: Option<u64>,
-    /// Whether it may have ended, or been granted again, without anybody having been told.
+    /// Whether the lease may have ended or been granted again without any client observing
+    /// it.
     doubtful: bool,
-    /// For which times it may have been granted again.
+    /// The TTLs with which it may have been granted again.
     others: BTreeSet<u64>,
 }
 
-/// All leases that somebody was granted.
+/// All granted leases.
 #[derive(Debug, Default)]
 pub(super) struct Leases {
     known: BTreeMap<u64, Lease>,
-    /// Those that somebody has asked to revoke.
+    /// The leases whose revocation was requested.
     revoked: BTreeSet<u64>,
 }
 
-/// What is wrong with an answer.
+/// A description of what is wrong with a response, if anything.
 pub(super) type Wrong = Option<String>;
 
 impl Leases {
-    /// Somebody asks for a lease, and may not be told the outcome.
+    /// Records a grant request whose outcome may remain unknown.
     pub(super) fn may_be_granted(&mut self, lease: u64, ttl_ms: u64) {
         if let Some(lease) = self.known.get_mut(&lease) {
             lease.doubtful = true;
@@ -48,7 +50,7 @@ impl Leases {
         }
     }
 
-    /// Somebody asks to revoke a lease.
+    /// Records a revocation request.
     pub(super) fn revoke(&mut self, lease: u64) {
         self.revoked.insert(lease);
         if let Some(lease) = self.known.get_mut(&lease) {
@@ -56,17 +58,17 @@ impl Leases {
         }
     }
 
-    /// Whether somebody has asked to revoke it.
+    /// Returns whether the revocation of a lease was requested.
     pub(super) fn was_revoked(&self, lease: u64) -> bool {
         self.revoked.contains(&lease)
     }
 
-    /// Whether it certainly exists now.
+    /// Returns whether a lease definitely exists at `now`.
     pub(super) fn lives(&self, lease: u64, now: u64) -> bool {
         self.known.get(&lease).is_some_and(|lease| lease.lives(now))
     }
 
-    /// Whether it was certainly gone at a time.
+    /// Returns whether a lease was definitely gone at time `at`.
     pub(super) fn was_gone(&self, lease: u64, at: u64) -> bool {
         let lease = self.known.get(&lease).filter(|lease| !lease.doubtful);
         lease
@@ -78,8 +80,8 @@ impl Leases {
         self.known.values().filter(|lease| lease.lives(now)).count()
     }
 
-    /// Takes the answer to a grant of `wanted` for a time. `uncertain` is how many other grants
-    /// may have been carried out.
+    /// Checks and records the response to a grant of `wanted` with a TTL. `uncertain` is
+    /// the number of other grants that may have been applied.
     pub(super) fn granted(
         &mut self,
         (wanted, ttl_ms): (Option<u64>, u64),
@@ -141,9 +143,9 @@ impl Leases {
         }
     }
 
-    /// Takes the answer to a question about a lease, or to its renewal or revocation. A lease
-    /// that is not renewed any more may get its time again from a new leader: only `changes` of
-    /// the store find for certain that it is gone.
+    /// Checks and records the response to a lease query, renewal or revocation. A new
+    /// leader may reset the TTL of a lease that is not being renewed, so only a write
+    /// (`changes`) proves that a lease is gone.
     pub(super) fn answered(
         &mut self,
         lease: u64,
@@ -154,7 +156,7 @@ impl Leases {
         let gone = self.was_gone(lease, asked);
         let known = self.known.get_mut(&lease)?;
         if known.granted > asked {
-            // The answer may be about the time before this grant.
+            // The response may refer to an earlier grant of this ID.
             known.doubtful |= matches!(answer, Told::Revoked(_));
             return None;
         }
@@ -184,7 +186,7 @@ impl Leases {
         }
     }
 
-    /// Looks at a list of all leases.
+    /// Checks a listing of all leases.
     pub(super) fn listed(
         &self,
         listed: &[u64],

@@ -1,7 +1,7 @@
-//! What scenarios about the store share: clients that use registers of it and record every
-//! operation, followers that watch them, clients that use everything that a store offers and a
-//! model that judges the answers, an administrator that changes its members, and a broken
-//! connection to etcd.
+//! Shared code for the store scenarios: register clients that record every operation,
+//! followers that watch the registers, a workload for the whole store API with its
+//! reference model, an administrator that changes the membership, and a broken etcd
+//! transport.
 
 mod answers;
 mod asking;

@@ -1,4 +1,4 @@
-//! A store as plain as can be: a map from keys to rows. Pure.
+//! A pure reference model of a store: a map from keys to rows.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,14 +7,14 @@ use super::call::{
     Bounds, By, Call, Change, Done, Found, Is, Keys, Property, Row, Search, Step, Test,
 };
 
-/// All that there is at one revision.
+/// The full state at one revision.
 pub(super) type Rows = BTreeMap<String, Row>;
 
 fn inside<'a>(rows: &'a Rows, keys: &'a Keys) -> impl Iterator<Item = &'a Row> {
     rows.values().filter(|row| keys.contains(&row.key))
 }
 
-/// What a search finds.
+/// Returns the result of a read.
 pub(super) fn find(rows: &Rows, search: &Search, revision: u64, bounds: &Bounds) -> Found {
     let count = inside(rows, &search.keys).count();
     let until = search.created_until.unwrap_or(u64::MAX);
@@ -22,7 +22,7 @@ pub(super) fn find(rows: &Rows, search: &Search, revision: u64, bounds: &Bounds)
         .filter(|row| row.created <= until)
         .cloned()
         .collect();
-    // Rows of one revision stay in the order of their keys.
+    // Rows with the same revision stay in key order.
     match (search.by, search.descending) {
         (By::Key, false) => {}
         (By::Key, true) => found.reverse(),
@@ -42,7 +42,8 @@ pub(super) fn find(rows: &Rows, search: &Search, revision: u64, bounds: &Bounds)
     }
 }
 
-/// Whether a condition holds: for every key that there is, or for one that is missing.
+/// Returns whether a condition holds for every key in its range, or for a missing key if
+/// the range is empty.
 pub(super) fn holds(rows: &Rows, test: &Test) -> bool {
     let mut found = inside(rows, &test.keys).peekable();
     if found.peek().is_none() {
@@ -68,13 +69,13 @@ fn holds_of(row: Option<&Row>, test: &Test) -> bool {
     }
 }
 
-/// What some steps do, all in one revision.
+/// The results and changes of the steps of one transaction.
 pub(super) struct Changed {
     pub(super) done: Vec<Done>,
     pub(super) changes: Vec<Change>,
 }
 
-/// Carries out steps; `revision` is that of the store afterwards.
+/// Applies the steps of a transaction. `revision` is the store's revision afterwards.
 pub(super) fn carry_out(before: &Rows, steps: &[Step], revision: u64, bounds: &Bounds) -> Changed {
     let mut rows = before.clone();
     let (mut done, mut changes) = (Vec::new(), Vec::new());
@@ -110,13 +111,14 @@ pub(super) fn carry_out(before: &Rows, steps: &[Step], revision: u64, bounds: &B
     Changed { done, changes }
 }
 
-/// How much room some rows take.
+/// Returns the size of the rows in bytes.
 pub(super) fn bytes(rows: &Rows) -> usize {
     let of = |row: &Row| row.key.chars().count() + row.value.chars().count();
     rows.values().map(of).sum()
 }
 
-/// How much room there would be taken if puts were all that steps do.
+/// Returns the size that the store would have if only the puts were applied, or `None` if
+/// there are no puts.
 pub(super) fn bytes_with_puts(rows: &Rows, steps: &[Step]) -> Option<usize> {
     let mut rows = rows.clone();
     let mut any = false;
@@ -137,7 +139,8 @@ pub(super) fn bytes_with_puts(rows: &Rows, steps: &[Step]) -> Option<usize> {
     any.then(|| bytes(&rows))
 }
 
-/// Whether a call makes sense; `None` if it is too near to a limit to say so by itself.
+/// Returns whether a call is valid, or `None` if it is too close to a limit for the model
+/// to decide.
 pub(super) fn makes_sense(call: &Call, bounds: &Bounds) -> Option<bool> {
     match call {
         Call::Read(search) => Some(fits(&search.keys, bounds)),
@@ -191,7 +194,7 @@ fn is_sound(step: &Step, bounds: &Bounds) -> bool {
     }
 }
 
-/// Whether no key is put twice, or put and deleted.
+/// Returns whether no key is put twice, or both put and deleted.
 fn changes_apart(steps: &[Step]) -> bool {
     let mut puts = BTreeSet::new();
     let once = steps.iter().all(|step| match step {
@@ -204,7 +207,8 @@ fn changes_apart(steps: &[Step]) -> bool {
     })
 }
 
-/// How large a transaction is, at least and at most: a prefix may count once or twice.
+/// Returns lower and upper bounds on a transaction's size. A prefix may count once or
+/// twice.
 fn size(tests: &[Test], then: &[Step], otherwise: &[Step]) -> (usize, usize) {
     let of_keys = |keys: &Keys| match keys {
         Keys::One(key) | Keys::Since(key) => (len(key), len(key)),

@@ -1,4 +1,4 @@
-//! Registers: keys of the store that hold whole numbers.
+//! Registers: store keys that hold integers.
 
 use steadfast::store::{
     Compare, KeyRange, Operation, Read, ReadError, Store, TransactError, Transaction,
@@ -10,19 +10,19 @@ use super::client_behavior::ClientBehavior;
 /// The name of the history that clients record, and of its checker.
 pub(crate) const HISTORY: &str = "registers";
 
-/// What the names of all registers begin with.
+/// Prefix of all register keys.
 pub(super) const PREFIX: &str = "register/";
 
-/// How many registers there are.
+/// Number of registers.
 const REGISTERS: u64 = 3;
 
-/// The registers of a store, as a client with a habit uses them.
+/// The registers of a store, accessed with a given client behaviour.
 pub(crate) struct Registers {
     store: Store,
     behavior: ClientBehavior,
 }
 
-/// What a client was told of a change.
+/// The result of a write.
 enum Told {
     Done,
     Differed,
@@ -35,26 +35,26 @@ impl Registers {
         Self { store, behavior }
     }
 
-    /// The register that a drawn number means.
+    /// Maps a random number to a register name.
     pub(crate) fn name(number: u64) -> String {
         format!("{PREFIX}{}", number % REGISTERS)
     }
 
-    /// The value of a register, which is null until it is written.
+    /// Reads the value of a register, which is null until it is first written.
     pub(crate) async fn value(&self, register: &str) -> Result<Value, ReadError> {
         let read = Read::new(KeyRange::key(register)).consistency(self.behavior.consistency());
         let found = self.store.read(read).await?.into_first();
         Ok(found.map_or(Value::Null, |entry| number_of(&entry.value.to_string())))
     }
 
-    /// Reads, and records what came of it. Answers the value.
+    /// Reads a register, records the result and returns the value.
     pub(super) async fn read(&self, register: &str, call: RecordedCall) -> Option<Value> {
         match self.value(register).await {
             Ok(value) => {
                 call.ok(value.clone());
                 Some(value)
             }
-            // Whatever the reason, a read that was not answered changes nothing.
+            // A failed read has no effect, whatever the error.
             Err(_) => {
                 call.failed();
                 None
@@ -62,13 +62,13 @@ impl Registers {
         }
     }
 
-    /// Writes, and records what came of it.
+    /// Writes a register and records the result.
     pub(super) async fn write(&self, register: &str, value: u64, call: RecordedCall) {
         let change = Transaction::of([Operation::put(register, value.to_string())]);
         self.change(change, call).await;
     }
 
-    /// Writes if the value is still `old`, and records what came of it.
+    /// Writes a register if its value is still `old`, and records the result.
     pub(super) async fn swap(&self, register: &str, old: &Value, new: u64, call: RecordedCall) {
         if self.behavior == ClientBehavior::ComparesItself {
             match self.value(register).await {

@@ -1,5 +1,4 @@
-//! Faults that befall a node just when its part of a store does something: between two steps
-//! of a snapshot, for example.
+//! Faults that are triggered by store events, for example between two steps of a snapshot.
 
 use std::time::Duration;
 
@@ -8,7 +7,8 @@ use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
 
 use crate::draw::Draw;
 
-/// What a node does just before, and how often that may have happened until then.
+/// The trigger events, each with the highest occurrence count at which it may trigger a
+/// fault.
 const EVENTS: [(&str, u64); 10] = [
     ("disk.replace store/snapshot", 6),
     ("disk.sync store/snapshot", 6),
@@ -22,7 +22,7 @@ const EVENTS: [(&str, u64); 10] = [
     ("store.opened", 4),
 ];
 
-/// Up to two such faults.
+/// Generates up to two event-triggered faults.
 pub(crate) fn windows(plan: &Plan) -> Vec<Episode> {
     let mut draw = Draw::new(plan.seed, "windows");
     let count = draw.between(0, 2);

@@ -1,4 +1,5 @@
-//! Mailboxes beside a model of what they must do: each answer is compared at once.
+//! Mailboxes paired with a reference model. Each result is compared with the model
+//! immediately.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;
@@ -15,19 +16,19 @@ use steadfast_sim::SimRuntime;
 
 use super::discards;
 
-/// A message, with a number of its own.
+/// A message with a unique number.
 pub(crate) struct Letter<T> {
     pub(crate) number: u64,
     pub(crate) content: T,
     pub(crate) reply: Option<Reply<u64>>,
 }
 
-/// The answer to a letter that is a call.
+/// Returns the expected reply to a call.
 const fn answer_to(number: u64) -> u64 {
     number * 3 + 1
 }
 
-/// What came of a letter.
+/// The outcome of a send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Sent {
     Taken,
@@ -35,13 +36,13 @@ enum Sent {
     Closed,
 }
 
-/// What a mailbox must hold.
+/// The expected state of a mailbox.
 struct Model {
     capacity: usize,
     policy: FullPolicy,
     open: bool,
     queue: VecDeque<u64>,
-    /// Letters that wait for room.
+    /// Messages whose senders are waiting for capacity.
     waiting: VecDeque<u64>,
     discarded: u64,
     answered: BTreeMap<u64, ()>,
@@ -69,7 +70,7 @@ impl Model {
         Sent::Taken
     }
 
-    /// `None` if the letter waits for room.
+    /// Offers a message. Returns `None` if the sender must wait for capacity.
     fn admit(&mut self, number: u64) -> Option<Sent> {
         let sent = self.offer(number);
         if sent == Sent::Full && self.policy == FullPolicy::Wait {
@@ -87,7 +88,7 @@ impl Model {
         taken
     }
 
-    /// What must have come of a letter by now; `None` if it goes on waiting.
+    /// Returns the expected outcome of a pending send, or `None` if it is still waiting.
     fn outcome(&self, number: u64) -> Option<Sent> {
         match (self.waiting.contains(&number), self.open) {
             (false, _) => Some(Sent::Taken),
@@ -132,7 +133,7 @@ impl Shared {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Notes what was wrong.
+    /// Records all mismatches as failure notes.
     fn complain(&self, runtime: &SimRuntime) {
         for wrong in std::mem::take(&mut self.lock().wrong) {
             runtime.note(format!(
@@ -142,7 +143,7 @@ impl Shared {
     }
 }
 
-/// Sends letters to a mailbox.
+/// A mailbox address whose sends are checked against the model.
 pub(crate) struct CheckedAddress<T> {
     address: Address<Letter<T>>,
     model: Shared,
@@ -157,16 +158,16 @@ impl<T> Clone for CheckedAddress<T> {
     }
 }
 
-/// How a letter is sent.
+/// The method by which a message is sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Way {
     /// Without waiting.
     Try,
-    /// Waiting for room.
+    /// Waiting for capacity.
     Send,
-    /// Waiting for room, for at most this long.
+    /// Waiting for capacity, with a timeout.
     Within(Duration),
-    /// Waiting for an answer, for at most this long.
+    /// Waiting for a reply, with a timeout.
     Call(Duration),
 }
 
@@ -178,7 +179,7 @@ fn sent<M>(result: &Result<(), DeliveryError<M>>) -> Sent {
     }
 }
 
-/// Withdraws a letter whose sender is dropped while it waits.
+/// A guard that withdraws a waiting message from the model if its send is cancelled.
 struct Withdrawal<'a>(&'a Shared, u64);
 
 impl Drop for Withdrawal<'_> {
@@ -188,7 +189,7 @@ impl Drop for Withdrawal<'_> {
 }
 
 impl<T: Send> CheckedAddress<T> {
-    /// Sends a letter.
+    /// Sends a message.
     pub(crate) async fn send(&self, runtime: &SimRuntime, number: u64, content: T, way: Way) {
         let letter = |reply| Letter {
             number,
@@ -221,7 +222,7 @@ impl<T: Send> CheckedAddress<T> {
         self.model.complain(runtime);
     }
 
-    /// Compares each step of a send with the model.
+    /// Compares each poll of a send with the model.
     async fn wait(&self, number: u64, limited: bool, sending: impl Future<Output = Sent> + Send) {
         let _withdrawal = Withdrawal(&self.model, number);
         let mut sending = pin!(sending);
@@ -303,17 +304,17 @@ impl<T: Send> CheckedAddress<T> {
     }
 }
 
-/// Receives letters.
+/// A mailbox whose receives are checked against the model.
 pub(crate) struct CheckedMailbox<T> {
     mailbox: Mailbox<Letter<T>>,
     model: Shared,
     durable: bool,
-    /// How many discarded messages were noted.
+    /// Number of discarded messages recorded so far.
     noted: u64,
 }
 
 impl<T> CheckedMailbox<T> {
-    /// A mailbox of a process, and its address.
+    /// Creates a mailbox for a process, and returns its address and the mailbox.
     pub(crate) fn open(
         context: &Context<SimRuntime>,
         capacity: usize,
@@ -335,7 +336,8 @@ impl<T> CheckedMailbox<T> {
         (address, mailbox)
     }
 
-    /// The next signal or letter. A process that `is_ending` gets neither.
+    /// Receives the next signal or message. A process that `is_ending` must receive
+    /// neither.
     pub(crate) async fn next(
         &mut self,
         context: &Context<SimRuntime>,
@@ -371,7 +373,8 @@ impl<T> CheckedMailbox<T> {
         next
     }
 
-    /// The next letter, without a look at signals; waits only if asked to.
+    /// Receives the next message, ignoring signals. Uses the async receive only if `wait`
+    /// is set.
     pub(crate) async fn receive(
         &mut self,
         context: &Context<SimRuntime>,
@@ -389,7 +392,7 @@ impl<T> CheckedMailbox<T> {
         received
     }
 
-    /// Gives the answer to a letter, if it is a call.
+    /// Replies to a message if it is a call.
     pub(crate) fn answer(&self, letter: &mut Letter<T>) {
         if let Some(reply) = letter.reply.take()
             && reply.try_answer(answer_to(letter.number)).is_ok()
@@ -398,7 +401,7 @@ impl<T> CheckedMailbox<T> {
         }
     }
 
-    /// Takes no more letters.
+    /// Closes the mailbox to new messages.
     pub(crate) fn close(&mut self) {
         self.mailbox.close();
         self.model.lock().open = false;
@@ -426,7 +429,7 @@ impl<T> CheckedMailbox<T> {
 
 impl<T> Drop for CheckedMailbox<T> {
     fn drop(&mut self) {
-        // A durable mailbox keeps its letters for the next receiver.
+        // A durable mailbox keeps its messages for the next receiver.
         if !self.durable {
             let mut model = self.model.lock();
             model.open = false;
@@ -470,13 +473,13 @@ impl<T: Send + 'static> CheckedDurableMailbox<T> {
         self.address.clone()
     }
 
-    /// Whether it was closed and everything in it was received.
+    /// Returns whether the mailbox is closed and drained.
     pub(crate) fn is_over(&self) -> bool {
         let model = self.address.model.lock();
         !model.open && model.queue.is_empty()
     }
 
-    /// Lends it to a process. Only one at a time can have it.
+    /// Lends the mailbox to a process. Only one process can hold it at a time.
     pub(crate) fn lend(&self, context: &Context<SimRuntime>) -> Option<CheckedMailbox<T>> {
         let mailbox = self.durable.lend(context).ok()?;
         let again = self.durable.lend(context).is_err();

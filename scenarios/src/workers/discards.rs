@@ -1,4 +1,4 @@
-//! A checker for mailboxes that count what they discard.
+//! A checker for the counts of messages that mailboxes discard.
 
 use std::collections::BTreeMap;
 
@@ -7,18 +7,19 @@ use steadfast::process::ProcessId;
 use steadfast_sim::check::{Checker, Findings};
 use steadfast_sim::trace::{Record, RunEvent, TraceEvent};
 
-/// How a note begins that says how many messages a mailbox has discarded.
+/// Prefix of a note that gives a mailbox's discard count.
 const PREFIX: &str = "discarded: ";
 
-/// The note that the only mailbox of a process has discarded so many messages.
+/// Returns a note stating that the only mailbox of a process has discarded `discarded`
+/// messages.
 pub(crate) fn note(process: ProcessId, discarded: u64) -> String {
     format!("{PREFIX}{process} {discarded}")
 }
 
-/// A process announces each message that its mailbox discards.
+/// Checks that a process emits an event for each message that its mailbox discards.
 #[derive(Default)]
 pub(crate) struct Discards {
-    /// What each process has announced last, by its name in notes.
+    /// The last count that each process emitted, keyed by its name in notes.
     announced: BTreeMap<String, u64>,
 }
 

@@ -1,4 +1,4 @@
-//! Processes that do what a plan tells them to, and where to find them.
+//! Worker processes that execute a plan's commands, and the shared state that locates them.
 
 pub(crate) mod checked_mailbox;
 pub(crate) mod discards;
@@ -18,7 +18,7 @@ use steadfast::supervision::{
 };
 use steadfast_sim::{SimRuntime, TestError};
 
-/// What a worker can be told to do.
+/// A command for a worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Command {
     /// Panic.
@@ -27,16 +27,16 @@ pub(crate) enum Command {
     Fail,
     /// Return normally.
     Exit,
-    /// End with shutdown.
+    /// Exit with the shutdown reason.
     Shutdown,
-    /// Listen to nothing for a while.
+    /// Ignore messages and signals for a while.
     Block(Duration),
-    /// Ask its own supervisor to stop it.
+    /// Request its own termination from its supervisor.
     StopItself,
 }
 
 impl Command {
-    /// The command that an operation's action names.
+    /// Parses the action name of a plan operation.
     pub(crate) fn parse(action: &str, value: u64) -> Option<Self> {
         match action {
             "panic" => Some(Self::Panic),
@@ -62,12 +62,12 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Workers {
-    /// Makes the top supervisor of a node known.
+    /// Records the top supervisor of a node.
     pub(crate) fn set_supervisor(&self, node: NodeId, supervisor: SupervisorRef<SimRuntime>) {
         lock(&self.supervisors).insert(node, supervisor);
     }
 
-    /// The top supervisor of a node, as far as it is known.
+    /// Returns the top supervisor of a node, if one was recorded.
     pub(crate) fn supervisor(&self, node: NodeId) -> Option<SupervisorRef<SimRuntime>> {
         lock(&self.supervisors).get(&node).cloned()
     }
@@ -76,14 +76,14 @@ impl Workers {
         lock(&self.workers).insert((node, worker), address);
     }
 
-    /// Sends a command to a worker. Answers whether it was there to take it.
+    /// Sends a command to a worker. Returns whether its mailbox accepted the command.
     pub(crate) fn send(&self, node: NodeId, worker: &str, command: Command) -> bool {
         let address = lock(&self.workers).get(&(node, worker.into())).cloned();
         address.is_some_and(|address| address.try_send(command).is_ok())
     }
 }
 
-/// Starts the supervisor at the top of a node's tree, and makes it known.
+/// Starts and records the top supervisor of a node.
 pub(crate) async fn start_top(
     node: &Node<SimRuntime>,
     top: SupervisorSpec<SimRuntime>,
@@ -94,24 +94,24 @@ pub(crate) async fn start_top(
     Ok(())
 }
 
-/// How a worker behaves when it is asked to stop.
+/// The behaviour of a worker that receives an exit request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct StopBehavior {
-    /// How long it takes.
+    /// Time that the worker takes to exit.
     pub(crate) delay: Duration,
-    /// Whether it ends with an error instead of as asked.
+    /// Whether the worker exits with an error instead of the requested reason.
     pub(crate) fails: bool,
 }
 
 impl StopBehavior {
-    /// At once and as asked.
+    /// Exits immediately with the requested reason.
     pub(crate) const IMMEDIATE: Self = Self {
         delay: Duration::ZERO,
         fails: false,
     };
 }
 
-/// The body of a worker: it does what it is told until it is asked to stop.
+/// Runs a worker, which executes commands until it receives an exit request.
 pub(crate) async fn run_worker(
     context: Context<SimRuntime>,
     worker: Label,
@@ -120,7 +120,7 @@ pub(crate) async fn run_worker(
     obey(&context, worker, stop).await
 }
 
-/// Does what it is told until it is asked to stop.
+/// Executes commands until the process receives an exit request.
 pub(crate) async fn obey(
     context: &Context<SimRuntime>,
     worker: Label,
@@ -153,15 +153,15 @@ pub(crate) async fn obey(
     }
 }
 
-/// The supervisor of the group on the node of a process.
+/// Returns the `group` supervisor on the process's node.
 async fn group_of(context: &Context<SimRuntime>) -> Option<SupervisorRef<SimRuntime>> {
     let workers = context.runtime().board::<Workers>();
     let top = workers.supervisor(context.id().node)?;
     top.child_supervisor("group").await.ok()
 }
 
-/// Asks the supervisor of the group for something, while it may wait for the start or the end
-/// of this very child. It must answer first.
+/// Calls the group's supervisor while it may be waiting for this child to start or exit,
+/// and checks that it responds anyway.
 pub(crate) async fn ask_supervisor(context: &Context<SimRuntime>) {
     let Some(group) = group_of(context).await else {
         return;
@@ -176,8 +176,8 @@ pub(crate) async fn ask_supervisor(context: &Context<SimRuntime>) {
     }
 }
 
-/// Asks the supervisor of the group to stop this very child. It must not wait for the answer
-/// and the supervisor for its end.
+/// Requests this child's own termination from the group's supervisor. The call must fail
+/// instead of deadlocking with the supervisor, which would wait for the child to exit.
 async fn stop_itself(context: &Context<SimRuntime>, own: &Label) {
     let Some(group) = group_of(context).await else {
         return;

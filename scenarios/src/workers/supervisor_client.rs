@@ -1,4 +1,4 @@
-//! Calls to supervisors that are noted with their answers, for the checker of these.
+//! A supervisor client that records each call and its result for the supervisor checker.
 
 use std::fmt::Display;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,26 +15,26 @@ use steadfast_sim::check::{
 };
 use steadfast_sim::{SimRuntime, World};
 
-/// Numbers the calls of a run.
+/// The source of call IDs for a run.
 #[derive(Default)]
 pub(crate) struct Calls(AtomicU64);
 
 impl Calls {
-    /// The next number.
+    /// Returns the next call ID.
     pub(crate) fn next(&self) -> u64 {
         self.0.fetch_add(1, Ordering::Relaxed)
     }
 }
 
-/// Makes calls from outside of the nodes.
+/// A client that calls supervisors from outside the nodes.
 #[derive(Clone, Copy)]
 pub(crate) struct SupervisorClient<'a> {
     world: &'a World,
-    /// How long a call may take.
+    /// Timeout of each call.
     limit: Duration,
 }
 
-/// A restart limit, as it is noted.
+/// Converts a restart limit to the form used in notes.
 pub(crate) const fn limit_rules(limit: RestartLimit) -> LimitRules {
     LimitRules {
         intensity: limit.intensity,
@@ -87,7 +87,7 @@ impl<'a> SupervisorClient<'a> {
         to.clone().with_limit(self.limit)
     }
 
-    /// `start_child`, with a spec that is right or `wrong`.
+    /// Calls `start_child`. `wrong` is whether the spec is invalid.
     pub(crate) async fn start_child(
         self,
         to: &SupervisorRef<SimRuntime>,
@@ -177,7 +177,7 @@ impl<'a> SupervisorClient<'a> {
         found
     }
 
-    /// `reconfigure`, with settings that are right or `wrong`.
+    /// Calls `reconfigure`. `wrong` is whether the flags are invalid.
     pub(crate) async fn reconfigure(
         self,
         to: &SupervisorRef<SimRuntime>,
@@ -189,7 +189,7 @@ impl<'a> SupervisorClient<'a> {
         self.ask(to.id(), asked, call).await;
     }
 
-    /// `upgrade`, with specs of these children, right or `wrong`.
+    /// Calls `upgrade` with specs for `children`. `wrong` is whether the spec is invalid.
     pub(crate) async fn upgrade(
         self,
         to: &SupervisorRef<SimRuntime>,
@@ -208,9 +208,10 @@ impl<'a> SupervisorClient<'a> {
         if let Answer::Ended(reason) = self.ask(to.id(), Call::Stop, call).await {
             let ended = to.ended().await;
             let same = match &reason {
-                // Who is killed leaves no word.
+                // A killed supervisor records no exit reason.
                 ExitReason::Killed => ended == ExitReason::NoProcess,
-                // One that has given up also says why.
+                // A supervisor that exceeded its restart intensity adds a detail to the
+                // reason.
                 ExitReason::Shutdown(None) => matches!(ended, ExitReason::Shutdown(_)),
                 ExitReason::Shutdown(Some(_))
                 | ExitReason::Normal
@@ -241,7 +242,7 @@ fn reconfigure(flags: SupervisorFlags, children: Vec<steadfast::Label>, wrong: b
     }
 }
 
-/// Makes calls to a dynamic supervisor.
+/// A client that calls a dynamic supervisor.
 pub(crate) struct DynamicSupervisorClient<'a> {
     client: SupervisorClient<'a>,
     to: DynamicSupervisorRef<SimRuntime>,

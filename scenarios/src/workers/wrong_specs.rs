@@ -1,4 +1,4 @@
-//! Specs of supervisors that cannot work, each with what is wrong with it.
+//! Invalid supervisor specs, each with its expected error text.
 
 use std::time::Duration;
 
@@ -83,7 +83,8 @@ fn specs() -> [(Spec, &'static str); 17] {
     ]
 }
 
-/// Whether a node refuses each of them for its own reason, and nothing is left behind.
+/// Checks that a node rejects each invalid spec with the expected error and leaves no
+/// process running.
 pub(crate) async fn are_refused(node: &Node<SimRuntime>) -> Result<(), TestError> {
     let before = node.process_count();
     for (spec, why) in specs() {
@@ -111,7 +112,7 @@ pub(crate) async fn are_refused(node: &Node<SimRuntime>) -> Result<(), TestError
     most.validate()?;
     let runtime = node.runtime();
     for _ in 0..100 {
-        // On several threads the last one may be about to go.
+        // On a multi-threaded runtime, the last process may still be exiting.
         if runtime.shared_folder().is_none() || node.process_count() == before {
             break;
         }
