@@ -1,31 +1,31 @@
-//! The result of a change, at once or later.
+//! The result of a change, either immediate or deferred.
 
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-/// The result of a change: local backends give it at once and without a heap allocation,
-/// backends that ask other nodes later.
+/// The result of a change. Local backends return it immediately, without a heap allocation.
+/// Backends that contact other nodes return a future.
 ///
-/// Dropping one that is not there yet withdraws the request as far as the backend
-/// can; whether the change happened can then be looked up.
+/// Dropping a pending result cancels the request as far as the backend can. Use a lookup to
+/// determine whether the change took effect.
 #[must_use = "a change may not have happened before its answer is there"]
 pub enum Answer<T> {
-    /// The result.
+    /// An immediate result.
     Now(T),
-    /// A future with the result.
+    /// A future that resolves to the result.
     Later(Pin<Box<dyn Future<Output = T> + Send>>),
-    /// The result was taken.
+    /// The result has already been taken.
     Taken,
 }
 
 impl<T> Answer<T> {
-    /// The result, if it is there already.
+    /// Returns the result if it is immediately available.
     ///
     /// # Errors
     ///
-    /// The answer itself, if it still has to come.
+    /// Returns `self` if the result is pending or was already taken.
     pub fn now(self) -> Result<T, Self> {
         match self {
             Self::Now(answer) => Ok(answer),
@@ -50,7 +50,7 @@ impl<T: Unpin> Future for Answer<T> {
 
     /// # Panics
     ///
-    /// If it is polled again after it was ready, as futures may.
+    /// Panics if polled again after completion.
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
         match std::mem::replace(&mut *self, Self::Taken) {
             Self::Now(answer) => Poll::Ready(answer),

@@ -1,4 +1,4 @@
-//! The contract of a backend: who stores the registrations of one node's view.
+//! The [`Backend`] trait: storage for the registrations visible on one node.
 
 use std::fmt;
 use std::sync::Arc;
@@ -19,130 +19,130 @@ use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
 use crate::runtime::{Incarnation, NodeId};
 
-/// The registry and node that a backend serves, as the backend sees them.
+/// A backend's interface to its registry and node.
 pub trait Host: Send + Sync {
-    /// The name of the registry.
+    /// Returns the name of the registry.
     fn registry(&self) -> &Label;
 
-    /// The node.
+    /// Returns the ID of the node.
     fn node(&self) -> NodeId;
 
-    /// The incarnation of the node.
+    /// Returns the incarnation of the node.
     fn incarnation(&self) -> Incarnation;
 
-    /// Whether a process belongs to this node and incarnation.
+    /// Returns `true` if the process belongs to this node and incarnation.
     fn is_local(&self, process: ProcessId) -> bool {
         process.node == self.node() && process.incarnation == self.incarnation()
     }
 
-    /// Whether a process of this node may be registered: it lives and has not begun
-    /// to end. Once the answer is no it stays no, and
-    /// [`Backend::process_exited`] follows: a backend that asks while it holds the
-    /// lock under which it inserts never keeps an entry of a dead process.
+    /// Returns `true` if a local process may be registered: it is alive and not exiting.
+    /// Once this returns `false` it always does, and [`Backend::process_exited`] follows. A
+    /// backend that calls it under its insertion lock therefore never retains an entry of a
+    /// dead process.
     fn admits(&self, process: ProcessId) -> bool;
 
-    /// Whether a process of this node has not ended yet, for audits. A process that
-    /// begins to end is no longer admitted, but lives until
-    /// [`Backend::process_exited`] has returned.
+    /// Returns `true` if a local process has not yet exited. Used for audits. An exiting
+    /// process is not admitted, but counts as alive until [`Backend::process_exited`] has
+    /// returned.
     fn lives(&self, process: ProcessId) -> bool;
 
-    /// Notifies subscriptions and announces the events. Called for every change of what
-    /// this node sees, once, in order, while the lock is held that orders the changes of
-    /// the names concerned. All changes of one call are one batch. Never calls back into
-    /// the backend.
+    /// Notifies subscriptions and emits the events. Must be called exactly once, in order,
+    /// for every change visible on this node, under the lock that serializes changes to the
+    /// affected names. The changes of one call form one batch. Never calls back into the
+    /// backend.
     fn changed(&self, changes: &[Change]);
 
-    /// Announces an event that is no change of an entry. As [`changed`](Self::changed), it
-    /// never calls back.
+    /// Emits an event that is not a change to an entry. Like [`changed`](Self::changed), it
+    /// never calls back into the backend.
     fn announce(&self, event: RegistryEvent);
 
-    /// Asks a process of this node to exit. Takes the lock of the process table, so
-    /// that it must not be called with a lock held that
-    /// [`Backend::process_exited`] takes.
+    /// Sends an exit signal to a local process. Acquires the process table lock, so the
+    /// caller must not hold any lock that [`Backend::process_exited`] acquires.
     fn exit(&self, process: ProcessId, reason: &ExitReason);
 }
 
-/// A storage of registrations, as one node sees them. The facade delegates everything to it
-/// and keeps no table of its own.
+/// Storage for the registrations visible on one node. The facade delegates every operation
+/// to it and has no table of its own.
 ///
-/// All backends pass one conformance suite and answer with one set of errors. Reads
-/// are answered at once from what the node sees and never pass through a mailbox. Those of
-/// one name wait for nobody; those of many ([`select`](Self::select),
-/// [`count`](Self::count), [`frozen`](Self::frozen)) see one instant, and neither hold
-/// changes up while they look through it nor are held up by them.
-/// Changes are linearizable per name: of any number of racers for a free name exactly one
-/// is registered, and the others learn the holder.
+/// All backends pass the same conformance suite and return the same errors. Reads are
+/// served immediately from the node's local view and never pass through a mailbox.
+/// Single-name reads never block. Multi-name reads ([`select`](Self::select),
+/// [`count`](Self::count), [`frozen`](Self::frozen)) scan a point-in-time snapshot; the
+/// scan neither blocks changes nor is blocked by them. Changes are linearizable per name:
+/// if several processes race for a free name, exactly one is registered and the others
+/// receive the holder in their error.
 ///
-/// Keys, metadata and queries have been checked before they come here.
+/// Keys, metadata and queries are validated before they reach the backend.
 pub trait Backend: Send + Sync + fmt::Debug {
-    /// What kind it is, such as `memory`. Constant.
+    /// Returns the backend kind, such as `memory`. The value is constant.
     fn kind(&self) -> &'static str;
 
-    /// Whether it also sees entries of processes of other nodes. Constant.
+    /// Returns `true` if entries of remote processes are visible too. The value is
+    /// constant.
     fn sees_other_nodes(&self) -> bool {
         false
     }
 
-    /// Opens a scope. Opening one again with the same kind of keys changes nothing.
+    /// Opens a scope. Reopening a scope with the same key kind has no effect.
     ///
     /// # Errors
     ///
-    /// [`RegistryError::ScopeExists`] if it has the other kind of keys.
+    /// Returns [`RegistryError::ScopeExists`] if the scope exists with the other key kind.
     fn open_scope(&self, scope: &Label, keys: Keys) -> Answer<Result<(), RegistryError>>;
 
-    /// Closes a scope: its entries go, with
-    /// [`Cause::ScopeClosed`](super::Cause::ScopeClosed), then the scope itself.
-    /// Answers how many entries went. No other scope is touched.
+    /// Closes a scope: removes its entries with
+    /// [`Cause::ScopeClosed`](super::Cause::ScopeClosed), then the scope itself. Returns
+    /// the number of removed entries. Other scopes are unaffected.
     ///
     /// # Errors
     ///
-    /// [`RegistryError::UnknownScope`].
+    /// Returns [`RegistryError::UnknownScope`] if the scope is not open.
     fn close_scope(&self, scope: &Label) -> Answer<Result<usize, RegistryError>>;
 
-    /// All scopes, in the order of their names.
+    /// Returns all scopes, sorted by name.
     fn scopes(&self) -> Vec<(Label, Keys)>;
 
-    /// Registers a process under a name, or lets it join a group once more.
+    /// Registers a process under a name, or adds one membership to a group.
     ///
-    /// A process that registers a unique name again that it holds replaces metadata and
-    /// handle; that is an update if the metadata differ. The priority stays that of the
-    /// first registration: a claim that changed while nodes decide a conflict by it
-    /// could be lost on all of them.
+    /// Re-registering a unique name that the process already holds replaces its metadata
+    /// and handle, and counts as an update if the metadata differs. The priority of the
+    /// first registration is kept: if a claim changed while nodes were resolving a conflict
+    /// over it, it could lose on all of them.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`, `AlreadyRegistered`, `NoProcess`, `NotLocal`, `NotOwner` (in
-    /// owner-only mode), `LimitReached`, `Unavailable`.
+    /// Returns `UnknownScope`, `AlreadyRegistered`, `NoProcess`, `NotLocal`, `NotOwner` (in
+    /// owner-only mode), `LimitReached` or `Unavailable`.
     fn register(&self, wanted: Registration) -> Answer<Result<Registered, RegistryError>>;
 
-    /// As [`register`](Self::register) for each in order, in one step: either all
-    /// happen, or none and the error is that of the first that could not.
+    /// Applies [`register`](Self::register) to each request in order, atomically: either
+    /// all succeed or none takes effect.
     ///
     /// # Errors
     ///
-    /// As [`register`](Self::register), with the index of the row.
+    /// Returns the index and the [`register`](Self::register) error of the first request
+    /// that fails.
     fn register_all(
         &self,
         wanted: Vec<Registration>,
     ) -> Answer<Result<Vec<Registered>, (usize, RegistryError)>>;
 
-    /// Removes the registration of a name, or ends one membership in a group. Answers the
-    /// entry as it was.
+    /// Removes the registration of a name, or one membership in a group. Returns the
+    /// removed entry.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`, `NotRegistered`, `Changed` (another process holds the name than
-    /// the caller said), `NotJoined` (groups), `NotOwner`, `NotLocal` (the holder lives
-    /// on another node), `Unsupported` (a group without a process),
-    /// `Unavailable`.
+    /// Returns `UnknownScope`, `NotRegistered`, `Changed` (the holder is not the expected
+    /// process), `NotJoined` (groups), `NotOwner`, `NotLocal` (the holder is on another
+    /// node), `Unsupported` (no process specified for a group) or `Unavailable`.
     fn unregister(&self, removal: Removal) -> Answer<Result<Entry, RegistryError>>;
 
-    /// Removes every registration of `owner` in the scope that matches the query, in one
-    /// step per name. Answers what went, in the order of names.
+    /// Removes every registration of `owner` in the scope that matches the query,
+    /// atomically per name. Returns the removed entries, sorted by name.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`, `Unavailable`.
+    /// Returns `UnknownScope` or `Unavailable`.
     fn unregister_matching(
         &self,
         scope: &Label,
@@ -150,62 +150,63 @@ pub trait Backend: Send + Sync + fmt::Debug {
         owner: ProcessId,
     ) -> Answer<Result<Vec<Entry>, RegistryError>>;
 
-    /// Changes the metadata of a unique name. An update that changes nothing is no
-    /// change and is told to nobody.
+    /// Updates the metadata of a unique name. An update that leaves the metadata unchanged
+    /// produces no notification.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`, `NotRegistered`, `Changed` (the expected metadata or holder is
-    /// not there), `NotOwner`, `NotLocal`, `InvalidMetadata` (what a function made
-    /// breaks a bound), `UpdatePanicked`, `Unsupported` (a group), `Unavailable`.
+    /// Returns `UnknownScope`, `NotRegistered`, `Changed` (the metadata or holder is not
+    /// the expected one), `NotOwner`, `NotLocal`, `InvalidMetadata` (the update function's
+    /// result exceeds a limit), `UpdatePanicked`, `Unsupported` (for a group) or
+    /// `Unavailable`.
     fn update(&self, update: Update) -> Answer<Result<Updated, RegistryError>>;
 
-    /// Which process is registered under a unique name, as this node sees it. The fastest
-    /// read.
+    /// Returns the process registered under a unique name in this node's view. This is the
+    /// fastest read.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`, `Unsupported` (a group).
+    /// Returns `UnknownScope`, or `Unsupported` for a group.
     fn whereis(&self, scope: &str, name: &str) -> Result<Option<ProcessId>, RegistryError>;
 
-    /// The registration of a unique name, as this node sees it.
+    /// Returns the registration of a unique name in this node's view.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`, `Unsupported` (a group).
+    /// Returns `UnknownScope`, or `Unsupported` for a group.
     fn lookup(&self, scope: &str, name: &str) -> Result<Option<Entry>, RegistryError>;
 
-    /// All registrations of a name, in the order of process and revision: at most one
-    /// for a unique name, one per join for a group.
+    /// Returns all registrations of a name, sorted by process and revision: at most one for
+    /// a unique name, one per join for a group.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`.
+    /// Returns `UnknownScope` if the scope is not open.
     fn members(&self, scope: &str, name: &str) -> Result<Vec<Entry>, RegistryError>;
 
-    /// The registrations that match a query, in the order of name, process and revision,
-    /// cut to its limit. One consistent view.
+    /// Returns the registrations that match a query, from one consistent snapshot. They are
+    /// sorted by name, process and revision, and truncated to the query's limit.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`.
+    /// Returns `UnknownScope` if the scope is not open.
     fn select(&self, scope: &str, query: &Query) -> Result<Vec<Entry>, RegistryError>;
 
-    /// How many entries [`select`](Self::select) would answer.
+    /// Returns the number of entries that [`select`](Self::select) would return.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`.
+    /// Returns `UnknownScope` if the scope is not open.
     fn count(&self, scope: &str, query: &Query) -> Result<usize, RegistryError>;
 
-    /// Calls `act` once while no registration that could match the query can change, and
-    /// answers what [`select`](Self::select) would have answered then: a subscription that
-    /// begins inside `act` misses no change and gets none twice. `act` must not use the
-    /// backend.
+    /// Calls `act` once while changes to registrations that could match the query are
+    /// blocked, and returns the result of [`select`](Self::select) at that point. A
+    /// subscription started inside `act` therefore receives every later change exactly
+    /// once. `act` must not use the backend.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`; `act` was not called.
+    /// Returns `UnknownScope`, without calling `act`, if the scope is not open.
     fn frozen(
         &self,
         scope: &str,
@@ -213,33 +214,33 @@ pub trait Backend: Send + Sync + fmt::Debug {
         act: &mut dyn FnMut(),
     ) -> Result<Vec<Entry>, RegistryError>;
 
-    /// The names that a process is registered under, each once, in order.
+    /// Returns the names that a process is registered under, sorted and deduplicated.
     fn held_by(&self, process: ProcessId) -> Vec<Key>;
 
-    /// Sets a value that belongs to the whole registry; answers the one before.
+    /// Sets a registry-wide value and returns the previous one.
     ///
     /// # Errors
     ///
-    /// `LimitReached`, `Unavailable`.
+    /// Returns `LimitReached` or `Unavailable`.
     fn put_meta(&self, field: Label, value: Value) -> Answer<Result<Option<Value>, RegistryError>>;
 
-    /// A value that belongs to the whole registry; `None` if absent, which null is not.
+    /// Returns a registry-wide value, or `None` if it is absent. Null is a value, not
+    /// absence.
     fn meta(&self, field: &str) -> Option<Value>;
 
-    /// Deletes a value that belongs to the whole registry; answers it.
+    /// Deletes a registry-wide value and returns it.
     ///
     /// # Errors
     ///
-    /// `Unavailable`.
+    /// Returns `Unavailable` if the backend cannot accept changes.
     fn delete_meta(&self, field: &str) -> Answer<Result<Option<Value>, RegistryError>>;
 
-    /// Unregisters all processes of this node, with
-    /// [`Cause::NodeGone`](super::Cause::NodeGone), and rejects new registrations. Answers
-    /// how many went.
+    /// Unregisters all local processes with [`Cause::NodeGone`](super::Cause::NodeGone) and
+    /// rejects new registrations. Returns the number of removed registrations.
     ///
     /// # Errors
     ///
-    /// `Unsupported` if it sees only this node, `Unavailable`.
+    /// Returns `Unsupported` if the backend is node-local, or `Unavailable`.
     fn hand_over(&self) -> Answer<Result<usize, RegistryError>> {
         Answer::Now(Err(RegistryError::Unsupported {
             operation: "hand_over".into(),
@@ -247,56 +248,58 @@ pub trait Backend: Send + Sync + fmt::Debug {
         }))
     }
 
-    /// A process of this node has ended. Every entry of it is gone when this returns,
-    /// told as one batch per partition. Called once per process, before any link,
-    /// monitor or supervisor of it is told.
+    /// Removes all entries of an exited local process before returning, and reports them as
+    /// one batch per partition. Called once per process, before its links, monitors and
+    /// supervisor are notified.
     fn process_exited(&self, process: ProcessId);
 
-    /// How it is doing, measured now.
+    /// Measures and returns the current health.
     fn health(&self) -> BackendHealth;
 
-    /// What it holds, counted now.
+    /// Returns the current size statistics.
     fn stats(&self) -> BackendStats;
 
-    /// Looks for inconsistencies between data that are stored twice, such as indexes. Empty
-    /// unless there is a bug.
+    /// Returns inconsistencies between redundant data, such as tables and their indexes.
+    /// The result is empty unless there is a bug.
     fn audit(&self) -> Vec<Label>;
 
-    /// Everything that another backend of this node needs to replace this one. Called while
-    /// no change is let in and none is under way, except those whose [`Answer`] was dropped
-    /// before it came.
+    /// Exports the state that another backend on this node needs to replace this one.
+    /// Called while changes are blocked and none is in flight, except those whose
+    /// [`Answer`] was dropped before completion.
     ///
     /// # Errors
     ///
-    /// `Unavailable`, if it cannot say for certain what it holds.
+    /// Returns `Unavailable` if the backend cannot determine its contents with certainty.
     fn export(&self) -> Result<BackendSnapshot, RegistryError>;
 
-    /// How it prepares to replace another backend, if it must. Constant.
+    /// Returns the backend's [`PrepareTakeover`] implementation if it must prepare before
+    /// replacing another backend. The value is constant.
     fn claimant(&self) -> Option<&dyn PrepareTakeover> {
         None
     }
 
-    /// Loads what another backend has exported. Called on an empty backend while no change
-    /// is let in; on a [`PrepareTakeover`] once that has claimed it. Silent: what was seen
-    /// before is seen after. Revisions may change.
+    /// Loads the state exported by another backend. Called on an empty backend while
+    /// changes are blocked; for a [`PrepareTakeover`], after it has claimed the names.
+    /// Produces no notifications, because the same entries are visible before and after.
+    /// Revisions may change.
     ///
     /// # Errors
     ///
-    /// `Unavailable`, `LimitReached`; the backend is then not used.
+    /// Returns `Unavailable` or `LimitReached`. The backend is then not used.
     fn import(&self, transfer: BackendSnapshot) -> Result<(), RegistryError>;
 
-    /// Stops for good: tells the host nothing more once this has returned, and releases
-    /// what it has outside its own memory. Reads still answer what was seen last, because
-    /// some may be under way. Called once another backend has imported everything, just
-    /// before it takes over; and on a [`PrepareTakeover`] that does not take over after
-    /// all.
+    /// Stops the backend permanently and releases its external resources. The host receives
+    /// no notifications after this returns. Reads still return the last state, because some
+    /// may be in flight. Called after another backend has imported the state, just before
+    /// it takes over, and on a [`PrepareTakeover`] whose takeover is aborted.
     fn retire(&self);
 
-    /// Frees the memory of its registrations, as far as it can. Called after
-    /// [`retire`](Self::retire), once another backend is active: whoever still reads
-    /// here sees that, and asks the other. The handle of the backend itself may live on.
+    /// Frees as much of the registrations' memory as possible. Called after
+    /// [`retire`](Self::retire), once another backend is active; a concurrent reader
+    /// detects the switch and retries on the new backend. The backend's handle may outlive
+    /// this call.
     fn forget(&self) {}
 }
 
-/// A shared host.
+/// A reference-counted [`Host`].
 pub type SharedHost = Arc<dyn Host>;

@@ -1,4 +1,4 @@
-//! Which backend a registry has, as data.
+//! Backend selection in a registry configuration.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,38 +8,41 @@ use super::local::Local;
 use super::replicated::{ReplicatedConfig, ReplicatedConfigError};
 use crate::membership::MembershipConfig;
 
-/// The backend of a registry: where registrations are stored, and who sees them.
+/// The backend of a registry, which determines where registrations are stored and which
+/// nodes see them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
 #[non_exhaustive]
 pub enum BackendConfig {
-    /// In memory, for this node alone: one table with one lock for writers.
+    /// Node-local and in memory: one table with one writer lock.
     Memory {},
-    /// As `memory`, in several partitions with a lock each, for many concurrent writers.
+    /// Like `memory`, but partitioned with one lock per partition, for many concurrent
+    /// writers.
     Partitioned {
-        /// How many parts: 1 to [`Local::PARTITIONS_MAX`]. 8 unless set.
+        /// Number of partitions, from 1 to [`Local::PARTITIONS_MAX`]. Defaults to 8.
         #[serde(default = "partitions")]
         partitions: usize,
     },
-    /// Replicated between the nodes of a cluster, and available on every side of a network
-    /// partition. Takes part in the cluster on its own; several registries of a node that
-    /// share one [`Membership`](crate::membership::Membership) are made with
-    /// [`Replicated::spec`](super::replicated::Replicated::spec).
+    /// Replicated across the nodes of a cluster, and available on every side of a network
+    /// partition. Runs its own membership protocol. To share one
+    /// [`Membership`](crate::membership::Membership) among several registries of a node,
+    /// use [`Replicated::spec`](super::replicated::Replicated::spec).
     Replicated {
-        /// Who is in the cluster. Its port is that of this registry's membership alone.
+        /// The membership configuration. Its port is exclusive to this registry's
+        /// membership.
         membership: Box<MembershipConfig>,
-        /// How the registry is replicated. As [`ReplicatedConfig::default`] unless set.
+        /// The replication settings. Defaults to [`ReplicatedConfig::default`].
         #[serde(default)]
         replication: Box<ReplicatedConfig>,
     },
-    /// Registers a name only once a consistent store has confirmed it, and refuses changes
-    /// while the store does not answer.
+    /// Registers a name only after a consistent store has confirmed it, and rejects changes
+    /// while the store is unavailable.
     Consistent {
-        /// Which store. One that several nodes share is given to
+        /// The store to use. For a store shared by several nodes, use
         /// [`Consistent::spec`](super::consistent::Consistent::spec).
         #[serde(default)]
         store: StoreConfig,
-        /// How the registry uses it. As [`ConsistentConfig::default`] unless set.
+        /// The session settings. Defaults to [`ConsistentConfig::default`].
         #[serde(default)]
         session: Box<ConsistentConfig>,
     },
@@ -50,7 +53,7 @@ pub enum BackendConfig {
 #[serde(tag = "engine", rename_all = "snake_case", deny_unknown_fields)]
 #[non_exhaustive]
 pub enum StoreConfig {
-    /// One of its own in the memory of the node, for a cluster of one.
+    /// A private in-memory store, for a single-node cluster.
     #[default]
     Local,
 }
@@ -60,19 +63,19 @@ const fn partitions() -> usize {
 }
 
 impl BackendConfig {
-    /// The backend `memory`.
+    /// Selects the `memory` backend.
     #[must_use]
     pub const fn memory() -> Self {
         Self::Memory {}
     }
 
-    /// The backend `partitioned`, with so many partitions.
+    /// Selects the `partitioned` backend with the given number of partitions.
     #[must_use]
     pub const fn partitioned(partitions: usize) -> Self {
         Self::Partitioned { partitions }
     }
 
-    /// The backend `replicated`, in the cluster of this membership.
+    /// Selects the `replicated` backend with the given membership and replication settings.
     #[must_use]
     pub fn replicated(membership: MembershipConfig, replication: ReplicatedConfig) -> Self {
         Self::Replicated {
@@ -81,7 +84,7 @@ impl BackendConfig {
         }
     }
 
-    /// The backend `consistent`, on a local store of its own.
+    /// Selects the `consistent` backend on a private local store.
     #[must_use]
     pub fn consistent(session: ConsistentConfig) -> Self {
         Self::Consistent {
@@ -90,7 +93,7 @@ impl BackendConfig {
         }
     }
 
-    /// The kind, as [`Backend::kind`](super::Backend::kind) says it.
+    /// Returns the backend kind, as reported by [`Backend::kind`](super::Backend::kind).
     #[must_use]
     pub const fn kind(&self) -> &'static str {
         match self {
@@ -101,7 +104,7 @@ impl BackendConfig {
         }
     }
 
-    /// Whether it makes sense; `at` is the field that it is.
+    /// Validates the configuration. `at` is its field path, used in errors.
     pub(super) fn validate(&self, at: &str) -> Result<(), ConfigError> {
         match self {
             Self::Memory {} => Ok(()),

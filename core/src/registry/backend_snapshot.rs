@@ -1,4 +1,4 @@
-//! What moves from one backend to another when a registry switches.
+//! The state transferred between backends during a switch.
 
 use std::collections::BTreeMap;
 
@@ -8,29 +8,29 @@ use super::metadata::Value;
 use super::stamp::Stamp;
 use crate::label::Label;
 
-/// A registration, with what only its backend knew.
+/// A registration together with its backend-internal state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TransferEntry {
-    /// As readers saw it.
+    /// The entry as visible to readers.
     pub entry: Entry,
-    /// When it was claimed, if the backend shares names by rule: another of that kind must
-    /// not make a younger claim of it, which would lose to others.
+    /// The time of the claim, if the backend resolves conflicts by rule. A successor of the
+    /// same kind must preserve it, because a newer claim would lose conflicts.
     pub claimed: Option<Stamp>,
 }
 
-/// Everything that a backend holds, for the backend that replaces it.
+/// The complete state of a backend, exported for its replacement.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BackendSnapshot {
-    /// Scopes, in the order of their names.
+    /// Scopes, sorted by name.
     pub scopes: Vec<(Label, Keys)>,
-    /// Registrations of this node's processes, oldest revision first.
+    /// Registrations of local processes, in ascending order of revision.
     pub entries: Vec<TransferEntry>,
-    /// The highest revision so far, also of registrations that are gone. Revisions go
-    /// on growing from there, so that none is given twice.
+    /// The highest revision assigned so far, including removed registrations. The new
+    /// backend continues from it, so that no revision is reused.
     pub revision: u64,
-    /// How many registrations of other nodes' processes are seen. A backend that knows
-    /// only its own node cannot take them over.
+    /// Number of visible registrations of remote processes. A node-local backend cannot
+    /// import them.
     pub remote_entries: usize,
-    /// Values of the whole registry.
+    /// Registry-wide values.
     pub meta: BTreeMap<Label, Value>,
 }

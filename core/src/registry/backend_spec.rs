@@ -1,4 +1,4 @@
-//! How a backend is made, and which processes it needs.
+//! Specification of how to construct a backend and its driver process.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -9,24 +9,24 @@ use crate::process::Node;
 use crate::runtime::{AnyRuntime, Runtime};
 use crate::supervision::ChildSpec;
 
-/// A backend that was made, with the child that drives it.
+/// A constructed backend and its driver, if any.
 pub(super) struct Fitted {
     pub(super) backend: Arc<dyn Backend>,
     pub(super) driver: Option<ChildSpec>,
 }
 
-/// Makes a backend, given its host.
+/// Constructs a backend for a host.
 type Make = Box<dyn FnOnce(&Node, SharedHost) -> Fitted + Send>;
 
-/// How to make a backend, and the child process that it needs if any, such as one that
-/// talks to other nodes.
+/// A constructor for a backend and its optional driver: a child process that, for example,
+/// communicates with other nodes.
 ///
-/// The child is run by the supervisor of the registry and does not hold the registrations:
-/// if it crashes, it is restarted and nothing is lost.
+/// The driver runs under the registry's supervisor and does not own the registrations. If
+/// it crashes, it is restarted without data loss.
 pub struct BackendSpec<R: Runtime = AnyRuntime>(Make, PhantomData<fn() -> R>);
 
 impl<R: Runtime> BackendSpec<R> {
-    /// A backend that needs no process.
+    /// Creates a spec for a backend without a driver.
     pub fn new<B: Backend + 'static>(
         make: impl FnOnce(&Node<R>, SharedHost) -> B + Send + 'static,
     ) -> Self {
@@ -37,8 +37,8 @@ impl<R: Runtime> BackendSpec<R> {
         Self(Box::new(make), PhantomData)
     }
 
-    /// A backend and the child that drives it, a permanent one. The child is started
-    /// once the backend is active, and stopped once it is not.
+    /// Creates a spec for a backend with a driver, which is a permanent child. The driver
+    /// is started when the backend becomes active and stopped when it is replaced.
     pub fn driven<B: Backend + 'static>(
         make: impl FnOnce(&Node<R>, SharedHost) -> (Arc<B>, ChildSpec<R>) + Send + 'static,
     ) -> Self {
@@ -52,7 +52,7 @@ impl<R: Runtime> BackendSpec<R> {
         Self(Box::new(make), PhantomData)
     }
 
-    /// The same for another type of runtime: see [`Node::cast`].
+    /// Converts the spec to another runtime type. See [`Node::cast`].
     pub(super) fn cast<S: Runtime>(self) -> BackendSpec<S> {
         BackendSpec(self.0, PhantomData)
     }

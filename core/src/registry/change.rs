@@ -1,4 +1,4 @@
-//! Changes of a registry, as subscriptions get them.
+//! Registry changes, as delivered to subscriptions.
 
 use super::entry::Entry;
 use super::metadata::Metadata;
@@ -6,30 +6,30 @@ use crate::event::RegistryEvent;
 use crate::label::Label;
 pub use crate::types::{Cause, Rule};
 
-/// A change of the registrations that a node sees.
+/// A change to the registrations visible on a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
-    /// A process was registered under a name, or has joined a group once more.
+    /// A process was registered under a name, or joined a group.
     Registered(Entry),
     /// A holder's metadata was replaced.
     Updated {
-        /// The registration as it is now.
+        /// The updated registration.
         entry: Entry,
-        /// The metadata before: a subscription with a filter can see from it that the entry
-        /// no longer matches.
+        /// The previous metadata. A filtered subscription can use it to detect that the
+        /// entry stopped matching.
         before: Metadata,
     },
     /// A registration was removed.
     Unregistered {
-        /// The registration as it was last.
+        /// The last state of the registration.
         entry: Entry,
-        /// Why.
+        /// The cause of the removal.
         cause: Cause,
     },
 }
 
 impl Change {
-    /// The event that a host announces for it.
+    /// Returns the event that a host emits for this change.
     #[must_use]
     pub fn fact(&self, registry: &Label) -> RegistryEvent {
         let registry = registry.clone();
@@ -61,7 +61,7 @@ impl Change {
         }
     }
 
-    /// As [`entry`](Self::entry), without the rest.
+    /// Consumes the change and returns its [`entry`](Self::entry).
     pub(crate) fn into_entry(self) -> Entry {
         match self {
             Self::Registered(entry)
@@ -70,7 +70,8 @@ impl Change {
         }
     }
 
-    /// The registration that it is about: as it is now, or as it was last.
+    /// Returns the affected registration: its new state, or its last state if it was
+    /// removed.
     #[must_use]
     pub const fn entry(&self) -> &Entry {
         match self {

@@ -1,4 +1,4 @@
-//! How a registry works, as data: from a file, or built step by step.
+//! Registry configuration, deserialized from a file or built in code.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -31,7 +31,7 @@ use crate::runtime::{Port, Runtime};
 /// fail_over = { to = { kind = "memory" } }
 /// ```
 ///
-/// One that the nodes of a cluster share:
+/// A registry replicated across a cluster:
 ///
 /// ```toml
 /// scopes = { agents = "unique" }
@@ -45,23 +45,22 @@ use crate::runtime::{Port, Runtime};
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct RegistryConfig {
-    /// Which backend stores the registrations. `memory` unless set.
+    /// The backend that stores the registrations. Defaults to `memory`.
     pub backend: BackendConfig,
-    /// Whether only the holder may remove or change its registration. `false` unless set.
+    /// Whether only the holder may remove or update its registration. Defaults to `false`.
     pub owner_only: bool,
-    /// The fields of metadata of which an index is kept, in every scope. None unless
-    /// set.
+    /// The metadata fields to index, in every scope. Empty by default.
     pub indexes: Vec<Label>,
-    /// The scopes that are opened at the start. None unless set.
+    /// The scopes to open at startup. Empty by default.
     pub scopes: BTreeMap<Label, Keys>,
-    /// The most registrations; of a replicated backend, those of this node. 100 million
-    /// unless set.
+    /// Maximum number of registrations; per node for a replicated backend. Defaults to 100
+    /// million.
     pub entries_max: usize,
-    /// How many changes are queued for one subscription. 1024 unless set.
+    /// Maximum number of changes queued per subscription. Defaults to 1024.
     pub watch_capacity: usize,
-    /// How long a change may wait for its answer, in milliseconds. 5000 unless set.
+    /// Timeout for a change, in milliseconds. Defaults to 5000.
     pub deadline_ms: u64,
-    /// How the health of the backend is monitored. Not at all unless set.
+    /// Health monitoring of the backend. Disabled by default.
     pub monitor: Option<MonitorConfig>,
 }
 
@@ -80,134 +79,133 @@ impl Default for RegistryConfig {
     }
 }
 
-/// A configuration contradicts itself. Nothing was started; a retry with the same one
-/// cannot help.
+/// An invalid registry configuration. Nothing was started. Not retryable.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// A number is zero that must not be.
+    /// A value that must be positive is zero.
     #[error("{field} is zero")]
     Zero {
-        /// Which.
+        /// The offending field.
         field: Label,
     },
-    /// A number is larger than it may be.
+    /// A value exceeds its maximum.
     #[error("{field} is {value}, and {most} is the most")]
     TooLarge {
-        /// Which.
+        /// The offending field.
         field: Label,
-        /// What it is.
+        /// The configured value.
         value: usize,
-        /// The most.
+        /// The maximum allowed value.
         most: usize,
     },
-    /// The membership of a replicated backend makes no sense.
+    /// The membership configuration of a replicated backend is invalid.
     #[error("{field} is wrong")]
     Membership {
-        /// Where it is.
+        /// The path of the membership configuration.
         field: Label,
-        /// What is wrong with it.
+        /// The validation error.
         #[source]
         source: membership::MembershipConfigError,
     },
-    /// Two protocols would listen on one port.
+    /// Two protocols are configured with the same port.
     #[error("{one} and {other} are both {port}")]
     SamePort {
-        /// The field of the one.
+        /// The first field.
         one: Label,
-        /// The field of the other.
+        /// The second field.
         other: Label,
         /// The port.
         port: Port,
     },
-    /// An index has no name.
+    /// An index has an empty field name.
     #[error("an index names no field")]
     EmptyIndex,
-    /// Two indexes are of the same field.
+    /// A field is indexed more than once.
     #[error("field {field:?} is indexed twice")]
     DuplicateIndex {
         /// The field.
         field: Label,
     },
-    /// The name of a scope breaks a rule of [`Key`](super::Key).
+    /// A scope name violates a constraint of [`Key`](super::Key).
     #[error("scope {scope:?} cannot be opened")]
     Scope {
         /// The scope.
         scope: Label,
-        /// Which rule.
+        /// The violated constraint.
         #[source]
         source: RegistryError,
     },
 }
 
 impl RegistryConfig {
-    /// As stated at each field.
+    /// Returns the default configuration.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// With this backend.
+    /// Sets the backend.
     #[must_use]
     pub fn backend(mut self, backend: BackendConfig) -> Self {
         self.backend = backend;
         self
     }
 
-    /// Only the holder may change what it holds.
+    /// Enables owner-only mode, in which only the holder may modify a registration.
     #[must_use]
     pub const fn owner_only(mut self) -> Self {
         self.owner_only = true;
         self
     }
 
-    /// With an index of one more field.
+    /// Adds an index on a metadata field.
     #[must_use]
     pub fn index(mut self, field: impl Into<Label>) -> Self {
         self.indexes.push(field.into());
         self
     }
 
-    /// With one more scope.
+    /// Adds a scope to open at startup.
     #[must_use]
     pub fn scope(mut self, scope: impl Into<Label>, keys: Keys) -> Self {
         self.scopes.insert(scope.into(), keys);
         self
     }
 
-    /// With this limit of registrations.
+    /// Sets the maximum number of registrations.
     #[must_use]
     pub const fn entries_max(mut self, most: usize) -> Self {
         self.entries_max = most;
         self
     }
 
-    /// With so much room in the queue of each subscription, in changes.
+    /// Sets the queue capacity of each subscription, in changes.
     #[must_use]
     pub const fn watch_capacity(mut self, changes: usize) -> Self {
         self.watch_capacity = changes;
         self
     }
 
-    /// With this limit for the answer to a change, in milliseconds.
+    /// Sets the timeout for a change, in milliseconds.
     #[must_use]
     pub const fn deadline_ms(mut self, deadline_ms: u64) -> Self {
         self.deadline_ms = deadline_ms;
         self
     }
 
-    /// With a monitor.
+    /// Enables health monitoring of the backend.
     #[must_use]
     pub fn monitor(mut self, monitor: MonitorConfig) -> Self {
         self.monitor = Some(monitor);
         self
     }
 
-    /// Checks the configuration.
+    /// Validates the configuration.
     ///
     /// # Errors
     ///
-    /// The first thing that is wrong.
+    /// Returns the first validation error found.
     pub fn validate(&self) -> Result<(), ConfigError> {
         self.backend.validate("backend")?;
         for (position, field) in self.indexes.iter().enumerate() {
@@ -239,18 +237,18 @@ impl RegistryConfig {
             .map_or(Ok(()), MonitorConfig::validate)
     }
 
-    /// The backend that it describes, for
+    /// Returns a spec of the configured backend, for
     /// [`Registry::switch_to`](super::Registry::switch_to).
     ///
     /// # Errors
     ///
-    /// The first thing that is wrong.
+    /// Returns the first validation error found.
     pub fn backend_spec<R: Runtime>(&self) -> Result<BackendSpec<R>, ConfigError> {
         self.validate()?;
         Ok(self.backend_spec_for(&self.backend).cast())
     }
 
-    /// How another backend with the same options is made.
+    /// Returns a spec of `backend` with this configuration's common options.
     pub(super) fn backend_spec_for(&self, backend: &BackendConfig) -> BackendSpec {
         let mut options = LocalOptions::new().entries_max(self.entries_max);
         options.owner_only = self.owner_only;
@@ -282,7 +280,7 @@ impl RegistryConfig {
         }
     }
 
-    /// The settings of a consistent backend, with the options that every backend has.
+    /// Returns `session` merged with the options common to all backends.
     pub(crate) fn consistent(&self, session: &ConsistentConfig) -> ConsistentConfig {
         let mut session = session.clone();
         session.owner_only = self.owner_only;

@@ -1,4 +1,4 @@
-//! One registration, as readers see it.
+//! A registration as returned to readers.
 
 use std::any::Any;
 use std::fmt;
@@ -20,7 +20,7 @@ impl Handle {
         Self(Arc::new(value))
     }
 
-    /// The value, if it is of this type.
+    /// Returns the value if it is of type `T`.
     #[must_use]
     pub fn get<T: Any + Send + Sync>(&self) -> Option<&T> {
         self.0.downcast_ref()
@@ -35,8 +35,8 @@ impl fmt::Debug for Handle {
 
 /// A registration: a name, the process that holds it, and its metadata.
 ///
-/// A copy of what held when it was read: the holder may have gone since. Cheap to clone,
-/// since all copies share one piece of memory; its fields are those of [`EntryParts`].
+/// An entry is a snapshot: the holder may have exited since it was read. Cheap to clone,
+/// because clones share one allocation. Its fields are those of [`EntryParts`].
 #[derive(Clone, PartialEq, Eq)]
 pub struct Entry(Arc<EntryParts>);
 
@@ -47,21 +47,21 @@ pub struct EntryParts {
     pub key: Key,
     /// The holder.
     pub process: ProcessId,
-    /// Its metadata.
+    /// The metadata of the registration.
     pub metadata: Metadata,
-    /// The number of the last change of it, as the node that is asked counts changes. Tells
-    /// two registrations of the same process under the same name apart. Later changes have
-    /// higher numbers, except that all registrations of a node that comes in are seen at
-    /// once, with the numbers that they got one by one.
+    /// The node-local sequence number of the last change to the entry. It distinguishes
+    /// registrations of the same process under the same name. Later changes have higher
+    /// revisions, except that the registrations of a joining node are numbered one by one
+    /// but become visible together.
     pub revision: u64,
-    /// Its priority when nodes disagree about who holds a unique name.
+    /// The priority used to resolve conflicts between nodes over a unique name.
     pub priority: i32,
-    /// What the holder gave to local callers.
+    /// The value that the holder registered for local callers.
     pub handle: Option<Handle>,
 }
 
 impl PartialEq for EntryParts {
-    /// Handles are not compared: they have no equality.
+    /// Ignores handles, which do not implement equality.
     fn eq(&self, other: &Self) -> bool {
         self.key == other.key
             && self.process == other.process
@@ -94,18 +94,18 @@ impl fmt::Debug for Entry {
 }
 
 impl Entry {
-    /// The same without keeping anything of it.
+    /// Returns a weak reference to the entry.
     pub(crate) fn downgrade(&self) -> WeakEntry {
         WeakEntry(Arc::downgrade(&self.0))
     }
 }
 
-/// A registration that is kept by others.
+/// A weak reference to an entry.
 #[derive(Clone)]
 pub(crate) struct WeakEntry(Weak<EntryParts>);
 
 impl WeakEntry {
-    /// The registration, if anybody still keeps it.
+    /// Returns the entry if it has not been dropped.
     #[inline(always)]
     pub(crate) fn upgrade(&self) -> Option<Entry> {
         self.0.upgrade().map(Entry)

@@ -1,4 +1,4 @@
-//! What may go wrong with a registry: one closed set for the facade and all backends.
+//! The closed set of errors shared by the facade and all backends.
 
 use std::time::Duration;
 
@@ -7,27 +7,27 @@ use super::metadata::Metadata;
 use crate::label::Label;
 use crate::process::{ProcessId, ends_a_process};
 
-/// An operation of a registry has failed.
+/// An error from a registry operation.
 ///
-/// All backends answer with these and nothing else, and the conformance suite holds
-/// them to it. Unless a variant says otherwise, nothing has changed.
+/// All backends return only these errors, which the conformance suite verifies. Unless a
+/// variant states otherwise, the operation had no effect.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RegistryError {
-    /// Another process holds the name. A retry helps once it has let go.
+    /// Another process holds the name. Retryable once the name is released.
     #[error("{key} is held by {holder}")]
     AlreadyRegistered {
         /// The name.
         key: Key,
-        /// Who holds it.
+        /// The current holder.
         holder: ProcessId,
     },
-    /// Nobody holds the name. A retry helps once somebody does.
+    /// The name is not registered. Retryable once it is.
     #[error("nobody holds {key}")]
     NotRegistered {
         /// The name.
         key: Key,
     },
-    /// The process is not a member of the group. A retry helps once it has joined.
+    /// The process is not a member of the group. Retryable once it has joined.
     #[error("{process} is not a member of {key}")]
     NotJoined {
         /// The group.
@@ -35,124 +35,123 @@ pub enum RegistryError {
         /// The process.
         process: ProcessId,
     },
-    /// The process has ended, or is about to. A retry cannot help.
+    /// The process has exited or is exiting. Not retryable.
     #[error("{process} has ended, or is about to")]
     NoProcess {
         /// The process.
         process: ProcessId,
     },
-    /// The process lives on another node, and only its own node may register it or
-    /// has what local callers get. A retry cannot help here; ask that node.
+    /// The process is on another node. Only that node can register it or access its handle,
+    /// so retry there.
     #[error("{process} does not live on this node")]
     NotLocal {
         /// The process.
         process: ProcessId,
     },
-    /// In owner-only mode somebody else than the holder asked. A retry cannot help.
+    /// In owner-only mode, the caller is not the holder. Not retryable.
     #[error("{key} belongs to {holder}, not to {asked_by}")]
     NotOwner {
         /// The name.
         key: Key,
-        /// Who holds it.
+        /// The current holder.
         holder: ProcessId,
-        /// Who asked; displayed as `nobody` where the caller did not say.
+        /// The caller, displayed as `nobody` if unspecified.
         asked_by: Caller,
     },
-    /// The metadata, or the holder, is not what the caller expected. A retry helps
-    /// after a fresh read.
+    /// The metadata or the holder differs from what the caller expected. Read the entry
+    /// again before retrying.
     #[error("{key} has changed: its metadata is {actual}")]
     Changed {
         /// The name.
         key: Key,
-        /// What holds now.
+        /// The current metadata.
         actual: Metadata,
     },
-    /// There is no such scope. A retry helps once it is opened.
+    /// The scope does not exist. Retryable once it is opened.
     #[error("there is no scope {scope:?}")]
     UnknownScope {
         /// The scope.
         scope: Label,
     },
-    /// The scope exists already, with keys of the other kind. A retry cannot help.
+    /// The scope already exists with the other key kind. Not retryable.
     #[error("scope {scope:?} exists with {keys} keys")]
     ScopeExists {
         /// The scope.
         scope: Label,
-        /// What its keys are.
+        /// The key kind of the existing scope.
         keys: Keys,
     },
-    /// The scope or the name breaks a rule of [`Key`]. A retry cannot help.
+    /// The scope or the name violates a constraint of [`Key`]. Not retryable.
     #[error("{text:?} is no valid key: {why}")]
     InvalidKey {
-        /// The part, shortened.
+        /// The invalid scope or name, truncated.
         text: Label,
-        /// Which rule.
+        /// The violated constraint.
         why: Label,
     },
-    /// The metadata breaks a bound of [`Metadata`]. A retry cannot help.
+    /// The metadata exceeds a limit of [`Metadata`]. Not retryable.
     #[error("invalid metadata: {why}")]
     InvalidMetadata {
-        /// Which bound.
+        /// The violated limit.
         why: Label,
     },
-    /// The query makes no sense. A retry cannot help.
+    /// The query is invalid. Not retryable.
     #[error("invalid query: {why}")]
     InvalidQuery {
-        /// Why not.
+        /// The reason.
         why: Label,
     },
-    /// What is registered for local callers is of another type. A retry cannot help.
+    /// The registration has no handle of the requested type. Not retryable.
     #[error("{key} has no handle of type {wanted}")]
     NoHandle {
         /// The name.
         key: Key,
-        /// The type that was asked for.
+        /// The requested type.
         wanted: Label,
     },
-    /// The operation is not supported for this scope or backend. A retry cannot help.
+    /// The operation is not supported for this scope or backend. Not retryable.
     #[error("{operation} is not supported: {why}")]
     Unsupported {
-        /// What was asked for.
+        /// The requested operation.
         operation: Label,
-        /// Why it is not offered.
+        /// The reason it is not supported.
         why: Label,
     },
-    /// The function given to an update panicked, with this text. A retry helps if
-    /// the panic was a passing one.
+    /// The update function panicked. Retryable if the cause was transient.
     #[error("the update of {key} panicked: {text}")]
     UpdatePanicked {
         /// The name.
         key: Key,
-        /// The text of the panic.
+        /// The panic message.
         text: Label,
     },
-    /// A limit is reached. A retry helps once there is room again.
+    /// A limit was reached. Retryable once capacity is available.
     #[error("{what} has reached its limit of {limit}")]
     LimitReached {
-        /// What is full.
+        /// The exhausted resource.
         what: Label,
-        /// How much it holds.
+        /// The limit.
         limit: usize,
     },
-    /// The backend cannot do it now, such as one without a quorum. Whether the
-    /// change happened is said by `why`; a retry may help.
+    /// The backend is temporarily unavailable, for example because it has no quorum. `why`
+    /// states whether the change may have taken effect. A retry may succeed.
     #[error("the registry is unavailable: {why}")]
     Unavailable {
-        /// Why.
+        /// The reason.
         why: Label,
     },
-    /// No answer came in time. The change may still happen: look the name up to
-    /// learn the outcome.
+    /// The operation timed out. The change may still take effect; look up the name to
+    /// determine the outcome.
     #[error("no answer within {limit:?}")]
     DeadlineExceeded {
-        /// The limit.
+        /// The timeout that elapsed.
         limit: Duration,
     },
 }
 
 ends_a_process!(RegistryError);
 
-/// Who asked for something, as far as it is known.
+/// The process that requested an operation, if known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Caller(pub Option<ProcessId>);
 

@@ -1,4 +1,4 @@
-//! What a node gives to the backends of its registries.
+//! The node's implementation of the backend `Host` trait.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::runtime::{Identity, Incarnation, NodeId, Observer};
 pub(super) struct NodeHost {
     registry: Label,
     node: Node,
-    /// Stays the same when the backend is replaced, and so do its subscriptions.
+    /// Outlives backend switches, and so preserves the subscriptions.
     hub: Arc<Hub>,
 }
 
@@ -60,8 +60,8 @@ impl Host for NodeHost {
     }
 
     fn announce(&self, event: RegistryEvent) {
-        // The last handle of a registry may be dropped after its node has stopped, and
-        // closes its scopes then, which is no event of the node.
+        // The last handle may be dropped after the node has stopped. Closing the scopes
+        // then must not emit events for that node.
         if !self.node.has_stopped() {
             self.node.announce(&Event::Registry(event));
         }

@@ -1,17 +1,16 @@
-//! What names and scopes may be.
+//! Validation of names and scopes.
 
 use super::error::RegistryError;
 use crate::label::Label;
 pub use crate::types::{Key, Keys};
 
 impl Key {
-    /// Checks both parts.
+    /// Validates the scope and the name.
     ///
     /// # Errors
     ///
-    /// [`RegistryError::InvalidKey`] with the part and the reason: empty, longer than
-    /// [`LEN_MAX`](Self::LEN_MAX), or a name that ends in
-    /// [`SEPARATOR`](Self::SEPARATOR).
+    /// Returns [`RegistryError::InvalidKey`] if either part is empty or longer than
+    /// [`LEN_MAX`](Self::LEN_MAX), or if the name ends in [`SEPARATOR`](Self::SEPARATOR).
     pub fn check(&self) -> Result<(), RegistryError> {
         check_scope(&self.scope)?;
         check_part("name", &self.name)?;
@@ -22,7 +21,7 @@ impl Key {
     }
 }
 
-/// Checks the name of a scope.
+/// Validates the name of a scope.
 pub(crate) fn check_scope(scope: &Label) -> Result<(), RegistryError> {
     check_part("scope", scope)
 }

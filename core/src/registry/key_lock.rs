@@ -1,4 +1,4 @@
-//! Locks by name, for the tasks of one node.
+//! Node-local locks by name.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -8,7 +8,7 @@ use std::task::{Poll, Waker};
 use super::error::RegistryError;
 use super::key::Key;
 
-/// Names a claim; never reused.
+/// The ID of a claim. Never reused.
 type Ticket = u64;
 
 struct Waiter {
@@ -16,7 +16,7 @@ struct Waiter {
     waker: Option<Waker>,
 }
 
-/// Who has the lock of one key, and who waits for it, the longest first.
+/// The holder of one key's lock and its FIFO queue of waiters.
 struct Line {
     holder: Ticket,
     waiting: VecDeque<Waiter>,
@@ -28,15 +28,15 @@ struct Table {
     lines: BTreeMap<Key, Line>,
 }
 
-/// The locks of one registry. A key that nobody wants takes up nothing.
+/// The locks of one registry. An unlocked key uses no memory.
 #[derive(Default)]
 pub(super) struct KeyLocks(Mutex<Table>);
 
 impl KeyLocks {
-    /// How many may wait for one key.
+    /// Maximum number of waiters per key.
     pub(super) const WAITERS_MAX: usize = 1024;
 
-    /// Takes the lock if it is free, or the last place in the line for it.
+    /// Acquires the lock if it is free, or joins the end of its queue.
     pub(super) fn claim(self: &Arc<Self>, key: Key) -> Result<Claim, RegistryError> {
         let mut table = self.lock();
         table.tickets += 1;
@@ -65,7 +65,7 @@ impl KeyLocks {
         })
     }
 
-    /// How many keys are locked.
+    /// Returns the number of locked keys.
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
         self.lock().lines.len()
@@ -77,8 +77,8 @@ impl KeyLocks {
     }
 }
 
-/// A place in a line, or the lock itself. Dropping it gives either up, whatever its holder
-/// was doing: the next one in the queue never waits for a process that has ended.
+/// A queue entry or the lock itself. Dropping it releases either, so the next waiter never
+/// waits for a process that has exited.
 pub(super) struct Claim {
     locks: Arc<KeyLocks>,
     key: Key,
@@ -86,7 +86,7 @@ pub(super) struct Claim {
 }
 
 impl Claim {
-    /// Waits until it is the lock.
+    /// Waits until this claim holds the lock.
     pub(super) async fn granted(&self) {
         std::future::poll_fn(|context| {
             let mut table = self.locks.lock();
@@ -133,12 +133,13 @@ impl Drop for Claim {
     }
 }
 
-/// Holds the lock of one name. Dropping it lets the next one in.
+/// A guard that holds the lock on one name. Dropping it releases the lock to the next
+/// waiter.
 #[must_use = "the lock is let go of when this is dropped"]
 pub struct KeyGuard(pub(super) Claim);
 
 impl KeyGuard {
-    /// The key.
+    /// Returns the locked key.
     #[must_use]
     pub const fn key(&self) -> &Key {
         &self.0.key

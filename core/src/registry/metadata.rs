@@ -1,4 +1,4 @@
-//! What metadata may be, and what an update makes of it.
+//! Validation and updating of metadata.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -9,12 +9,13 @@ use crate::runtime::panic_text;
 pub use crate::types::{Metadata, Value};
 
 impl Metadata {
-    /// Checks the bounds.
+    /// Checks the metadata against its limits.
     ///
     /// # Errors
     ///
-    /// [`RegistryError::InvalidMetadata`]: an empty field name, more than
-    /// [`WEIGHT_MAX`](Self::WEIGHT_MAX), or lists deeper than
+    /// Returns [`RegistryError::InvalidMetadata`] if a field name is empty, the size
+    /// exceeds
+    /// [`WEIGHT_MAX`](Self::WEIGHT_MAX), or lists nest deeper than
     /// [`DEPTH_MAX`](Self::DEPTH_MAX).
     pub fn check(&self) -> Result<(), RegistryError> {
         let invalid = |why: String| Err(RegistryError::InvalidMetadata { why: why.into() });
@@ -36,8 +37,8 @@ impl Metadata {
     }
 }
 
-/// The metadata after a change, checked. A function that panics changes nothing, and
-/// neither does one that makes what breaks a bound.
+/// Returns the validated result of applying an update. Fails if the update function panics
+/// or the result exceeds a limit.
 pub(crate) fn revised(
     key: &Key,
     update: MetadataUpdate,
@@ -53,8 +54,8 @@ pub(crate) fn revised(
                     actual: actual.clone(),
                 });
             }
-            // It sees metadata that cannot be changed, so that a panic leaves nothing half
-            // done.
+            // The function gets immutable metadata, so a panic cannot leave a partial
+            // update.
             MetadataUpdate::With(revise) => catch_unwind(AssertUnwindSafe(|| revise(actual)))
                 .map_err(|payload| RegistryError::UpdatePanicked {
                     key: key.clone(),

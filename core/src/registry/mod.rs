@@ -1,10 +1,10 @@
 //! The process registry: names for processes, in scopes, with metadata.
 //!
-//! A [`Registry`] registers processes under names, as Erlang's `global` does, and in groups,
-//! as `pg` does. All operations are delegated to its [`Backend`], which decides where the
-//! registrations are stored: on one node, replicated, or in a consistent store. When a process
-//! ends, its names are removed before links, monitors and supervisors fire, so that its
-//! successor can register them at once.
+//! A [`Registry`] registers processes under names, like Erlang's `global`, and in groups,
+//! like `pg`. All operations are delegated to its [`Backend`], which determines where the
+//! registrations are stored: on one node, replicated, or in a consistent store. When a
+//! process exits, its names are removed before its links, monitors and supervisor are
+//! notified, so that its successor can register them immediately.
 //!
 //! ```
 //! use std::time::Duration;
@@ -72,40 +72,42 @@
 //! | send to all members of a group | [`dispatch`](Registry::dispatch) |
 //! | subscribe to changes | [`watch`](Registry::watch) |
 //! | wait until a name is registered | [`await_registered`](Registry::await_registered) |
-//! | make a look-up and a change atomic on this node | [`lock`](Registry::lock) |
+//! | make a lookup and a change atomic on this node | [`lock`](Registry::lock) |
 //! | stop all processes of a scope and remove it | [`clear_scope`](Registry::clear_scope) |
 //! | take a node out of service | [`drain`](Registry::drain), then stop the registry and leave the membership |
 //! | replace the backend while it is in use | [`switch_to`](Registry::switch_to) |
-//! | monitor it | [`health`](Registry::health), [`stats`](Registry::stats), [`operation_stats`](Registry::operation_stats), [`audit`](Registry::audit), [`MonitorConfig`] |
+//! | monitor the registry | [`health`](Registry::health), [`stats`](Registry::stats), [`operation_stats`](Registry::operation_stats), [`audit`](Registry::audit), [`MonitorConfig`] |
 //!
 //! # When registrations are removed
 //!
-//! | event | registrations removed | who is notified |
+//! | event | registrations removed | notified |
 //! |---|---|---|
-//! | the holder ends, however | all of its entries, everywhere | watchers, [`Cause::Exited`], before monitors of the end; on a node that had missed it and catches up, [`Cause::Unregistered`] |
-//! | `unregister` | the one | watchers, [`Cause::Unregistered`] |
-//! | the scope is closed or cleared | all of the scope | watchers, [`Cause::ScopeClosed`] |
-//! | the registry's driver or monitor crashes | none | nobody |
-//! | its supervisor stops | none; of a `consistent` backend, all of this node's processes | nobody; watchers, [`Cause::NodeGone`] |
-//! | [`drain`](Registry::drain) | all of this node's processes | watchers, [`Cause::NodeGone`] |
-//! | a switch of the backend | none of this node, unless the caller gives up names that are [taken](SwitchError::NamesTaken) where the new backend looks | nobody; watchers and losers in that case, [`Cause::Conflict`] |
-//! | the session of a `consistent` backend is lost | all of this node's processes | watchers, [`Cause::NodeGone`]; the holders, unless configured otherwise |
+//! | the holder exits, for any reason | all of its entries, on all nodes | watchers, with [`Cause::Exited`], before the holder's monitors; with [`Cause::Unregistered`] on a node that missed the exit and catches up |
+//! | `unregister` | the specified entry | watchers, with [`Cause::Unregistered`] |
+//! | the scope is closed or cleared | all entries of the scope | watchers, with [`Cause::ScopeClosed`] |
+//! | the registry's driver or monitor crashes | none | none |
+//! | the registry's supervisor stops | none; with a `consistent` backend, all local entries | in that case watchers, with [`Cause::NodeGone`] |
+//! | [`drain`](Registry::drain) | all local entries | watchers, with [`Cause::NodeGone`] |
+//! | a backend switch | no local entries, unless the caller gives up names that are [taken](SwitchError::NamesTaken) in the new backend | in that case watchers and the losing processes, with [`Cause::Conflict`] |
+//! | a `consistent` backend loses its session | all local entries | watchers, with [`Cause::NodeGone`]; the holders, unless configured otherwise |
 //!
-//! # How long a change takes
+//! # Timeouts
 //!
-//! | backend | answer | after the limit |
+//! | backend | a change completes | on timeout |
 //! |---|---|---|
-//! | `memory`, `partitioned` | at once | |
-//! | one that asks others | within [`with_limit`](Registry::with_limit) or the configured `deadline_ms` | `DeadlineExceeded`; it may happen all the same, and a look-up tells |
+//! | `memory`, `partitioned` | immediately | |
+//! | one that contacts other nodes | within [`with_limit`](Registry::with_limit) or the configured `deadline_ms` | `DeadlineExceeded`; the change may still take effect, which a lookup reveals |
 //!
-//! | file | what it holds |
+//! # Source layout
+//!
+//! | file | contents |
 //! |---|---|
-//! | `key.rs`, `metadata.rs`, `entry.rs`, `query.rs` | what is registered, and how it is found |
-//! | `operation.rs`, `answer.rs`, `change.rs`, `error.rs`, `report.rs`, `backend_snapshot.rs`, `stamp.rs` | requests to backends, and their answers |
-//! | `backend.rs`, `prepare_takeover.rs`, `backend_spec.rs`, `host.rs` | the traits of a backend, how one is made, and what it may ask of its node |
-//! | `facade/` | the registry as callers see it |
+//! | `key.rs`, `metadata.rs`, `entry.rs`, `query.rs` | keys, metadata, entries and queries |
+//! | `operation.rs`, `answer.rs`, `change.rs`, `error.rs`, `report.rs`, `backend_snapshot.rs`, `stamp.rs` | backend requests and results |
+//! | `backend.rs`, `prepare_takeover.rs`, `backend_spec.rs`, `host.rs` | the backend traits, backend construction, and the interface to the node |
+//! | `facade/` | the public API |
 //! | `watch/`, `key_lock.rs`, `monitor/`, `config.rs`, `backend_config.rs` | subscriptions, locks, health checks, the configuration |
-//! | `tables/` | what all backends keep registrations in, and the rules of who may change what |
+//! | `tables/` | data structures and access rules shared by all backends |
 //! | `local/`, `replicated/`, `consistent/` | the backends `memory` and `partitioned`; the backend `replicated`; the backend `consistent` |
 
 mod answer;

@@ -1,4 +1,4 @@
-//! What a backend is asked to change, and what it answers.
+//! Requests and results of mutating backend operations.
 
 use std::fmt;
 
@@ -13,21 +13,21 @@ use crate::process::{Address, ProcessId};
 pub struct Registration {
     /// The name.
     pub key: Key,
-    /// Who is to hold it: a process of this node.
+    /// The process to register. Must be local.
     pub process: ProcessId,
-    /// Its metadata.
+    /// The metadata of the registration.
     pub metadata: Metadata,
     /// A value for callers on this node.
     pub handle: Option<Handle>,
-    /// Who wins a conflict after a split: the higher one. 0 unless set. Fixed by the
-    /// registration that gives the name: registering it again does not change it.
+    /// The priority in a conflict after a network partition; the higher one wins. Defaults
+    /// to 0. It is fixed by the first registration, and re-registering does not change it.
     pub priority: i32,
-    /// Who asks. In owner-only mode this must be the process itself.
+    /// The requesting process. In owner-only mode, this must be `process`.
     pub by: Option<ProcessId>,
 }
 
 impl Registration {
-    /// Asks for a name for a process, on its own behalf.
+    /// Creates a request to register `process` on its own behalf.
     pub fn new(scope: impl Into<Label>, name: impl Into<Label>, process: ProcessId) -> Self {
         Self {
             key: Key::new(scope, name),
@@ -39,35 +39,35 @@ impl Registration {
         }
     }
 
-    /// With this metadata.
+    /// Sets the metadata.
     #[must_use]
     pub fn metadata(mut self, metadata: Metadata) -> Self {
         self.metadata = metadata;
         self
     }
 
-    /// With the address of a mailbox, for local callers.
+    /// Sets a mailbox address as the handle for local callers.
     #[must_use]
     pub fn address<M: Send + 'static>(mut self, address: &Address<M>) -> Self {
         self.handle = Some(Handle::new(address.clone()));
         self
     }
 
-    /// With anything for local callers.
+    /// Sets an arbitrary handle for local callers.
     #[must_use]
     pub fn handle(mut self, handle: Handle) -> Self {
         self.handle = Some(handle);
         self
     }
 
-    /// With this rank in conflicts; the higher one wins.
+    /// Sets the priority in conflicts. The higher one wins.
     #[must_use]
     pub const fn priority(mut self, priority: i32) -> Self {
         self.priority = priority;
         self
     }
 
-    /// On behalf of another process, or of nobody.
+    /// Sets the requesting process, or `None` for an anonymous request.
     #[must_use]
     pub const fn by(mut self, by: Option<ProcessId>) -> Self {
         self.by = by;
@@ -78,10 +78,10 @@ impl Registration {
 /// The result of a registration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Registered {
-    /// The registration as it is now.
+    /// The resulting registration.
     pub entry: Entry,
-    /// Whether it is new. A process that registers a name again that it holds
-    /// replaces metadata and handle, and keeps its priority.
+    /// Whether the registration is new. Re-registering a held name replaces the metadata
+    /// and handle and keeps the priority.
     pub fresh: bool,
 }
 
@@ -90,14 +90,15 @@ pub struct Registered {
 pub struct Removal {
     /// The name.
     pub key: Key,
-    /// Whose registration; `None` for whoever holds a unique name. A group needs it.
+    /// The expected holder, or `None` for any holder of a unique name. Required for a
+    /// group.
     pub process: Option<ProcessId>,
-    /// Who asks. In owner-only mode this must be the holder.
+    /// The requesting process. In owner-only mode, this must be the holder.
     pub by: Option<ProcessId>,
 }
 
 impl Removal {
-    /// Takes a name away from whoever holds it, on behalf of nobody.
+    /// Creates an anonymous request to unregister a name regardless of its holder.
     pub fn new(scope: impl Into<Label>, name: impl Into<Label>) -> Self {
         Self {
             key: Key::new(scope, name),
@@ -106,7 +107,7 @@ impl Removal {
         }
     }
 
-    /// Only if this process holds it, and on its own behalf.
+    /// Requires `process` to be the holder, and makes it the requesting process.
     #[must_use]
     pub const fn of(mut self, process: ProcessId) -> Self {
         self.process = Some(process);
@@ -114,7 +115,7 @@ impl Removal {
         self
     }
 
-    /// On behalf of another process, or of nobody.
+    /// Sets the requesting process, or `None` for an anonymous request.
     #[must_use]
     pub const fn by(mut self, by: Option<ProcessId>) -> Self {
         self.by = by;
@@ -122,14 +123,14 @@ impl Removal {
     }
 }
 
-/// How to change metadata.
+/// A modification of metadata.
 pub enum MetadataUpdate {
-    /// These instead.
+    /// Replaces the metadata.
     Replace(Metadata),
-    /// The second instead, if the first hold now.
+    /// Replaces the metadata with the second value if it equals the first.
     CompareAndSet(Metadata, Metadata),
-    /// What the function makes of those that hold. It is called once, while no other
-    /// change can happen, so it must be short and must not use the registry.
+    /// Replaces the metadata with the function's result. The function is called once while
+    /// other changes are blocked, so it must be fast and must not use the registry.
     With(Box<dyn FnOnce(&Metadata) -> Metadata + Send>),
 }
 
@@ -152,16 +153,16 @@ impl fmt::Debug for MetadataUpdate {
 pub struct Update {
     /// The name.
     pub key: Key,
-    /// Only if this process holds it.
+    /// The expected holder, if any.
     pub process: Option<ProcessId>,
-    /// Who asks. In owner-only mode this must be the holder.
+    /// The requesting process. In owner-only mode, this must be the holder.
     pub by: Option<ProcessId>,
     /// The change.
     pub revision: MetadataUpdate,
 }
 
 impl Update {
-    /// Changes the metadata of whoever holds the name, on behalf of nobody.
+    /// Creates an anonymous request to update a name's metadata regardless of its holder.
     pub fn new(scope: impl Into<Label>, name: impl Into<Label>, revision: MetadataUpdate) -> Self {
         Self {
             key: Key::new(scope, name),
@@ -171,12 +172,12 @@ impl Update {
         }
     }
 
-    /// These metadata instead, as [`new`](Self::new).
+    /// Like [`new`](Self::new), replacing the metadata.
     pub fn replace(scope: impl Into<Label>, name: impl Into<Label>, metadata: Metadata) -> Self {
         Self::new(scope, name, MetadataUpdate::Replace(metadata))
     }
 
-    /// The second metadata instead, if the first hold now, as [`new`](Self::new).
+    /// Like [`new`](Self::new), replacing the metadata only if it equals `expected`.
     pub fn compare_and_set(
         scope: impl Into<Label>,
         name: impl Into<Label>,
@@ -190,8 +191,8 @@ impl Update {
         )
     }
 
-    /// What the function makes of the metadata, as [`new`](Self::new). It must be short
-    /// and must not use the registry; see [`MetadataUpdate::With`].
+    /// Like [`new`](Self::new), computing the new metadata with `make`. The function must
+    /// be fast and must not use the registry; see [`MetadataUpdate::With`].
     pub fn with(
         scope: impl Into<Label>,
         name: impl Into<Label>,
@@ -200,7 +201,7 @@ impl Update {
         Self::new(scope, name, MetadataUpdate::With(Box::new(make)))
     }
 
-    /// Only if this process holds it, and on its own behalf.
+    /// Requires `process` to be the holder, and makes it the requesting process.
     #[must_use]
     pub const fn of(mut self, process: ProcessId) -> Self {
         self.process = Some(process);
@@ -208,7 +209,7 @@ impl Update {
         self
     }
 
-    /// On behalf of another process, or of nobody.
+    /// Sets the requesting process, or `None` for an anonymous request.
     #[must_use]
     pub const fn by(mut self, by: Option<ProcessId>) -> Self {
         self.by = by;
@@ -219,8 +220,8 @@ impl Update {
 /// The result of an update.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Updated {
-    /// The registration as it is now.
+    /// The updated registration.
     pub entry: Entry,
-    /// The metadata before.
+    /// The previous metadata.
     pub before: Metadata,
 }

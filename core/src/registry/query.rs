@@ -1,4 +1,4 @@
-//! Which registrations of a scope are meant.
+//! Queries over the registrations of a scope.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,21 +11,21 @@ use crate::process::ProcessId;
 
 /// A condition on one metadata field.
 ///
-/// A field that is absent fails every test but [`Absent`](Self::Absent). Comparisons
-/// hold only between values of one kind.
+/// An absent field fails every condition except [`Absent`](Self::Absent). Comparisons match
+/// only values of the same type.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Condition {
-    /// The value is this one, or is a list with this element.
+    /// The value equals this one, or is a list that contains it.
     Is(Value),
     /// The field exists.
     Present,
     /// The field does not exist.
     Absent,
-    /// The value is of the same kind and less.
+    /// The value has the same type and is less than this one.
     Less(Value),
-    /// The value is of the same kind and greater.
+    /// The value has the same type and is greater than this one.
     Greater(Value),
-    /// The value is none of these, and no list with one of them.
+    /// The value equals none of these, and is not a list that contains any of them.
     NoneOf(Vec<Value>),
 }
 
@@ -46,61 +46,61 @@ pub struct Query {
 }
 
 impl Query {
-    /// How many conditions a query may have.
+    /// Maximum number of conditions in a query.
     pub const CONDITIONS_MAX: usize = 32;
 
-    /// Every registration of the scope.
+    /// Creates a query that matches every registration of the scope.
     #[must_use]
     pub fn all() -> Self {
         Self::default()
     }
 
-    /// Only this name, letter by letter.
+    /// Matches only this exact name.
     #[must_use]
     pub fn name(mut self, name: impl Into<Label>) -> Self {
         self.name = Some(name.into());
         self
     }
 
-    /// Only names that begin so. No character has a meaning of its own.
+    /// Matches only names with this literal prefix. There are no wildcards.
     #[must_use]
     pub fn prefix(mut self, prefix: impl Into<Label>) -> Self {
         self.prefix = Some(prefix.into());
         self
     }
 
-    /// Only what this process holds.
+    /// Matches only registrations of this process.
     #[must_use]
     pub const fn held_by(mut self, process: ProcessId) -> Self {
         self.process = Some(process);
         self
     }
 
-    /// Only where the field has this value, or is a list with this element.
+    /// Matches only if the field equals `value` or is a list that contains it.
     #[must_use]
     pub fn is(self, field: impl Into<Label>, value: impl Into<Value>) -> Self {
         self.field(field, Condition::Is(value.into()))
     }
 
-    /// Only where the field passes a test.
+    /// Matches only if the field satisfies `condition`.
     #[must_use]
     pub fn field(mut self, field: impl Into<Label>, condition: Condition) -> Self {
         self.conditions.push((field.into(), condition));
         self
     }
 
-    /// At most so many, the first in the order of names, across all partitions.
+    /// Limits the result to the first `limit` entries in name order, across all partitions.
     #[must_use]
     pub const fn limit(mut self, limit: usize) -> Self {
         self.limit = Some(limit);
         self
     }
 
-    /// Checks that it makes sense.
+    /// Validates the query.
     ///
     /// # Errors
     ///
-    /// [`RegistryError::InvalidQuery`]: a limit of zero, an empty field name, an
+    /// Returns [`RegistryError::InvalidQuery`] for a zero limit, an empty field name, an
     /// empty list of values, a comparison with a list or null, or too many conditions.
     pub fn check(&self) -> Result<(), RegistryError> {
         let invalid = |why: String| Err(RegistryError::InvalidQuery { why: why.into() });
@@ -134,19 +134,19 @@ impl Query {
         Ok(())
     }
 
-    /// Whether a registration matches, whatever the limit. This is the meaning of a query:
-    /// an index may only find the same ones faster.
+    /// Returns `true` if the registration matches, ignoring the limit. This defines the
+    /// semantics of a query; an index must yield the same matches.
     #[must_use]
     pub fn matches(&self, entry: &Entry) -> bool {
         self.means(&entry.key, entry.process, &entry.metadata)
     }
 
-    /// Whether a registration would be meant if it had these metadata.
+    /// Returns `true` if the registration would match with the given metadata.
     pub(super) fn matches_with(&self, entry: &Entry, metadata: &Metadata) -> bool {
         self.means(&entry.key, entry.process, metadata)
     }
 
-    /// Whether a registration is meant, by its parts.
+    /// Returns `true` if a registration with these parts would match.
     pub(super) fn means(&self, key: &Key, holder: ProcessId, metadata: &Metadata) -> bool {
         self.covers_key(key)
             && self.process.is_none_or(|process| process == holder)
@@ -156,7 +156,7 @@ impl Query {
                 .all(|(field, condition)| condition.holds(metadata.get(field)))
     }
 
-    /// Whether a name passes the tests on names.
+    /// Returns `true` if the key satisfies the name and prefix conditions.
     #[must_use]
     pub fn covers_key(&self, key: &Key) -> bool {
         self.name.as_ref().is_none_or(|name| *name == key.name)
@@ -166,25 +166,25 @@ impl Query {
                 .is_none_or(|prefix| key.name.starts_with(&**prefix))
     }
 
-    /// The one name that it asks for, if it does.
+    /// Returns the exact name to match, if set.
     #[must_use]
     pub const fn exact_name(&self) -> Option<&Label> {
         self.name.as_ref()
     }
 
-    /// The prefix that it asks for, if it does.
+    /// Returns the name prefix to match, if set.
     #[must_use]
     pub const fn name_prefix(&self) -> Option<&Label> {
         self.prefix.as_ref()
     }
 
-    /// The holder that it asks for, if it does.
+    /// Returns the holder to match, if set.
     #[must_use]
     pub const fn holder(&self) -> Option<ProcessId> {
         self.process
     }
 
-    /// The values that a field must have, for an index.
+    /// Returns the equality conditions, which an index can serve.
     pub fn equalities(&self) -> impl Iterator<Item = (&Label, &Value)> {
         self.conditions.iter().filter_map(|(field, condition)| {
             if let Condition::Is(value) = condition {
@@ -195,7 +195,7 @@ impl Query {
         })
     }
 
-    /// The most that it wants.
+    /// Returns the result limit, if set.
     #[must_use]
     pub const fn most(&self) -> Option<usize> {
         self.limit

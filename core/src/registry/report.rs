@@ -1,4 +1,4 @@
-//! What a registry says of itself.
+//! Health reports and statistics of a backend.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,16 +10,16 @@ use crate::label::Label;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct BackendHealth {
-    /// In one word.
+    /// The overall status.
     pub status: HealthStatus,
-    /// In a sentence, with the figures behind the word.
+    /// A human-readable explanation of the status, with figures.
     pub detail: Label,
-    /// Entries that this node sees.
+    /// Number of entries visible on this node.
     pub entries: usize,
 }
 
 impl BackendHealth {
-    /// Makes a health report.
+    /// Creates a health report.
     pub fn new(status: HealthStatus, detail: impl Into<Label>, entries: usize) -> Self {
         Self {
             status,
@@ -29,22 +29,22 @@ impl BackendHealth {
     }
 }
 
-/// The size of a backend.
+/// Size statistics of a backend.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct BackendStats {
-    /// Which kind of backend.
+    /// The backend kind.
     pub backend: Label,
-    /// By scope, in the order of their names.
+    /// Statistics per scope, sorted by name.
     pub scopes: Vec<ScopeStats>,
-    /// By partition; one for a backend without partitions.
+    /// Statistics per partition. An unpartitioned backend has one.
     pub partitions: Vec<PartitionStats>,
-    /// What the entries and their indexes take up, in bytes, roughly.
+    /// Approximate memory used by entries and indexes, in bytes.
     pub bytes: usize,
 }
 
 impl BackendStats {
-    /// Figures.
+    /// Creates backend statistics.
     pub fn new(
         backend: impl Into<Label>,
         scopes: Vec<ScopeStats>,
@@ -59,37 +59,37 @@ impl BackendStats {
         }
     }
 
-    /// Entries in all scopes.
+    /// Returns the number of entries across all scopes.
     #[must_use]
     pub fn entries(&self) -> usize {
         self.scopes.iter().map(|scope| scope.entries).sum()
     }
 }
 
-/// The size of a scope.
+/// Size statistics of a scope.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScopeStats {
     /// The scope.
     pub scope: Label,
-    /// What its keys are.
+    /// The key kind of the scope.
     pub keys: Keys,
-    /// How many names are held.
+    /// Number of registered names.
     pub names: usize,
-    /// How many registrations there are; more than names only in groups.
+    /// Number of registrations. Exceeds `names` only for groups.
     pub entries: usize,
 }
 
-/// The size of a partition, and what was counted in it since it was made.
+/// The size of a partition and its counters since creation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionStats {
-    /// Registrations now.
+    /// Current number of registrations.
     pub entries: usize,
-    /// Processes that hold something, now.
+    /// Current number of processes with a registration.
     pub processes: usize,
     /// Registrations that succeeded.
     pub registered: u64,
-    /// Registrations that were refused because another process held the name.
+    /// Registrations rejected because another process held the name.
     pub refused: u64,
-    /// Registrations that were removed, for whatever reason.
+    /// Registrations removed for any reason.
     pub removed: u64,
 }

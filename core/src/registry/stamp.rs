@@ -1,23 +1,23 @@
-//! When a name was claimed.
+//! Logical timestamps of claims.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// When a name was claimed, as a logical clock says (Lamport, "Time, Clocks, and the
-/// Ordering of Events in a Distributed System").
+/// The logical time at which a name was claimed (Lamport, "Time, Clocks, and the Ordering
+/// of Events in a Distributed System").
 ///
-/// Whatever a node knew of when it claimed something is earlier than the claim. A claim
-/// that a node made before it had heard of any other node is later than all claims of
-/// nodes that had: otherwise a node that has just been restarted, and whose clock
-/// begins anew, would take names from those who have long held them.
+/// A claim is ordered after everything that its node had observed. A claim made before the
+/// node received any message from a peer is ordered after all claims of nodes that had
+/// received one. Otherwise a restarted node, whose clock is reset, would take names from
+/// long-standing holders.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
 pub struct Stamp {
-    /// Whether the claiming node had not yet heard of any other.
+    /// Whether the claiming node had not yet received a message from any peer.
     pub alone: bool,
-    /// The clock of the claiming node.
+    /// The Lamport clock of the claiming node.
     pub clock: u64,
 }
 

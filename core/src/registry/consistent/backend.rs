@@ -1,4 +1,4 @@
-//! The contract of backends, kept over a store.
+//! The `Backend` implementation of the consistent backend.
 
 use super::config::OnLoss;
 use super::job::{Job, Reply};
@@ -26,7 +26,7 @@ use crate::registry::tables::{keys, keys_held, table_reads, unknown_scope};
 type Asked<T> = Answer<Result<T, RegistryError>>;
 
 impl Consistent {
-    /// Puts a change into the queue.
+    /// Enqueues a change for the driver.
     fn ask<T: Send + 'static>(&self, job: impl FnOnce(Reply<T>) -> Job) -> Asked<T> {
         let (sender, receiver) = reply();
         if let Err(error) = self.enqueue(job(sender)) {
@@ -53,7 +53,7 @@ impl Consistent {
     }
 }
 
-/// The error for callers whose change will not be answered.
+/// Returns the error for a change whose reply was dropped.
 fn forsaken() -> RegistryError {
     let why = "it may have happened: the session ended before the answer came".into();
     RegistryError::Unavailable { why }
@@ -290,7 +290,7 @@ impl Backend for Consistent {
     }
 
     fn import(&self, transfer: BackendSnapshot) -> Result<(), RegistryError> {
-        // What was not told is dropped after the lock.
+        // Suppressed notifications are dropped after the lock is released.
         let (taken_over, _untold) = {
             let mut view = self.shared.lock();
             for (scope, keys) in &transfer.scopes {
@@ -310,7 +310,7 @@ impl Backend for Consistent {
     fn retire(&self) {
         let untold = self.shared.step(|view| {
             view.role = Role::Retired;
-            // Dropping them answers their callers.
+            // Dropping the jobs fails their callers' requests.
             view.queue.clear();
             (std::mem::take(&mut view.untold), Outcome::default())
         });
@@ -323,13 +323,13 @@ impl Backend for Consistent {
             let handles = self.shared.readers.clear(&mut view.table);
             (handles, view.clear())
         };
-        // What users gave is dropped after the lock.
+        // User-supplied values are dropped after the lock is released.
         drop(gone);
     }
 }
 
-/// How many names are claimed in one transaction. Their metadata are no longer together
-/// than half of what a store takes at once.
+/// Number of names claimed per transaction. Their combined metadata is at most half of the
+/// store's request size limit.
 const CLAIMED_AT_ONCE: usize = 32;
 
 impl PrepareTakeover for Consistent {
@@ -361,8 +361,8 @@ impl PrepareTakeover for Consistent {
 }
 
 impl Consistent {
-    /// Registers everything, but for what others have and for processes that end
-    /// meanwhile.
+    /// Claims all entries, except names held elsewhere and those of processes that exit in
+    /// the meantime.
     async fn claim_all(
         &self,
         entries: Vec<TransferEntry>,
@@ -380,8 +380,8 @@ impl Consistent {
                     let exit = exits.then(|| ExitReason::Shutdown(Some(lost())));
                     taken.push(NameConflict { key, holder, exit });
                 }
-                // Others of the batch may have been registered. Whoever joins a group once
-                // too often for that leaves it once again when this one takes over.
+                // Other rows of the batch may have been registered. Any duplicate group
+                // membership caused by the retry is removed when this backend takes over.
                 Err((row, RegistryError::NoProcess { .. })) => drop(batch.remove(row)),
                 Err((_, error)) => return Err(error),
             }

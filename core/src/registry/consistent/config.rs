@@ -1,4 +1,4 @@
-//! How a consistent registry works.
+//! Configuration of the consistent backend.
 
 use std::time::Duration;
 
@@ -6,45 +6,45 @@ use serde::{Deserialize, Serialize};
 
 use crate::label::Label;
 
-/// What happens to processes whose names are lost with the session of their node.
+/// The policy for processes that lose their names when the node's session ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum OnLoss {
-    /// They are asked to exit, with [`ExitReason::Shutdown`](crate::process::ExitReason)
-    /// and the name that was lost.
+    /// The process receives an exit signal with
+    /// [`ExitReason::Shutdown`](crate::process::ExitReason) and the lost name.
     Exit,
-    /// They go on without the name; subscriptions are notified.
+    /// The process keeps running without the name. Subscriptions are notified.
     Tell,
 }
 
-/// The configuration of a consistent registry. In a file, times are whole milliseconds in
-/// fields that end in `_ms`; what a [`RegistryConfig`](crate::registry::RegistryConfig)
-/// says itself (`owner_only`, `indexes`, `entries_max`) is not repeated.
+/// The configuration of a consistent registry. In a file, durations are integer
+/// milliseconds in fields ending in `_ms`. `owner_only`, `indexes` and `entries_max` are
+/// set in the [`RegistryConfig`](crate::registry::RegistryConfig) instead.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ConsistentConfig {
-    /// How long the names of a node that has vanished stay reserved. 10 s unless set.
+    /// The session TTL, for which the names of a failed node stay reserved. Defaults to 10
+    /// s.
     #[serde(rename = "ttl_ms", with = "crate::milliseconds")]
     pub ttl: Duration,
-    /// How long the store may take for one answer. 2 s unless set.
+    /// Timeout for one store request. Defaults to 2 s.
     #[serde(rename = "answer_limit_ms", with = "crate::milliseconds")]
     pub answer_limit: Duration,
-    /// How long the driver waits before it turns to a store again that did not answer.
-    /// 250 ms unless set.
+    /// Delay before the driver retries a failed store request. Defaults to 250 ms.
     #[serde(rename = "retry_ms", with = "crate::milliseconds")]
     pub retry: Duration,
-    /// How many changes may wait for those before them. 4096 unless set.
+    /// Maximum number of queued changes. Defaults to 4096.
     pub queue_max: usize,
-    /// What becomes of processes whose names are lost. They exit unless set.
+    /// The policy for processes that lose their names. By default, they exit.
     pub on_loss: OnLoss,
-    /// How many registrations this node may hold.
+    /// Maximum number of registrations of this node.
     #[serde(skip)]
     pub entries_max: usize,
-    /// Whether only a holder may take away or change its registration.
+    /// Whether only the holder may remove or update its registration.
     #[serde(skip)]
     pub owner_only: bool,
-    /// The fields of metadata of which an index is kept on this node, in every scope.
+    /// The metadata fields to index on this node, in every scope.
     #[serde(skip)]
     pub indexes: Vec<Label>,
 }
@@ -64,38 +64,38 @@ impl Default for ConsistentConfig {
     }
 }
 
-/// A configuration that makes no sense. No effect; correct it.
+/// An invalid configuration of the consistent backend. Nothing was started. Not retryable.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConsistentConfigError {
-    /// A number that must be at least one is zero.
+    /// A value that must be positive is zero.
     #[error("{field} must not be zero")]
     Zero {
-        /// Which one, as a file names it.
+        /// The offending field, as named in a configuration file.
         field: Label,
     },
 }
 
 impl ConsistentConfig {
-    /// Sets what happens to processes whose names are lost.
+    /// Sets the policy for processes that lose their names.
     #[must_use]
     pub const fn on_loss(mut self, on_loss: OnLoss) -> Self {
         self.on_loss = on_loss;
         self
     }
 
-    /// Sets how long the names of a node that has vanished stay reserved.
+    /// Sets the session TTL, for which the names of a failed node stay reserved.
     #[must_use]
     pub const fn ttl(mut self, ttl: Duration) -> Self {
         self.ttl = ttl;
         self
     }
 
-    /// Checks that it makes sense.
+    /// Validates the configuration.
     ///
     /// # Errors
     ///
-    /// See [`ConsistentConfigError`].
+    /// Returns [`ConsistentConfigError`] if a value that must be positive is zero.
     pub fn validate(&self) -> Result<(), ConsistentConfigError> {
         let counts = [
             ("ttl_ms", self.ttl.is_zero()),

@@ -1,5 +1,5 @@
-//! Holds the session with the store, follows its watch, and carries out changes: the
-//! only file of this folder that waits.
+//! The driver: maintains the store session, consumes the watch and executes changes. All
+//! waiting in this backend happens here.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -23,22 +23,22 @@ use crate::store::{
     self, Compare, KeepAlive, KeyRange, Operation, Read, Revision, Store, Transaction, Watch,
 };
 
-/// How long the driver may take to start.
+/// Startup timeout of the driver.
 pub(super) const START_LIMIT: Duration = Duration::from_secs(5);
 
-/// How long the session may take to be closed.
+/// Timeout for closing the session.
 const CLOSE_LIMIT: Duration = Duration::from_secs(1);
 
-/// How many deletions make one transaction.
+/// Maximum number of deletions per transaction.
 const DELETED_AT_ONCE: usize = 64;
 
-/// What is to be asked of the store next.
+/// The next request to the store.
 enum Work {
-    /// What is to go, and since when it has been there.
+    /// Keys to delete, each with its creation revision.
     Delete(Vec<(store::Key, Revision)>),
-    /// A value of the backend before is to be put where there is none.
+    /// A registry-wide value of the previous backend, to be written if absent.
     Inherit(Label, Transaction),
-    /// A change of a caller's.
+    /// A change requested by a caller.
     Change(Transaction, Pending),
 }
 
@@ -48,7 +48,7 @@ struct Driver<'a> {
     store: Store,
 }
 
-/// The body of the driver's process.
+/// Runs the driver process.
 pub(super) async fn run(context: Context, shared: Arc<Shared>, store: Store) -> ExitReason {
     let store = store.within(shared.config.answer_limit);
     let driver = Driver {
@@ -69,7 +69,7 @@ pub(super) async fn run(context: Context, shared: Arc<Shared>, store: Store) -> 
     match reason {
         Some(reason) => reason,
         None => {
-            // Whoever changes the backend stops it, or does so the next time.
+            // The current or the next backend switch stops this driver.
             context.ready();
             context.exit_requested().await
         }
@@ -77,7 +77,7 @@ pub(super) async fn run(context: Context, shared: Arc<Shared>, store: Store) -> 
 }
 
 impl Driver<'_> {
-    /// One session after the other.
+    /// Serves requests, opening a new session whenever one ends.
     async fn serve(&self) -> Infallible {
         loop {
             let keep = self.session().await;
@@ -89,7 +89,7 @@ impl Driver<'_> {
             let lost = self.shared.step(|view| {
                 let entries = view.own();
                 let lost = (view.role == Role::Active).then_some(entries);
-                // What is wanted under a session that is over cannot be had.
+                // Changes queued under an expired session cannot succeed.
                 view.queue.clear();
                 (lost, view.session_lost())
             });
@@ -105,7 +105,7 @@ impl Driver<'_> {
         }
     }
 
-    /// The session of a driver before this one that crashed, or else a new one.
+    /// Resumes the session of a crashed predecessor, or opens a new one.
     async fn session(&self) -> KeepAlive<AnyRuntime> {
         let clock = || self.context.runtime().clone();
         let before = self.shared.lock().renewed.clone();
@@ -129,25 +129,25 @@ impl Driver<'_> {
         keep
     }
 
-    /// Lets the session go: everything that this node held is free.
+    /// Closes the session, which releases all names of this node.
     async fn close(&self) {
         let session = self.shared.step(|view| {
             view.driven = false;
             view.queue.clear();
             let session = view.session;
             let mut outcome = view.session_lost();
-            // The stop was asked for: whoever stops the registry says what becomes of
-            // those who used it.
+            // This is a requested shutdown: the caller that stops the registry decides what
+            // happens to the holders.
             outcome.exits.clear();
             (session, outcome)
         });
         if let Some(lease) = session {
-            // If it fails, the time of the lease runs out.
+            // If revocation fails, the lease expires on its own.
             drop(self.store.within(CLOSE_LIMIT).revoke(lease).await);
         }
     }
 
-    /// Follows everything of the registry, anew whenever the watch ends.
+    /// Watches all keys of the registry, and resynchronizes whenever the watch ends.
     async fn follow(&self) -> Infallible {
         loop {
             let why = match self.read_all().await {
@@ -172,7 +172,7 @@ impl Driver<'_> {
         self.shared.step(|view| ((), view.apply(changes, &admits)));
     }
 
-    /// Reads everything at one revision, and watches from there.
+    /// Reads all keys at one revision and starts a watch from there.
     async fn read_all(&self) -> Result<Watch, String> {
         let range = self.shared.lock().naming.all();
         let page = self.store.limits().read_len_max;
@@ -206,7 +206,7 @@ impl Driver<'_> {
         Ok(watch)
     }
 
-    /// Carries out what is to be done, one thing after the other.
+    /// Executes pending work sequentially.
     async fn perform(&self) -> Infallible {
         loop {
             match poll_fn(|task| self.poll_work(task.waker())).await {
@@ -234,9 +234,9 @@ impl Driver<'_> {
         }
     }
 
-    /// Deletions first, so that the name of a process that has ended is free before
-    /// somebody asks for it; then values of the backend before; then callers in their
-    /// order.
+    /// Returns the next work item. Deletions come first, so that the name of an exited
+    /// process is free before it is requested again. Inherited values follow, then callers'
+    /// changes in FIFO order.
     fn poll_work(&self, waker: &Waker) -> Poll<Work> {
         let mut view = self.shared.lock();
         if view.driven {
@@ -267,7 +267,8 @@ impl Driver<'_> {
         Poll::Pending
     }
 
-    /// Deletes what is still what was meant; together if it is all, or else one by one.
+    /// Deletes the keys whose creation revision is unchanged: in one transaction if all
+    /// are, otherwise individually.
     async fn delete(&self, deletions: Vec<(store::Key, Revision)>) {
         let mut all = vec![deletions];
         while let Some(some) = all.pop() {
@@ -279,7 +280,7 @@ impl Driver<'_> {
             let transaction = Transaction::when(compares).then(deletes);
             let answer = self.store.transact(transaction).await;
             match &answer {
-                // They are still deletions, and asked for again.
+                // The deletions stay queued and are retried.
                 Err(_) => self.pause().await,
                 Ok(done) if done.succeeded => self.reached(done.revision).await,
                 Ok(_) => {
@@ -311,7 +312,7 @@ impl Driver<'_> {
         self.context.runtime().sleep(pause).await;
     }
 
-    /// The store does not answer. Reported once until it does.
+    /// Reports that the store is unavailable, once per outage.
     fn report_silence(&self, why: String) {
         let why = Label::from(why);
         let first = self.shared.step(|view| {
@@ -342,7 +343,7 @@ enum Either<A, B> {
     Other(B),
 }
 
-/// What the first of two answers; the other one is dropped.
+/// Returns the output of the first future to complete and drops the other.
 async fn either<A: Future, B: Future>(one: A, other: B) -> Either<A::Output, B::Output> {
     let (mut one, mut other) = (pin!(one), pin!(other));
     poll_fn(|task| {

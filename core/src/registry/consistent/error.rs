@@ -1,31 +1,31 @@
-//! What may go wrong between a registry and its store, as opposed to a caller's request.
+//! Errors between a registry and its store that are not tied to a caller's request.
 
 use crate::label::Label;
 use crate::process::ends_a_process;
 use crate::store::LeaseEnd;
 
-/// A problem with the store that an operator should know of. The registry goes on.
+/// A store problem reported to the operator. The registry keeps running.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConsistencyError {
-    /// The store does not answer. Changes are refused, reads answer what was seen last,
-    /// and the driver tries again. Said once until it answers.
+    /// The store is unavailable. Changes are rejected, reads return the last known state,
+    /// and the driver retries. Reported once per outage.
     #[error("the store of {registry} does not answer: {why}")]
     StoreSilent {
         /// The registry.
         registry: Label,
-        /// What it, or its handle, said.
+        /// The error from the store or its handle.
         why: Label,
     },
-    /// The session of this node with the store has ended: the names of its processes
-    /// are no longer theirs. A new session is begun; the names are not taken again.
+    /// This node's store session ended, and its processes lost their names. A new session
+    /// is opened, but the names are not re-registered.
     #[error("the session of {registry} has ended ({end:?}), and {entries} names with it")]
     SessionLost {
         /// The registry.
         registry: Label,
-        /// How many names were lost.
+        /// Number of lost names.
         entries: usize,
-        /// How it ended.
+        /// The reason the session ended.
         end: LeaseEnd,
     },
 }

@@ -1,4 +1,4 @@
-//! Changes that callers wait for.
+//! Queued and in-flight changes of callers.
 
 use crate::label::Label;
 use crate::process::reply::ReplySender;
@@ -8,13 +8,13 @@ use crate::registry::metadata::{Metadata, Value};
 use crate::registry::operation::{Registered, Registration, Removal, Update, Updated};
 use crate::store;
 
-/// The result of a batch of registrations: all, or the error of the first that failed.
+/// The result of a batch of registrations: all results, or the first error.
 pub(super) type Given = Result<Vec<Registered>, (usize, RegistryError)>;
 
-/// Where an answer goes.
+/// The channel on which a result is sent.
 pub(super) type Reply<T> = ReplySender<Result<T, RegistryError>>;
 
-/// One change that a caller waits for.
+/// A queued change that a caller is waiting for.
 pub(super) enum Job {
     Register {
         rows: Vec<Registration>,
@@ -36,7 +36,7 @@ pub(super) enum Job {
 }
 
 impl Job {
-    /// Whether its caller is still there; without it, it is withdrawn.
+    /// Returns `true` if the caller is still waiting. Otherwise the job is cancelled.
     pub(super) fn is_awaited(&self) -> bool {
         match self {
             Self::Register { reply, .. } => reply.is_awaited(),
@@ -47,11 +47,11 @@ impl Job {
     }
 }
 
-/// A change that was handed to the store, and what is needed to answer it.
+/// A change submitted to the store, with the state needed to reply.
 pub(super) enum Pending {
     Register {
         rows: Vec<Registration>,
-        /// Where each lies, and whether it is a fresh registration.
+        /// The store key of each row, and whether the registration is new.
         places: Vec<(store::Key, bool)>,
         reply: ReplySender<Given>,
     },

@@ -1,13 +1,13 @@
-//! The backend that asks a store before it gives a name away: consistent, and not
-//! available where the store is not.
+//! The `consistent` backend, which commits each registration to a store first. It accepts
+//! changes only while the store is available.
 //!
-//! | what | file |
+//! | contents | file |
 //! |---|---|
-//! | how it works; what may go wrong | `config.rs`, `error.rs` |
-//! | where registrations lie in the store, and what is said there | `naming.rs`, `row.rs` |
-//! | what this node sees and holds, without any waiting | `view.rs` |
-//! | what callers ask for, in their order, without any waiting | `job.rs`, `plan.rs` |
-//! | the lock around it, the contract of backends, the process that asks the store | `store.rs`, `backend.rs`, `driver.rs` |
+//! | configuration and errors | `config.rs`, `error.rs` |
+//! | key layout and value encoding in the store | `naming.rs`, `row.rs` |
+//! | this node's view and its own registrations (no I/O) | `view.rs` |
+//! | queued changes and their transactions (no I/O) | `job.rs`, `plan.rs` |
+//! | shared state, the `Backend` implementation, the driver process | `store.rs`, `backend.rs`, `driver.rs` |
 
 mod backend;
 mod config;

@@ -1,21 +1,21 @@
-//! Where registrations lie in the store.
+//! The layout of registry keys in the store.
 
 use crate::label::Label;
 use crate::registry::key::{Key, Keys};
 use crate::runtime::{Incarnation, NodeId};
 use crate::store::{self, KeyRange};
 
-/// The meaning of a key of the store.
+/// A decoded store key.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Place {
     /// A unique name, or one membership in a group.
     Registration(Key, Keys),
-    /// A value of the whole registry.
+    /// A registry-wide value.
     Field(Label),
 }
 
-/// The keys of one registry. Every part but the last carries its length, so that no
-/// name can be taken for the beginning of another one.
+/// The key layout of one registry. Every component but the last is length-prefixed, so that
+/// one name cannot be mistaken for a prefix of another.
 #[derive(Debug)]
 pub(super) struct Naming {
     prefix: Vec<u8>,
@@ -32,7 +32,7 @@ impl Naming {
         Self { prefix }
     }
 
-    /// Everything of the registry.
+    /// Returns the range of all keys of the registry.
     pub(super) fn all(&self) -> KeyRange {
         KeyRange::prefix(self.prefix.clone())
     }
@@ -44,7 +44,8 @@ impl Naming {
         bytes.into()
     }
 
-    /// One membership, told apart from all others by who made it and by its number.
+    /// Returns the key of one group membership, made unique by its creator and a sequence
+    /// number.
     pub(super) fn member(
         &self,
         key: &Key,
@@ -69,7 +70,7 @@ impl Naming {
         bytes.into()
     }
 
-    /// The meaning of a key; `None` if it was not made here.
+    /// Decodes a key. Returns `None` if it does not follow this layout.
     pub(super) fn read(&self, key: &store::Key) -> Option<Place> {
         let rest = key.as_bytes().strip_prefix(self.prefix.as_slice())?;
         let (kind, rest) = rest.split_first()?;
@@ -97,8 +98,8 @@ impl Naming {
     }
 }
 
-/// A part with its length before it. Names are checked before: none is longer than
-/// 65 535 bytes.
+/// Appends a length-prefixed component. Names are validated earlier and never exceed 65 535
+/// bytes.
 fn part(bytes: &mut Vec<u8>, text: &str) {
     let len = u16::try_from(text.len()).unwrap_or(u16::MAX);
     bytes.extend_from_slice(&len.to_be_bytes());

@@ -1,5 +1,5 @@
-//! Changes that callers ask for: which transaction each needs, and how it is answered once the
-//! store has answered and the view has followed.
+//! Builds the transaction for each change, and replies to the caller once the store has
+//! responded and the view has caught up.
 
 use std::collections::BTreeMap;
 
@@ -17,13 +17,13 @@ use crate::registry::operation::{Registered, Registration, Removal, Update, Upda
 use crate::registry::tables::{Batch, NameClaim, already_registered, keys};
 use crate::store::{self, Compare, Operation, Revision, TransactError, Transacted, Transaction};
 
-/// The transaction of a change, and what is needed to answer its caller.
+/// The transaction of a change, and the state needed to reply to its caller.
 pub(super) type Planned = (Transaction, Pending);
 
 type Places = Vec<(store::Key, bool)>;
 
 impl View {
-    /// The transaction of a job; `None` if it could be answered without one.
+    /// Returns the transaction for a job, or `None` if the job was completed without one.
     pub(super) fn plan(&mut self, job: Job, admits: Admits<'_>) -> Option<Planned> {
         match job {
             Job::Register { rows, reply } => match self.registering(&rows, admits) {
@@ -40,7 +40,7 @@ impl View {
                     Some((transaction, pending))
                 }
                 Err(refused) => {
-                    // Whoever asked may have gone.
+                    // The caller may have stopped waiting.
                     drop(reply.send(Err(refused)));
                     None
                 }
@@ -79,7 +79,7 @@ impl View {
         }
     }
 
-    /// Whether this node takes changes.
+    /// Checks that this node accepts changes.
     pub(super) fn serves(&self) -> Result<(), RegistryError> {
         let retired = self.role == Role::Retired;
         let why = match (retired, &self.silent, self.driven) {
@@ -92,10 +92,10 @@ impl View {
         Err(RegistryError::Unavailable { why: why.into() })
     }
 
-    /// The first of a batch that cannot be, if that can be said without the store.
+    /// Returns the first row of a batch that must fail, if that can be determined locally.
     ///
-    /// A name that another process holds, as far as this node sees, may be free by now. So
-    /// that refuses a batch only if something else does.
+    /// A name held by another process in the local view may already be free in the store.
+    /// It therefore fails the batch only if another check fails too.
     pub(super) fn first_refused(
         &self,
         rows: &[Registration],
@@ -210,7 +210,7 @@ impl View {
         let known = self.rows.get(&place);
         let (Some(known), Some(session), true) = (known, self.session, metadata != before) else {
             let updated = Updated { entry, before };
-            // Nothing changes. Whoever asked may have gone.
+            // The update is a no-op. The caller may have stopped waiting.
             drop(reply.send(Ok(updated)));
             return None;
         };
@@ -228,7 +228,7 @@ impl View {
         Some((Transaction::when([compare]).then([put]), pending))
     }
 
-    /// The registration of this node that a removal means, and its place in the store.
+    /// Returns the store key and the local registration that a removal targets.
     fn leaving_one(&self, removal: &Removal) -> Result<(store::Key, Entry), RegistryError> {
         let key = &removal.key;
         let keys = keys(&self.table, &key.scope)?;
@@ -252,8 +252,8 @@ impl View {
 
 type Answered = Result<Transacted, TransactError>;
 
-/// Up to where the view has to follow before an answer may be given: then whoever is
-/// answered sees what the answer says.
+/// Returns the revision that the view must reach before the reply is sent, so that the
+/// caller's subsequent reads reflect the result.
 pub(super) fn awaited(answer: &Answered) -> Revision {
     match answer {
         Ok(done) if done.succeeded => done.revision,
@@ -270,7 +270,7 @@ fn found(done: &Transacted) -> impl Iterator<Item = &store::Entry> {
 }
 
 impl View {
-    /// Answers whoever waits for a change.
+    /// Sends the result of a change to its caller.
     pub(super) fn conclude(
         &mut self,
         registry: &Label,
@@ -278,7 +278,7 @@ impl View {
         answer: Answered,
     ) -> Outcome {
         let mut out = Outcome::default();
-        // The caller may have gone; the outcome can be looked up.
+        // The caller may have stopped waiting; it can look up the outcome.
         match pending {
             Pending::Register {
                 rows,
@@ -293,7 +293,8 @@ impl View {
                 entry,
                 reply,
             } => {
-                // One that may still happen is known to have been asked for.
+                // An indeterminate deletion stays marked as requested, since it may still
+                // apply.
                 let may_come = matches!(&answer, Err(TransactError::Unknown(_)));
                 let gone = settled(answer, "unregister").and_then(|done| {
                     let key = entry.key.clone();
@@ -350,13 +351,13 @@ impl View {
             let given = rows.map(|(index, (row, (place, fresh)))| {
                 let process = row.process;
                 let entry = self.rows.get(place).and_then(Known::entry);
-                // Its registration is being deleted.
+                // The registration is being deleted.
                 let entry = entry.ok_or_else(|| match self.drained {
                     true => {
                         let why = "this node has handed its names over".into();
                         (index, RegistryError::Unavailable { why })
                     }
-                    // It has ended meanwhile.
+                    // The process has exited in the meantime.
                     false => (index, RegistryError::NoProcess { process }),
                 })?;
                 let fresh = *fresh;
@@ -402,7 +403,7 @@ impl View {
         out: &mut Outcome,
     ) {
         self.counts.refused += 1;
-        // Announced only if this node sees the holder.
+        // The event is emitted only if the holder is visible on this node.
         if self.table.holder(self.table.probe(&row.key)) == Some(holder) {
             out.after = Some(RegistryEvent::NameRefused {
                 registry: registry.clone(),
@@ -420,19 +421,19 @@ impl View {
     }
 }
 
-/// Answers a job that cannot be.
+/// Passes a successful plan through, or sends the error to the caller.
 fn answered<T, P>(planned: Result<P, RegistryError>, reply: Reply<T>) -> Option<(Reply<T>, P)> {
     match planned {
         Ok(planned) => Some((reply, planned)),
         Err(error) => {
-            // Whoever asked may have gone.
+            // The caller may have stopped waiting.
             drop(reply.send(Err(error)));
             None
         }
     }
 }
 
-/// Whether a transaction happened.
+/// Returns whether the transaction's comparisons succeeded.
 fn settled(answer: Answered, operation: &str) -> Result<bool, RegistryError> {
     match answer {
         Ok(done) => Ok(done.succeeded),
@@ -440,7 +441,7 @@ fn settled(answer: Answered, operation: &str) -> Result<bool, RegistryError> {
     }
 }
 
-/// The error for a caller whose transaction failed.
+/// Converts a transaction error into the error for the caller.
 fn refusal(error: TransactError, operation: &str) -> RegistryError {
     match error {
         TransactError::Invalid(why) => RegistryError::Unsupported {

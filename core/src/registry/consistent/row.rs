@@ -1,4 +1,4 @@
-//! The value of a registration in the store.
+//! The encoding of a registration in the store.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,12 +6,12 @@ use crate::process::ProcessId;
 use crate::registry::metadata::Metadata;
 use crate::store;
 
-/// One registration, as the store has it.
+/// The stored value of one registration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Row {
     pub(super) process: ProcessId,
     pub(super) metadata: Metadata,
-    /// As it was registered first; kept for other backends.
+    /// The priority of the first registration, kept for export to other backends.
     pub(super) priority: i32,
 }
 
@@ -21,13 +21,13 @@ impl Row {
     }
 }
 
-/// The bytes of a value.
+/// Encodes a value.
 pub(super) fn encoded<T: Serialize>(value: &T) -> store::Value {
     let bytes = postcard::to_allocvec(value);
     bytes.expect("memory is all that encoding needs").into()
 }
 
-/// What bytes say; nothing if they were not written here.
+/// Decodes a value. Returns `None` if the bytes are malformed.
 pub(super) fn decoded<T: for<'de> Deserialize<'de>>(value: &store::Value) -> Option<T> {
     postcard::from_bytes(value.as_bytes()).ok()
 }

@@ -1,4 +1,4 @@
-//! The view of a node with the lock around it, shared by callers and driver.
+//! The consistent backend and its locked view, shared by callers and the driver.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -24,49 +24,49 @@ pub(super) struct Shared {
     view: Mutex<View>,
 }
 
-/// A backend that registers a name only once a [store](crate::store::Store) has confirmed
-/// it (CP). Cheap to clone; all clones are one backend.
+/// A backend that registers a name only after a [store](crate::store::Store) has confirmed
+/// it (CP). Cheap to clone; clones share the same state.
 ///
-/// | | |
+/// | situation | behavior |
 /// |---|---|
-/// | a name is registered | in one transaction of the store, if nobody holds it there |
-/// | the store does not answer | changes are refused as `Unavailable`; what is held stays held for as long as the session of the node is certain |
-/// | a node vanishes | its names are free once its time to live has passed |
-/// | the session of a node is lost | its names are gone **before** anybody else can have them: watchers are told with [`Cause::NodeGone`](crate::registry::Cause::NodeGone), and the holders are asked to exit unless configured otherwise |
-/// | a holder ends | its names go here at once, and in the store as soon as that answers |
-/// | a scope | is opened by each node; a name is the same name wherever it is open with the same kind of keys |
-/// | a registry switches to it | each of its names is claimed in the store first; one that a process of another node has there stays with that, and the switch is refused unless its caller [accepts](crate::registry::SwitchOptions::giving_up_taken_names) the loss |
-/// | values of the whole registry | lie in the store without a session; those of a registry that switches to it are put there unless there are others |
+/// | a name is registered | one store transaction, which succeeds if the name is free in the store |
+/// | the store is unavailable | changes fail with `Unavailable`; existing registrations remain while the node's session is known to be valid |
+/// | a node fails | its names are released when its session TTL expires |
+/// | a node loses its session | its names are removed **before** another node can register them: watchers receive [`Cause::NodeGone`](crate::registry::Cause::NodeGone), and the holders receive an exit signal unless configured otherwise |
+/// | a holder exits | its names are removed locally at once, and from the store as soon as it is available |
+/// | scopes | each node opens its own; nodes that open a scope with the same key kind share its names |
+/// | a registry switches to this backend | its names are first claimed in the store; a name held there by a remote process stays with that process, and the switch fails unless the caller [accepts](crate::registry::SwitchOptions::giving_up_taken_names) the loss |
+/// | registry-wide values | stored without a lease; on a switch, the previous backend's values are written only where none exists |
 ///
-/// **What reads see.** Reads ask nobody: they answer what the store's watch has told
-/// this node, which is a state that the store had, never goes back, and may be old. What
-/// this node has changed itself is seen before the change is answered. Who must be
-/// certain that nobody holds a name registers it; nothing else is linearizable.
+/// **Read consistency.** Reads are local. They return the state delivered by the store's
+/// watch: a state that the store actually had, monotonic but possibly stale. This node's
+/// own changes are visible before they return. To be certain that a name is free, register
+/// it; no other operation is linearizable.
 ///
-/// A name of a process that has ended is held in the store until it was deleted there;
-/// whoever asks for it on the same node comes after that.
+/// The name of an exited process stays in the store until it is deleted there. A
+/// registration of that name on the same node is ordered after the deletion.
 ///
-/// It needs its [driver](Self::child_spec), which holds the session. One that crashes
-/// and is restarted in time goes on with all names; one that is asked to stop lets them
-/// go.
+/// The backend requires its [driver](Self::child_spec), which maintains the session. If the
+/// driver crashes and is restarted in time, all names are kept. If it is shut down, they
+/// are released.
 ///
-/// **Switching to it.** Until a registry has switched, its nodes see nothing of each other
-/// here: those that switch one after the other see each other's names once both have.
-/// Other nodes see a name from the moment at which it is claimed; if the switch fails, it
-/// goes from there at once, or with the lease if the store does not answer. A registry
-/// cannot switch from a store to the same store, where its own names are in the way.
+/// **Switching to this backend.** Nodes that switch one after another see each other's
+/// names once both have switched. A name is visible to other nodes as soon as it is
+/// claimed. If the switch fails, the claim is deleted immediately, or expires with the
+/// lease if the store is unavailable. A registry cannot switch from a store to the same
+/// store, because its own names would conflict.
 #[derive(Clone)]
 pub struct Consistent {
     pub(super) shared: Arc<Shared>,
 }
 
 impl Consistent {
-    /// Makes the backend of one registry of a node. It takes no change until its driver
-    /// runs.
+    /// Creates the backend for one registry of a node. It rejects changes until its driver
+    /// is running.
     ///
     /// # Errors
     ///
-    /// See [`ConsistentConfigError`].
+    /// Returns [`ConsistentConfigError`] if `config` is invalid.
     pub fn new<R: Runtime>(
         host: SharedHost,
         runtime: &R,
@@ -92,9 +92,10 @@ impl Consistent {
         Self { shared }
     }
 
-    /// The driver, to be put under a supervisor before the processes that are to be
-    /// registered: permanent, started once it has a session and has read everything.
-    /// When it is asked to shut down it ends the session, and all names of this node go.
+    /// Returns the child spec of the driver. Place it under a supervisor before the
+    /// processes to be registered. It is permanent, and acknowledges its start once it has
+    /// a session and has loaded the state. On shutdown it closes the session, which removes
+    /// all names of this node.
     #[must_use]
     pub fn child_spec<R: Runtime>(&self, id: impl Into<Label>, store: Store) -> ChildSpec<R> {
         self.driver(id.into(), store).cast()
@@ -109,14 +110,13 @@ impl Consistent {
             .acknowledged(driver::START_LIMIT)
     }
 
-    /// A spec of this backend over a store that others may use too, for
-    /// [`Registry::new_on`](crate::registry::Registry::new_on). It works as `config` says
-    /// and as nothing else: neither `owner_only` nor the indexes of the registry's own
-    /// configuration reach it.
+    /// Returns a spec of this backend on a possibly shared store, for
+    /// [`Registry::new_on`](crate::registry::Registry::new_on). Only `config` applies:
+    /// `owner_only` and the indexes of the registry's own configuration are ignored.
     ///
     /// # Errors
     ///
-    /// See [`ConsistentConfigError`].
+    /// Returns [`ConsistentConfigError`] if `config` is invalid.
     pub fn spec<R: Runtime>(
         config: ConsistentConfig,
         store: Store,
@@ -133,7 +133,7 @@ impl Consistent {
         })
     }
 
-    /// As [`spec`](Self::spec), over a local store of its own.
+    /// Like [`spec`](Self::spec), but on a private local store.
     pub(in crate::registry) fn on_local_store(config: ConsistentConfig) -> BackendSpec {
         BackendSpec::driven(move |node: &Node, host| {
             let backend = Self::valid(host, node.runtime(), config);
@@ -163,11 +163,11 @@ impl fmt::Debug for Consistent {
 
 impl Shared {
     pub(super) fn lock(&self) -> MutexGuard<'_, View> {
-        // A panic under this lock is a bug; what can be read still can.
+        // A panic under this lock is a bug. Ignore poisoning so that reads keep working.
         self.view.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets the view do something, and all that follows from it.
+    /// Runs `act` on the view and applies the resulting side effects.
     pub(super) fn step<T>(&self, act: impl FnOnce(&mut View) -> (T, Outcome)) -> T {
         let (answer, exits) = self.step_without_exits(act);
         for (process, reason) in &exits {
@@ -176,12 +176,13 @@ impl Shared {
         answer
     }
 
-    /// As [`step`](Self::step), but answers who is to be asked to exit.
+    /// Like [`step`](Self::step), but returns the exit signals instead of sending them.
     pub(super) fn step_without_exits<T>(
         &self,
         act: impl FnOnce(&mut View) -> (T, Outcome),
     ) -> (T, Vec<(ProcessId, ExitReason)>) {
-        // What users gave is dropped after the lock: it may do anything when it goes.
+        // User-supplied values are dropped after the lock is released, because their
+        // destructors can run arbitrary code.
         let (answer, outcome, waker) = {
             let mut view = self.lock();
             let (answer, mut outcome) = act(&mut view);
@@ -213,7 +214,7 @@ impl Shared {
         }
     }
 
-    /// Whether another backend has taken over, or the waker is woken when one does.
+    /// Polls until another backend has taken over.
     pub(super) fn poll_retired(&self, waker: &Waker) -> Poll<()> {
         let mut view = self.lock();
         if view.role == Role::Retired {
@@ -223,8 +224,7 @@ impl Shared {
         Poll::Pending
     }
 
-    /// Whether the view has followed the store so far, or the waker is woken when it
-    /// follows further.
+    /// Polls until the view has applied the store's changes up to `revision`.
     pub(super) fn poll_reached(&self, revision: Revision, waker: &Waker) -> Poll<()> {
         let mut view = self.lock();
         if view.applied >= revision {

@@ -1,4 +1,4 @@
-//! What this node sees of the registrations in the store, and which it holds.
+//! This node's view of the registrations in the store, including its own.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -21,28 +21,28 @@ use crate::registry::tables::{Rules, Table};
 use crate::runtime::{Incarnation, NodeId, Timestamp};
 use crate::store::{self, LeaseHandle, LeaseId, Revision};
 
-/// Says whether a process of this node may be registered.
+/// A predicate that returns whether a local process may be registered.
 pub(super) type Admits<'a> = &'a dyn Fn(ProcessId) -> bool;
 
-/// One registration in the store, as far as its watch has told.
+/// One registration in the store, as last delivered by the watch.
 #[derive(Debug, Clone)]
 pub(super) struct Known {
     pub(super) key: Key,
     pub(super) keys: Keys,
     pub(super) row: Row,
     pub(super) create: Revision,
-    /// The revision under which readers see it; `None` if they do not.
+    /// The revision visible to readers, or `None` if the registration is hidden.
     pub(super) shown: Option<u64>,
     pub(super) handle: Option<Handle>,
 }
 
 impl Known {
-    /// As readers see it, if they do.
+    /// Returns the entry if it is visible to readers.
     pub(super) fn entry(&self) -> Option<Entry> {
         Some(self.entry_at(self.shown?))
     }
 
-    /// As readers see it under a revision.
+    /// Returns the entry with the given revision.
     pub(super) fn entry_at(&self, revision: u64) -> Entry {
         Entry::from(EntryParts {
             key: self.key.clone(),
@@ -55,7 +55,7 @@ impl Known {
     }
 }
 
-/// What was counted since the backend was made.
+/// Counters since the backend was created.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Counts {
     pub(super) registered: u64,
@@ -63,32 +63,32 @@ pub(super) struct Counts {
     pub(super) removed: u64,
 }
 
-/// Whether the registry uses this backend.
+/// The lifecycle state of the backend within its registry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
-    /// Not yet: it claims what another one holds.
+    /// Preparing to take over: claiming the names of the active backend.
     Candidate {
-        /// Whether that other one has names in a store too, which may be this one.
+        /// Whether the active backend also uses a store, possibly the same one.
         beside_another_store: bool,
     },
-    /// Yes.
+    /// In use by the registry.
     Active,
-    /// No more, or not after all.
+    /// Replaced, or its takeover was aborted.
     Retired,
 }
 
-/// What a change of the view leads to outside of it.
+/// The side effects of a change to the view.
 #[derive(Default)]
 pub(super) struct Outcome {
     pub(super) changes: Vec<Change>,
-    /// Who is to be asked to exit.
+    /// Exit signals to send.
     pub(super) exits: Vec<(ProcessId, ExitReason)>,
-    /// Events to announce before the changes, and after them.
+    /// Events to emit before and after the changes.
     pub(super) before: Option<RegistryEvent>,
     pub(super) after: Option<RegistryEvent>,
 }
 
-/// The view, and the queue of those who want to change something.
+/// The local view and the queue of requested changes.
 pub(super) struct View {
     pub(super) me: (NodeId, Incarnation, u64),
     pub(super) config: Arc<ConsistentConfig>,
@@ -96,33 +96,33 @@ pub(super) struct View {
     pub(super) naming: Naming,
     pub(super) table: Table,
     pub(super) rows: BTreeMap<store::Key, Known>,
-    /// The registrations of each process of this node.
+    /// The registrations of each local process.
     pub(super) held: BTreeMap<ProcessId, BTreeSet<store::Key>>,
-    /// What is to be deleted from the store unless it has been made anew.
+    /// Keys to delete from the store unless they have been recreated.
     pub(super) deletions: BTreeMap<store::Key, Revision>,
-    /// What is being taken away on request.
+    /// Keys whose removal a caller has requested.
     pub(super) leaving: BTreeSet<store::Key>,
-    /// Handles of registrations that the watch has not told yet.
+    /// Handles of registrations that the watch has not yet delivered.
     pub(super) handles: BTreeMap<store::Key, (ProcessId, Option<Handle>)>,
     pub(super) fields: BTreeMap<Label, Value>,
-    /// Values of the backend before that are still to be put into the store.
+    /// Registry-wide values of the previous backend that are not yet in the store.
     pub(super) inherited: BTreeMap<Label, Value>,
     pub(super) revision: u64,
-    /// Everything up to this revision of the store has been told.
+    /// The store revision up to which all changes have been applied.
     pub(super) applied: Revision,
-    /// How many memberships were asked for.
+    /// Number of group joins requested.
     pub(super) joins: u64,
     pub(super) session: Option<LeaseId>,
-    /// What is known of its renewals, for a driver after one that crashed.
+    /// The lease renewal state, which lets a restarted driver resume the session.
     pub(super) renewed: Option<LeaseHandle>,
     pub(super) queue: VecDeque<Job>,
     pub(super) driven: bool,
     /// Whether this node was drained: it has no names and rejects registrations.
     pub(super) drained: bool,
     pub(super) role: Role,
-    /// What is not reported before it is active.
+    /// Notifications deferred until the backend is active.
     pub(super) untold: Outcome,
-    /// Why the store does not serve, if it does not.
+    /// The reason the store is unavailable, if it is.
     pub(super) silent: Option<Label>,
     pub(super) waker: Option<Waker>,
     pub(super) counts: Counts,
@@ -137,7 +137,7 @@ impl View {
         table: Table,
     ) -> Self {
         Self {
-            // Never the same twice in one incarnation: its clock does not go back.
+            // Unique within an incarnation, because the clock is monotonic.
             me: (me.0, me.1, now.0),
             rules: Rules::of(me, config.owner_only),
             config,
@@ -170,17 +170,17 @@ impl View {
         (process.node, process.incarnation) == (self.me.0, self.me.1)
     }
 
-    /// How many registrations of this node there are.
+    /// Returns the number of registrations of local processes.
     pub(super) fn own(&self) -> usize {
         self.held.values().map(BTreeSet::len).sum()
     }
 
-    /// How many registrations readers see.
+    /// Returns the number of visible registrations.
     pub(super) fn shown(&self) -> usize {
         self.table.counts().0
     }
 
-    /// Readers see a registration from here on, if its scope is open here.
+    /// Makes a registration visible if its scope is open on this node.
     pub(super) fn show(&mut self, place: &store::Key, out: &mut Outcome) {
         let is_candidate = matches!(self.role, Role::Candidate { .. });
         let me = (self.me.0, self.me.1);
@@ -189,7 +189,7 @@ impl View {
         };
         let process = known.row.process;
         if is_candidate && (process.node, process.incarnation) != me {
-            // Reported, and visible, once it is active.
+            // It is reported and becomes visible on activation.
             return;
         }
         let scope = self.table.scope(&known.key.scope);
@@ -204,7 +204,7 @@ impl View {
         out.changes.push(Change::Registered(entry));
     }
 
-    /// Readers no longer see a registration.
+    /// Hides a registration from readers.
     pub(super) fn hide(&mut self, place: &store::Key, cause: Cause, out: &mut Outcome) {
         let Some(known) = self.rows.get_mut(place) else {
             return;
@@ -219,7 +219,7 @@ impl View {
         }
     }
 
-    /// A registration of this node is to leave the store.
+    /// Schedules a local registration for deletion from the store.
     pub(super) fn delete_later(&mut self, place: &store::Key) {
         let Some(known) = self.rows.get_mut(place) else {
             return;
@@ -239,7 +239,7 @@ impl View {
         }
     }
 
-    /// Takes away all that a process of this node holds.
+    /// Removes all registrations of a local process.
     pub(super) fn process_exited(&mut self, process: ProcessId) -> Outcome {
         let mut out = Outcome::default();
         for place in self.held.get(&process).cloned().unwrap_or_default() {
@@ -269,13 +269,13 @@ impl View {
         (rows, std::mem::take(&mut self.handles))
     }
 
-    /// The session has ended: its registrations are no longer valid.
+    /// Invalidates the registrations of the session that has ended.
     pub(super) fn session_lost(&mut self) -> Outcome {
         self.session = None;
         self.renewed = None;
         let mut out = Outcome::default();
         if self.role == Role::Retired {
-            // Another backend has everything; reads that are under way see it as it was.
+            // Another backend has taken over. Keep the state intact for in-flight reads.
             return out;
         }
         let all: Vec<_> = self.held.values().flatten().cloned().collect();
@@ -286,7 +286,7 @@ impl View {
         out
     }
 
-    /// A registration of this node is gone without anybody here having asked for that.
+    /// Handles the unrequested loss of a local registration.
     pub(super) fn lose(&mut self, place: &store::Key, out: &mut Outcome) {
         let Some(known) = self.rows.get(place) else {
             return;
@@ -319,7 +319,7 @@ impl View {
         Some((inside.len(), out))
     }
 
-    /// Shows what others hold in a scope that has just been opened.
+    /// Makes the existing registrations of a newly opened scope visible.
     pub(super) fn scope_opened(&mut self, scope: &Label) -> Outcome {
         let mut out = Outcome::default();
         let inside = self.rows.iter();
@@ -333,7 +333,7 @@ impl View {
         out
     }
 
-    /// What does not agree.
+    /// Returns the inconsistencies in the view.
     pub(super) fn audit(&self, lives: &dyn Fn(ProcessId) -> bool) -> Vec<Label> {
         let lives = |process| !self.is_own(process) || lives(process);
         let mut problems = self.table.audit(&lives);
@@ -354,7 +354,7 @@ impl View {
     }
 }
 
-/// Following the watch of the store.
+/// Applying the store's watch.
 impl View {
     /// Applies the changes of one revision.
     pub(super) fn apply(&mut self, changes: &store::Changes, admits: Admits<'_>) -> Outcome {
@@ -369,7 +369,7 @@ impl View {
         out
     }
 
-    /// Makes the view what a reading of everything says.
+    /// Reconciles the view with a full read of the store.
     pub(super) fn resync(
         &mut self,
         entries: &BTreeMap<store::Key, store::Entry>,
@@ -432,7 +432,7 @@ impl View {
         if known.is_some_and(|known| known.create == create && known.row.process == process) {
             return self.put_again(entry, row, out);
         }
-        // One that was made anew while nobody watched, or written by somebody else.
+        // The key is new, was recreated while the watch was down, or has another holder.
         self.deleted(place, out);
         let handle = match self.handles.remove(place) {
             Some((wanted, handle)) if wanted == process => handle,
@@ -448,7 +448,7 @@ impl View {
         };
         self.rows.insert(place.clone(), known);
         if process.node == self.me.0 && !self.is_own(process) {
-            // Of an earlier start of this node, which took its processes along.
+            // Left by an earlier incarnation of this node, whose processes are dead.
             if process.incarnation < self.me.1 {
                 self.deletions.insert(place.clone(), create);
                 return;
@@ -465,7 +465,7 @@ impl View {
             self.held.entry(process).or_default().insert(place.clone());
         }
         self.show(place, out);
-        // Registered while its scope was closed: nobody would ever see it.
+        // Registered while its scope was closed, so it would never become visible.
         let hidden = self
             .rows
             .get(place)
@@ -475,7 +475,7 @@ impl View {
         }
     }
 
-    /// A key was put that existed: other metadata, another lease, or another handle.
+    /// Applies a put to an existing key, which changes its metadata, lease or handle.
     fn put_again(&mut self, entry: &store::Entry, row: Row, out: &mut Outcome) {
         let Some(known) = self.rows.get_mut(&entry.key) else {
             return;
@@ -530,8 +530,8 @@ impl View {
 
 /// Taking over from another backend.
 impl View {
-    /// Whether a row of this node in the store may be one of the active backend, so that
-    /// it must be left alone.
+    /// Returns `true` if this node's rows in the store may belong to the active backend and
+    /// must not be deleted.
     pub(super) fn is_beside_another_store(&self) -> bool {
         let beside_another_store = true;
         self.role
@@ -540,8 +540,8 @@ impl View {
             }
     }
 
-    /// Makes what has been claimed exactly what the backend before hands over, with
-    /// revisions that go on from there. Nothing has changed if that cannot be.
+    /// Reconciles the claimed names with the previous backend's export and continues its
+    /// revision numbering. Has no effect on failure.
     pub(super) fn take_over(&mut self, transfer: BackendSnapshot) -> Result<(), RegistryError> {
         let mut claimed: BTreeMap<(Key, ProcessId), Vec<store::Key>> = BTreeMap::new();
         for (process, places) in &self.held {
@@ -574,7 +574,7 @@ impl View {
         for place in &places {
             self.show(place, &mut nobody_is_told);
         }
-        // Also what an earlier session has left.
+        // This includes rows left by an earlier session.
         let own = self
             .rows
             .iter()
@@ -594,7 +594,7 @@ impl View {
         Ok(())
     }
 
-    /// It is active: what others hold is visible from here on.
+    /// Activates the backend and makes remote registrations visible.
     pub(super) fn activate(&mut self) -> Outcome {
         self.role = Role::Active;
         let mut out = std::mem::take(&mut self.untold);

@@ -1,4 +1,4 @@
-//! The backend that a registry uses at present.
+//! The currently active backend of a registry.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -7,16 +7,16 @@ use arc_swap::ArcSwapOption;
 
 use crate::registry::backend::Backend;
 
-/// The active backend, read for every look-up without a lock.
+/// The active backend, read without a lock on every lookup.
 ///
-/// Most registries never switch. So the first backend is stored in a field that nobody
-/// writes, which is cheaper to read than a backend that can be replaced at any time. It is
-/// kept as long as the registry, but its data are dropped when it is replaced: a reader who
-/// finds them missing can see that it was replaced, and reads again.
+/// Most registries never switch, so the first backend is stored in an immutable field,
+/// which is cheaper to read than an atomically swappable one. It lives as long as the
+/// registry, but its data is dropped when it is replaced. A reader that finds data missing
+/// detects the replacement and retries on the new backend.
 pub(in crate::registry) struct ActiveBackend {
     first: Arc<dyn Backend>,
     replaced: AtomicBool,
-    /// The active backend once the first was replaced.
+    /// The active backend after the first has been replaced.
     later: ArcSwapOption<Arc<dyn Backend>>,
 }
 
@@ -29,14 +29,14 @@ impl ActiveBackend {
         }
     }
 
-    /// What the active backend answers to a read. `read` may be called twice, and of
-    /// two answers the second counts.
+    /// Runs a read on the active backend. `read` may be called twice, in which case the
+    /// second result is returned.
     #[inline]
     pub(in crate::registry) fn read<T>(&self, read: impl Fn(&dyn Backend) -> T) -> T {
         if self.is_replaced() {
             return self.later(read);
         }
-        // One variable, so that the answer is not moved.
+        // A single variable avoids moving the result.
         let mut answer = read(&*self.first);
         if self.is_replaced() {
             answer = self.later(read);
@@ -44,12 +44,12 @@ impl ActiveBackend {
         answer
     }
 
-    /// What the active backend finds. `find` may be called twice, and of two answers
-    /// the second counts.
+    /// Runs a lookup on the active backend. `find` may be called twice, in which case the
+    /// second result is returned.
     ///
-    /// What is found is taken apart and put together again: so it reaches the caller in
-    /// registers, where an answer that is also written by other paths would go through
-    /// memory, twice, which costs a fifth of a look-up.
+    /// A hit is destructured and rebuilt so that it is returned in registers. A result that
+    /// other paths also write would pass through memory twice, which costs a fifth of a
+    /// lookup.
     #[inline(always)]
     pub(in crate::registry) fn find<T, E>(
         &self,
@@ -59,8 +59,8 @@ impl ActiveBackend {
             return self.later(find);
         }
         match find(&*self.first) {
-            // It was there after the search began, whether or not the backend has been
-            // replaced since.
+            // The entry existed after the lookup began, so the result is valid even if the
+            // backend has since been replaced.
             Ok(Some(found)) => Ok(Some(found)),
             nothing => self.unless_replaced(nothing, find),
         }
@@ -75,8 +75,8 @@ impl ActiveBackend {
         }
     }
 
-    /// Calls `act` with the active backend. The caller holds the gate, so that it is not
-    /// replaced meanwhile.
+    /// Calls `act` with the active backend. The caller must hold the gate to prevent a
+    /// concurrent replacement.
     #[inline]
     pub(in crate::registry) fn with<T>(&self, act: impl FnOnce(&dyn Backend) -> T) -> T {
         if self.is_replaced() {
@@ -86,7 +86,7 @@ impl ActiveBackend {
         }
     }
 
-    /// Makes another backend the active one. Called by one at a time.
+    /// Makes `next` the active backend. Must not be called concurrently.
     pub(in crate::registry) fn replace(&self, next: Arc<dyn Backend>) {
         self.later.store(Some(Arc::new(next)));
         if !self.replaced.swap(true, Ordering::AcqRel) {

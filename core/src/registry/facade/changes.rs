@@ -1,5 +1,5 @@
-//! The operations that change something. None is generic over the runtime or `async`, so
-//! that users' crates do not compile them again.
+//! Mutating operations. None is `async` or generic over the runtime, so that dependent
+//! crates do not recompile them.
 
 use std::time::Duration;
 
@@ -19,26 +19,26 @@ use crate::registry::operation::{
 use crate::registry::query::Query;
 use crate::runtime::{BoxFuture, Clock, timeout};
 
-/// How many rows a call may register.
+/// Maximum number of registrations in one batch.
 pub(super) const ROWS_MAX: usize = 65_536;
 
-/// One of several registrations failed, so that none was made.
+/// An error from a batch registration, which applies either all of its rows or none.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RegisterAllError {
-    /// This row could not be registered; it is the first such. Nothing has changed. A
-    /// retry helps as the cause says.
+    /// The first row that could not be registered. The batch had no effect. Whether a retry
+    /// can succeed depends on the cause.
     #[error("row {row}, {key}, was not registered, and so was none")]
     Row {
-        /// Which row, from 0.
+        /// The zero-based index of the row.
         row: usize,
-        /// Its name.
+        /// The row's key.
         key: Key,
-        /// Why not.
+        /// The cause.
         #[source]
         error: RegistryError,
     },
-    /// The rows were not dealt with at all, or no answer came.
+    /// The batch was rejected as a whole, or timed out.
     #[error(transparent)]
     Whole(RegistryError),
 }
@@ -63,11 +63,11 @@ impl AsRef<Self> for RegistryError {
     }
 }
 
-/// A change that was asked for.
+/// The state of a submitted change.
 pub(super) enum Progress<'a, T> {
-    /// A local backend answers at once, without an allocation.
+    /// Completed immediately, without an allocation, as with local backends.
     Done(T),
-    /// It waits for the gate, or for the backend.
+    /// Waiting for the gate or the backend.
     Waiting(BoxFuture<'a, T>),
 }
 
@@ -86,7 +86,7 @@ impl<T, E> Progress<'_, Result<T, E>> {
     }
 }
 
-/// Each takes the limit of the handle that it was called on.
+/// Each method takes the timeout of the calling handle.
 impl Shared {
     pub(super) fn open_scope(
         &self,
@@ -200,7 +200,7 @@ impl Shared {
             MetadataUpdate::Replace(metadata) | MetadataUpdate::CompareAndSet(_, metadata) => {
                 metadata.check()
             }
-            // The backend checks what the function makes.
+            // The backend validates the function's result.
             MetadataUpdate::With(_) => Ok(()),
         });
         if let Err(error) = checked {
@@ -238,7 +238,7 @@ impl Shared {
         self.change(Operation::HandOver, limit, |backend| backend.hand_over())
     }
 
-    /// Carries out one change.
+    /// Executes one change and records its metrics.
     fn change<'a, T, E, C>(
         &'a self,
         operation: Operation,
@@ -268,7 +268,7 @@ impl Shared {
         }
     }
 
-    /// The rest of a change that has to wait, for the gate or for its answer.
+    /// Completes a change that must wait for the gate or for its result.
     async fn finish<T, E, C>(
         &self,
         operation: Operation,

@@ -1,4 +1,4 @@
-//! Clearing a scope: its processes are stopped, then it is closed.
+//! Clearing a scope: stopping its processes, then closing it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,14 +12,14 @@ use crate::registry::error::RegistryError;
 use crate::registry::query::Query;
 use crate::runtime::{BoxFuture, Clock, Timestamp, timeout};
 
-/// How long a process that was killed may take to be gone. Only one that never lets
-/// its executor go on takes longer.
+/// Timeout for a killed process to exit. Only a process that never yields to its executor
+/// exceeds it.
 const KILL_LIMIT: Duration = Duration::from_secs(5);
 
-/// How many processes and registrations a cleared scope had.
+/// Counts of the processes and registrations removed by clearing a scope.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Cleared {
-    /// Processes that ended when they were asked to.
+    /// Processes that shut down gracefully.
     pub stopped: usize,
     /// Processes that had to be killed.
     pub killed: usize,
@@ -27,7 +27,7 @@ pub struct Cleared {
     pub entries: usize,
 }
 
-/// What was found in a scope, and the answer to its closing if it was closed.
+/// The contents of a scope, and the result of closing it if it was closed.
 struct Found {
     holders: BTreeSet<ProcessId>,
     entries: usize,
@@ -62,8 +62,8 @@ pub(super) fn clear_scope(
     })
 }
 
-/// Who is registered in the scope. Closes it in the same step if no process of this node
-/// is, or if `close` says so.
+/// Returns the local holders in the scope. Atomically closes the scope if there are none,
+/// or if `close` is set.
 fn find_and_close(shared: &Shared, scope: &Label, close: bool) -> Result<Found, RegistryError> {
     shared.exclusive(|backend| {
         let entries = backend.select(scope, &Query::all())?;
@@ -80,7 +80,7 @@ fn find_and_close(shared: &Shared, scope: &Label, close: bool) -> Result<Found, 
     })
 }
 
-/// Asks processes to shut down, and kills those that have not ended in time.
+/// Sends a shutdown signal to the processes, and kills those still running at the deadline.
 async fn end_all(
     node: &Node,
     processes: &BTreeSet<ProcessId>,
@@ -110,7 +110,7 @@ async fn end_all(
     }
 }
 
-/// Waits until all have ended. Answers those that have not in time.
+/// Waits for the processes to exit. Returns those still running at the deadline.
 async fn wait_for(node: &Node, watched: Vec<Watched>, deadline: Timestamp) -> Vec<Watched> {
     let clock = node.runtime();
     let mut late = Vec::new();
@@ -123,5 +123,5 @@ async fn wait_for(node: &Node, watched: Vec<Watched>, deadline: Timestamp) -> Ve
     late
 }
 
-/// A process, and what tells its end.
+/// A process and the receiver of its exit reason.
 type Watched = (ProcessId, ReplyReceiver<ExitReason>);

@@ -8,43 +8,43 @@ use crate::process::{Address, DeliveryError, ProcessId};
 use crate::registry::entry::Entry;
 use crate::runtime::panic_text;
 
-/// The outcome of a message to one member.
+/// The outcome of sending a message to one group member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Outcome {
-    /// Its mailbox took it.
+    /// The member's mailbox accepted the message.
     Delivered,
-    /// Its mailbox is full.
+    /// The member's mailbox is full.
     Full,
-    /// Its mailbox is closed, or it has ended.
+    /// The member's mailbox is closed, or the member has exited.
     Closed,
-    /// It has registered no mailbox for messages of this type.
+    /// The member registered no mailbox for this message type.
     NoHandle,
-    /// It lives on another node, and was not sent anything.
+    /// The member is on another node. No message was sent.
     Elsewhere,
-    /// Copying the message for it panicked, with this text.
+    /// Cloning the message panicked. Contains the panic message.
     Panicked(Label),
 }
 
-/// A member of a group, with the outcome of the message to it.
+/// A group member and the outcome of sending to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Dispatched {
-    /// The member, once for each time that it has joined.
+    /// The member. It appears once per join.
     pub process: ProcessId,
-    /// Whether it got the message.
+    /// The delivery outcome.
     pub outcome: Outcome,
 }
 
-/// A member of a group, with the result of the call for it.
+/// A group member and the result of the call for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CallResult<T> {
     /// The member.
     pub entry: Entry,
-    /// What the call returned, or the text of its panic.
+    /// The return value of the call, or its panic message.
     pub done: Result<T, Label>,
 }
 
-/// Sends a copy of a message to each member that lives on this node.
+/// Sends a clone of the message to each local member.
 pub(super) fn send<M: Clone + Send + 'static>(
     shared: &Shared,
     members: Vec<Entry>,
@@ -61,7 +61,7 @@ pub(super) fn send<M: Clone + Send + 'static>(
     sent.collect()
 }
 
-/// Calls `act` with each member that lives on this node.
+/// Calls `act` with each local member.
 pub(super) fn call<T>(
     shared: &Shared,
     members: Vec<Entry>,
@@ -70,7 +70,7 @@ pub(super) fn call<T>(
     let members = members.into_iter();
     let local = members.filter(|entry| shared.is_local(entry.process));
     let called = local.map(|entry| {
-        // What a panic leaves behind is `act`'s own, and the caller learns of it.
+        // A panic can only corrupt the state of `act`, and is reported to the caller.
         let done = catch_unwind(AssertUnwindSafe(|| act(&entry)));
         let done = done.map_err(|panic| panic_text(&*panic).into());
         CallResult { entry, done }

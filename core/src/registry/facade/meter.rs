@@ -1,4 +1,4 @@
-//! What is counted of each operation that changes something.
+//! Metrics for mutating operations.
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::registry::error::RegistryError;
 
-/// An operation that changes something.
+/// A mutating registry operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Operation {
@@ -18,24 +18,24 @@ pub enum Operation {
     CloseScope,
     /// Registering a process.
     Register,
-    /// Giving several names, all or none.
+    /// Registering a batch atomically.
     RegisterAll,
     /// Unregistering a process.
     Unregister,
-    /// Unregistering what matches a query.
+    /// Unregistering the entries that match a query.
     UnregisterMatching,
-    /// Changing metadata.
+    /// Updating metadata.
     Update,
-    /// Setting a value of the whole registry.
+    /// Setting a registry-wide value.
     PutMeta,
-    /// Deleting one.
+    /// Deleting a registry-wide value.
     DeleteMeta,
-    /// [`Registry::drain`](super::Registry::drain).
+    /// Draining the node. See [`Registry::drain`](super::Registry::drain).
     HandOver,
 }
 
 impl Operation {
-    /// All of them, in the order of declaration.
+    /// All operations, in declaration order.
     pub const ALL: [Self; 10] = [
         Self::OpenScope,
         Self::CloseScope,
@@ -71,32 +71,33 @@ impl fmt::Display for Operation {
     }
 }
 
-/// Counts and durations of one operation since the registry began.
+/// Counts and durations of one operation since the registry started.
 ///
-/// Reads are not counted: a counter and a clock would cost more than the look-up.
+/// Reads are not metered, because a counter and a clock read would cost more than the
+/// lookup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct OperationStats {
-    /// Which.
+    /// The operation.
     pub operation: Operation,
-    /// How often it was asked for and came to an end.
+    /// Number of completed calls.
     pub count: u64,
-    /// How often the answer was an error that the caller or the state of the registry
-    /// explains, such as a name that is held.
+    /// Number of calls rejected because of the request or the registry's state, such as a
+    /// name that is already held.
     pub refused: u64,
-    /// How often the backend could not do it: `Unavailable` and `DeadlineExceeded`.
+    /// Number of calls that failed with `Unavailable` or `DeadlineExceeded`.
     pub failed: u64,
-    /// How many were timed: each that did not have its answer at once, and one in
-    /// [`SAMPLED`](Self::SAMPLED) of the others.
+    /// Number of timed calls: all that had to wait, and one in [`SAMPLED`](Self::SAMPLED)
+    /// of the others.
     pub timed: u64,
-    /// How long those took together.
+    /// Total duration of the timed calls.
     pub time_total: Duration,
-    /// How long the longest of those took.
+    /// Duration of the slowest timed call.
     pub time_max: Duration,
 }
 
 impl OperationStats {
-    /// One in so many changes that are answered at once is timed.
+    /// The sampling interval for timing changes that complete immediately.
     pub const SAMPLED: u64 = 16;
 }
 
@@ -115,13 +116,13 @@ struct Meter {
 pub(super) struct Meters([Meter; Operation::ALL.len()]);
 
 impl Meters {
-    /// Whether one that begins should be timed.
+    /// Returns `true` if the next call should be timed.
     pub(super) fn times(&self, operation: Operation) -> bool {
         let before = self.meter(operation).count.load(Ordering::Relaxed);
         before.is_multiple_of(OperationStats::SAMPLED)
     }
 
-    /// Counts one that has come to an end, and its error.
+    /// Records a completed call and its error, if any.
     pub(super) fn ended(&self, operation: Operation, error: Option<&RegistryError>) {
         let meter = self.meter(operation);
         meter.count.fetch_add(1, Ordering::Relaxed);
@@ -162,14 +163,14 @@ impl Meters {
             .fetch_max(nanoseconds, Ordering::Relaxed);
     }
 
-    /// What was counted so far, in the order of [`Operation::ALL`].
+    /// Returns the current statistics, in the order of [`Operation::ALL`].
     pub(super) fn read(&self) -> Vec<OperationStats> {
         let operations = Operation::ALL.into_iter();
         operations
             .map(|operation| {
                 let meter = self.meter(operation);
                 let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-                // Errors first: there are never more of them than operations.
+                // Read the errors first, so that they never exceed the total count.
                 let (refused, failed) = (read(&meter.refused), read(&meter.failed));
                 OperationStats {
                     operation,

@@ -1,16 +1,16 @@
-//! The registry of a node as callers see it: every operation is delegated to the backend.
+//! The public registry API, which delegates every operation to the backend.
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
 //! | `registry.rs` | the handle, with all operations |
 //! | `starting.rs` | starting a registry |
-//! | `active_backend.rs` | which backend is used |
-//! | `shared.rs`, `notify.rs` | what handles share; the gate that holds changes back during a switch |
-//! | `changes.rs`, `meter.rs` | operations that change something, and what is counted of them |
+//! | `active_backend.rs` | the currently active backend |
+//! | `shared.rs`, `notify.rs` | state shared by handles; the gate that blocks changes during a switch |
+//! | `changes.rs`, `meter.rs` | mutating operations and their metrics |
 //! | `waiting.rs`, `clearing.rs` | waiting for a name and for its lock; clearing a scope |
 //! | `via.rs`, `dispatch.rs` | sending to a name, and to a group |
 //! | `tree.rs` | the processes of a registry |
-//! | `switch.rs`, `switching.rs` | options and results of a switch to another backend, and its steps |
+//! | `switch.rs`, `switching.rs` | options, results and steps of a backend switch |
 
 mod active_backend;
 mod changes;

@@ -1,4 +1,4 @@
-//! Waiting for a condition that others make true.
+//! An asynchronous condition variable.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -12,17 +12,17 @@ struct Waiters {
     wakers: BTreeMap<u64, Waker>,
 }
 
-/// Wakes all who wait, in the order in which they began to.
+/// A condition variable that wakes its waiters in FIFO order.
 #[derive(Default)]
 pub(super) struct Notify(Mutex<Waiters>);
 
 impl Notify {
-    /// Waits until the condition holds. Whoever makes it true must call
+    /// Waits until the condition holds. Code that makes it true must call
     /// [`notify_all`](Self::notify_all) afterwards.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future withdraws the wait.
+    /// Dropping the future unregisters the waiter.
     pub(super) const fn until<C: Fn() -> bool>(&self, condition: C) -> Until<'_, C> {
         Until {
             notify: self,
@@ -31,7 +31,7 @@ impl Notify {
         }
     }
 
-    /// Makes all who wait check their condition again.
+    /// Wakes all waiters to recheck their conditions.
     pub(super) fn notify_all(&self) {
         let wakers = std::mem::take(&mut self.lock().wakers);
         wakers.into_values().for_each(Waker::wake);
@@ -65,7 +65,7 @@ impl<C: Fn() -> bool + Unpin> Future for Until<'_, C> {
             });
             waiters.wakers.insert(ticket, context.waker().clone());
         }
-        // It may have come true, and the others been notified, before the waker was there.
+        // Recheck: the notification may have been sent before the waker was registered.
         if (self.condition)() {
             Poll::Ready(())
         } else {

@@ -1,4 +1,4 @@
-//! The handle of a registry, with everything that callers can ask of it.
+//! The registry handle and its operations.
 
 use std::fmt;
 use std::sync::Arc;
@@ -33,18 +33,18 @@ use crate::registry::watch::Subscription;
 use crate::runtime::{AnyRuntime, Runtime};
 use crate::supervision::{ChildSpec, SupervisorRef};
 
-/// Names for the processes of a node and, depending on the backend, of its cluster.
-/// Cheap to clone.
+/// A name registry for the processes of a node and, depending on the backend, of its
+/// cluster. Cheap to clone.
 ///
-/// It lives as long as its supervisor, a handle or a subscription of it does; then its
-/// scopes are closed. No process that uses it owns it: when one of them ends, only what
-/// that process had registered is removed.
+/// The registry lives as long as its supervisor, any handle or any subscription; its scopes
+/// are then closed. It is not owned by the processes that use it: when one exits, only its
+/// own registrations are removed.
 pub struct Registry<R: Runtime = AnyRuntime> {
     pub(super) node: Node<R>,
     pub(super) shared: Arc<Shared>,
     pub(super) tree: Arc<Tree>,
     pub(super) config: Arc<RegistryConfig>,
-    /// How long a change may wait.
+    /// The timeout for changes.
     pub(super) limit: Duration,
 }
 
@@ -56,11 +56,12 @@ impl<R: Runtime> Clone for Registry<R> {
 
 impl<R: Runtime> Registry<R> {
     /// Starts a registry with the configured backend and scopes. Its processes run under a
-    /// supervisor of its own at the top of the node.
+    /// dedicated top-level supervisor.
     ///
     /// # Errors
     ///
-    /// See [`StartRegistryError`].
+    /// Returns [`StartRegistryError`] if the configuration is invalid, a scope cannot be
+    /// opened, or the supervisor fails to start.
     ///
     /// # Cancel safety
     ///
@@ -74,11 +75,12 @@ impl<R: Runtime> Registry<R> {
         Ok(registry.cast())
     }
 
-    /// As [`start`](Self::start), with its supervisor below another one.
+    /// Like [`start`](Self::start), but starts the registry's supervisor as a child of
+    /// `supervisor`.
     ///
     /// # Errors
     ///
-    /// See [`StartRegistryError`].
+    /// Returns [`StartRegistryError`] in the same cases as [`start`](Self::start).
     pub async fn start_under(
         node: &Node<R>,
         supervisor: &SupervisorRef<R>,
@@ -90,12 +92,13 @@ impl<R: Runtime> Registry<R> {
         Ok(registry)
     }
 
-    /// Makes a registry with the configured backend and scopes, but does not start its
-    /// processes: give [`child_spec`](Self::child_spec) to a supervisor.
+    /// Creates a registry with the configured backend and scopes without starting its
+    /// processes. Pass [`child_spec`](Self::child_spec) to a supervisor to start them.
     ///
     /// # Errors
     ///
-    /// See [`StartRegistryError`].
+    /// Returns [`StartRegistryError`] if the configuration is invalid or a scope cannot be
+    /// opened.
     pub async fn new(
         node: &Node<R>,
         name: impl Into<Label>,
@@ -105,11 +108,12 @@ impl<R: Runtime> Registry<R> {
         Ok(registry.cast())
     }
 
-    /// As [`new`](Self::new), with a backend of the caller's instead of the configured one.
+    /// Like [`new`](Self::new), but uses `backend` instead of the configured one.
     ///
     /// # Errors
     ///
-    /// See [`StartRegistryError`].
+    /// Returns [`StartRegistryError`] if the configuration is invalid or a scope cannot be
+    /// opened.
     pub async fn new_on(
         node: &Node<R>,
         name: impl Into<Label>,
@@ -121,8 +125,7 @@ impl<R: Runtime> Registry<R> {
         Ok(registry.cast())
     }
 
-    /// Makes a registry with the backend that `make` gives, without scopes and without
-    /// processes.
+    /// Creates a registry with the backend returned by `make`, without scopes or processes.
     pub fn with_backend<B: Backend + 'static>(
         node: &Node<R>,
         name: impl Into<Label>,
@@ -136,7 +139,7 @@ impl<R: Runtime> Registry<R> {
         starting::assembled(node.erased(), name.into(), config, make).cast()
     }
 
-    /// The same registry, for code that does not name the type of the runtime.
+    /// Returns a handle to the same registry with the runtime type erased.
     #[must_use]
     pub fn erased(&self) -> Registry {
         self.cast()
@@ -152,7 +155,7 @@ impl<R: Runtime> Registry<R> {
         }
     }
 
-    /// The same registry with another time limit for each change of this handle.
+    /// Sets the timeout for each change made through this handle.
     #[must_use]
     pub const fn with_limit(mut self, limit: Duration) -> Self {
         self.limit = limit;
@@ -164,7 +167,7 @@ impl<R: Runtime> Registry<R> {
         &self.shared
     }
 
-    /// Its name.
+    /// Returns the name of the registry.
     #[must_use]
     pub fn name(&self) -> &Label {
         self.shared.name()
@@ -174,54 +177,54 @@ impl<R: Runtime> Registry<R> {
         self.shared.announce(event);
     }
 
-    /// How it was configured when it was started. A switch may have changed the backend
-    /// since.
+    /// Returns the initial configuration. A switch may have replaced the backend since.
     #[must_use]
     pub fn config(&self) -> &RegistryConfig {
         &self.config
     }
 
-    /// The node that it serves.
+    /// Returns the node of the registry.
     #[must_use]
     pub const fn node(&self) -> &Node<R> {
         &self.node
     }
 
-    /// The supervisor of the processes that the registry needs: the driver of its
-    /// backend, if that has one, and its monitor, if it is configured. For a registry
-    /// below a supervisor of the user's; [`start`](Self::start) starts it at the top.
+    /// Returns the child spec of the registry's supervisor, which runs the backend's driver
+    /// and the health monitor, if any. Use it to run the registry under your own
+    /// supervisor; [`start`](Self::start) starts it at the top level instead.
     ///
-    /// These processes do not hold the registrations: if they crash, nothing is lost.
+    /// These processes do not own the registrations, so a crash loses no data.
     #[must_use]
     pub fn child_spec(&self) -> ChildSpec<R> {
         tree::child_spec(self.erased()).cast()
     }
 
-    /// Replaces the backend and moves everything that is registered, while the registry is
-    /// in use. Reads go on all the time; changes wait while the data move. No registration,
-    /// no exit of a process and no notice to a subscription is lost or repeated.
+    /// Replaces the backend and migrates all registrations while the registry is in use.
+    /// Reads continue throughout; changes wait during the migration. No registration,
+    /// process exit or subscription notice is lost or duplicated.
     ///
-    /// 1. Other switches are waited for: they happen one after the other.
-    /// 2. A new backend that must reserve names elsewhere starts its driver, beside the
+    /// 1. The switch waits for earlier switches to finish.
+    /// 2. If the new backend must reserve names externally, its driver starts alongside the
     ///    old one.
-    /// 3. New changes are held, and those whose answer is still to come are waited for. If
-    ///    they take too long, the switch is refused and changes are let in again.
-    /// 4. The new backend reserves the names, if it must. If it gets no answer, or if others
-    ///    have some of them and the caller has not accepted to lose those, the switch is
-    ///    refused, and what was reserved is released: at once, or when its lease ends.
-    /// 5. In one step, the new backend imports what the old one exports. If it cannot, the
-    ///    switch is refused and the old one goes on.
-    /// 6. Changes are let in; the old driver is stopped, and the new one started unless it
-    ///    runs.
+    /// 3. New changes are blocked and in-flight changes are awaited. On timeout, the switch
+    ///    fails and changes are unblocked.
+    /// 4. The new backend reserves the names, if required. The switch fails if this times
+    ///    out, or if some names are held elsewhere and the caller has not accepted losing
+    ///    them. Reserved names are then released, immediately or when the lease expires.
+    /// 5. The new backend atomically imports the old backend's state. If that fails, the
+    ///    old backend stays active.
+    /// 6. Changes are unblocked. The old driver is stopped, and the new one is started
+    ///    unless it is already running.
     ///
     /// # Errors
     ///
-    /// See [`SwitchError`]. Except for `Busy`, it is also announced.
+    /// Returns [`SwitchError`] if a step fails. Except for `Busy` and `Driver`, the error
+    /// is also emitted as an event.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future before the fifth step leaves everything as it was. After
-    /// it, the switch has happened, and the driver is changed all the same.
+    /// Dropping the future before step 5 leaves the registry unchanged. After step 5 the
+    /// switch has taken effect, and the driver is still replaced.
     pub async fn switch_to(
         &self,
         backend: BackendSpec<R>,
@@ -231,26 +234,27 @@ impl<R: Runtime> Registry<R> {
     }
 }
 
-/// Changes check what they are given, wait while the backend is being replaced, and ask
-/// the backend. A local backend answers at once. One that asks others answers later,
-/// within the limit of this handle (see [`with_limit`](Self::with_limit)), or the change
-/// ends in `DeadlineExceeded`. It may still happen, and nobody is told then: look the name
-/// up to learn the outcome.
+/// Changes validate their arguments, wait for any backend switch, and call the backend. A
+/// local backend completes immediately. A backend that contacts other nodes must complete
+/// within this handle's timeout (see [`with_limit`](Self::with_limit)), or the change fails
+/// with `DeadlineExceeded`. It may then still take effect without the caller being
+/// notified; look up the name to determine the outcome.
 ///
 /// # Cancel safety
 ///
-/// Dropping the future of a change withdraws it as far as the backend can; whether it
-/// happened can be looked up.
+/// Dropping the future cancels the change as far as the backend can. Use a lookup to
+/// determine whether it took effect.
 impl<R: Runtime> Registry<R> {
-    /// How many rows [`register_all`](Self::register_all) takes at once.
+    /// Maximum number of registrations in one call to [`register_all`](Self::register_all).
     pub const ROWS_MAX: usize = changes::ROWS_MAX;
 
-    /// Opens a scope, a separate namespace. Opening one again with the same kind of keys
-    /// changes nothing.
+    /// Opens a scope, which is a separate namespace. Reopening a scope with the same key
+    /// kind has no effect.
     ///
     /// # Errors
     ///
-    /// `InvalidKey`, `ScopeExists`, `LimitReached`, `Unavailable`, `DeadlineExceeded`.
+    /// Returns `InvalidKey`, `ScopeExists`, `LimitReached`, `Unavailable` or
+    /// `DeadlineExceeded`.
     pub async fn open_scope(
         &self,
         scope: impl Into<Label>,
@@ -260,33 +264,34 @@ impl<R: Runtime> Registry<R> {
         opened.finished().await
     }
 
-    /// Removes a scope with all its registrations. The processes live on, and no other
-    /// scope is touched. Answers how many registrations there were.
+    /// Removes a scope and all its registrations, and returns their number. The processes
+    /// keep running, and other scopes are unaffected.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`, `Unavailable`, `DeadlineExceeded`.
+    /// Returns `UnknownScope`, `Unavailable` or `DeadlineExceeded`.
     pub async fn close_scope(&self, scope: &str) -> Result<usize, RegistryError> {
         let closed = self.shared.close_scope(scope.into(), self.limit);
         closed.finished().await
     }
 
-    /// Registers a process under a name, or lets it join a group once more.
+    /// Registers a process under a name, or adds one membership to a group.
     ///
     /// # Errors
     ///
-    /// As [`Backend::register`], `InvalidKey`, `InvalidMetadata`, `DeadlineExceeded`.
+    /// Returns the errors of [`Backend::register`], `InvalidKey`, `InvalidMetadata` or
+    /// `DeadlineExceeded`.
     pub async fn register(&self, wanted: Registration) -> Result<Registered, RegistryError> {
         self.shared.register(wanted, self.limit).finished().await
     }
 
-    /// As [`register`](Self::register) for each in order, in one step: either all
-    /// happen, or none.
+    /// Applies [`register`](Self::register) to each request in order, atomically: either
+    /// all succeed or none takes effect.
     ///
     /// # Errors
     ///
-    /// [`RegisterAllError`] with the first row that could not; `LimitReached` for more
-    /// than [`ROWS_MAX`](Self::ROWS_MAX).
+    /// Returns [`RegisterAllError`] with the first row that failed, or with `LimitReached`
+    /// if there are more than [`ROWS_MAX`](Self::ROWS_MAX) rows.
     pub async fn register_all(
         &self,
         wanted: Vec<Registration>,
@@ -295,23 +300,23 @@ impl<R: Runtime> Registry<R> {
         registered.finished().await
     }
 
-    /// Removes the registration of a name, or ends one membership in a group. Answers the
-    /// entry as it was.
+    /// Removes the registration of a name, or one membership in a group. Returns the
+    /// removed entry.
     ///
     /// # Errors
     ///
-    /// As [`Backend::unregister`], `InvalidKey`, `DeadlineExceeded`.
+    /// Returns the errors of [`Backend::unregister`], `InvalidKey` or `DeadlineExceeded`.
     pub async fn unregister(&self, removal: Removal) -> Result<Entry, RegistryError> {
         self.shared.unregister(removal, self.limit).finished().await
     }
 
-    /// Removes every registration of `owner` in the scope that the query matches. Answers
-    /// them in the order of names.
+    /// Removes every registration of `owner` in the scope that matches the query. Returns
+    /// the removed entries, sorted by name.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`, `InvalidQuery` (also for a query with a limit), `Unavailable`,
-    /// `DeadlineExceeded`.
+    /// Returns `UnknownScope`, `InvalidQuery` (also if the query has a limit),
+    /// `Unavailable` or `DeadlineExceeded`.
     pub async fn unregister_matching(
         &self,
         scope: &str,
@@ -325,22 +330,22 @@ impl<R: Runtime> Registry<R> {
         removed.finished().await
     }
 
-    /// Changes the metadata of a unique name, in one step. Answers them before and
-    /// after.
+    /// Atomically updates the metadata of a unique name. Returns the updated entry and the
+    /// previous metadata.
     ///
     /// # Errors
     ///
-    /// As [`Backend::update`], `InvalidKey`, `DeadlineExceeded`.
+    /// Returns the errors of [`Backend::update`], `InvalidKey` or `DeadlineExceeded`.
     pub async fn update(&self, update: Update) -> Result<Updated, RegistryError> {
         self.shared.update(update, self.limit).finished().await
     }
 
-    /// Sets a value that belongs to the whole registry; answers the one before.
+    /// Sets a registry-wide value and returns the previous one.
     ///
     /// # Errors
     ///
-    /// `InvalidMetadata` (a value that breaks a bound of
-    /// [`Metadata`](crate::registry::Metadata)), `LimitReached`, `Unavailable`,
+    /// Returns `InvalidMetadata` (the value exceeds a limit of
+    /// [`Metadata`](crate::registry::Metadata)), `LimitReached`, `Unavailable` or
     /// `DeadlineExceeded`.
     pub async fn put_meta(
         &self,
@@ -352,24 +357,24 @@ impl<R: Runtime> Registry<R> {
         put.finished().await
     }
 
-    /// Deletes a value that belongs to the whole registry; answers it.
+    /// Deletes a registry-wide value and returns it.
     ///
     /// # Errors
     ///
-    /// `Unavailable`, `DeadlineExceeded`.
+    /// Returns `Unavailable` or `DeadlineExceeded`.
     pub async fn delete_meta(&self, field: &str) -> Result<Option<Value>, RegistryError> {
         self.shared.delete_meta(field, self.limit).finished().await
     }
 
-    /// Unregisters this node's processes and rejects new registrations. Answers how many
-    /// registrations there were. For a node that is about to leave: other nodes can
-    /// register the names at once, and its processes may go on without them. After a switch
-    /// to another backend, registrations are accepted again.
+    /// Unregisters all local processes and rejects new registrations. Returns the number of
+    /// removed registrations. Use it before a node leaves: other nodes can register the
+    /// names immediately, and the local processes may keep running without them.
+    /// Registrations are accepted again after a backend switch.
     ///
     /// # Errors
     ///
-    /// `Unsupported` on a backend that knows only this node, where nobody else could have
-    /// the names; `Unavailable`, `DeadlineExceeded`.
+    /// Returns `Unsupported` on a node-local backend, where no other node could take over
+    /// the names; otherwise `Unavailable` or `DeadlineExceeded`.
     pub async fn drain(&self) -> Result<usize, RegistryError> {
         self.shared.drain(self.limit).finished().await
     }
@@ -378,31 +383,30 @@ impl<R: Runtime> Registry<R> {
     ///
     /// # Errors
     ///
-    /// As [`drain`](Self::drain).
+    /// Returns the errors of [`drain`](Self::drain).
     #[deprecated(note = "renamed to `drain`")]
     pub async fn hand_over(&self) -> Result<usize, RegistryError> {
         self.drain().await
     }
 
-    /// Stops every process of this node that is registered in a scope, then closes the
-    /// scope. Nothing of the scope is left, and no other scope is touched. For the scope of
-    /// a test, or of a tenant that leaves.
+    /// Stops every local process registered in a scope, then closes the scope. Other scopes
+    /// are unaffected. Useful for cleaning up after a test or a tenant.
     ///
-    /// The processes are asked to shut down, all at once, and those that have not
-    /// ended after `limit` are killed. Whoever registers meanwhile is stopped too,
-    /// and after `limit` the scope is closed in any case. Their supervisors are left
-    /// alone: a child that is restarted finds no scope to register in. Must not be
-    /// called by a process that is registered in the scope.
+    /// All processes receive a shutdown signal at once, and those still running after
+    /// `limit` are killed. Processes that register in the meantime are stopped too, and the
+    /// scope is closed after `limit` in any case. Supervisors are not stopped, so a
+    /// restarted child finds no scope to register in. Must not be called by a process
+    /// registered in the scope.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`; `Unavailable`; `DeadlineExceeded` if a process that was killed
-    /// was not gone within 5 s, or the backend did not answer.
+    /// Returns `UnknownScope` or `Unavailable`. Returns `DeadlineExceeded` if a killed
+    /// process did not exit within 5 s or the backend timed out.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future leaves the scope open, and those that were asked to shut
-    /// down shutting down; calling again goes on.
+    /// Dropping the future leaves the scope open, and processes already signaled continue
+    /// to shut down. Call again to resume.
     pub async fn clear_scope(
         &self,
         scope: &str,
@@ -412,78 +416,79 @@ impl<R: Runtime> Registry<R> {
     }
 }
 
-/// Reads are answered at once from what this node sees, without a mailbox or a lock of the
-/// registry. Those of one name wait for nobody. Those of many (`select`, `list`, `count`,
-/// `held_by`) see one consistent state, and hold no change up however many names there
-/// are. An answer may be out of date at once: a process may have ended since.
+/// Reads are served immediately from this node's view, without a mailbox or a
+/// registry-level lock. Single-name reads never block. Multi-name reads (`select`, `list`,
+/// `count`, `held_by`) see one consistent snapshot and do not delay changes, regardless of
+/// the number of names. A result may be stale on return, because a process can exit at any
+/// time.
 ///
-/// A name that breaks a rule of [`Key`] is a name that nobody holds.
+/// A name that violates a constraint of [`Key`] is treated as not registered.
 impl<R: Runtime> Registry<R> {
-    /// Which process is registered under a unique name, as this node sees it. The fastest
-    /// read.
+    /// Returns the process registered under a unique name in this node's view. This is the
+    /// fastest read.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`, `Unsupported` (a group).
+    /// Returns `UnknownScope`, or `Unsupported` for a group.
     pub fn whereis(&self, scope: &str, name: &str) -> Result<Option<ProcessId>, RegistryError> {
         self.shared.find(|backend| backend.whereis(scope, name))
     }
 
-    /// The registration of a unique name, as this node sees it.
+    /// Returns the registration of a unique name in this node's view.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`, `Unsupported` (a group).
+    /// Returns `UnknownScope`, or `Unsupported` for a group.
     pub fn lookup(&self, scope: &str, name: &str) -> Result<Option<Entry>, RegistryError> {
         self.shared.find(|backend| backend.lookup(scope, name))
     }
 
-    /// All registrations of a name, in the order of process and revision: at most one
-    /// for a unique name, one per join for a group.
+    /// Returns all registrations of a name, sorted by process and revision: at most one for
+    /// a unique name, one per join for a group.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`.
+    /// Returns `UnknownScope` if the scope is not open.
     pub fn members(&self, scope: &str, name: &str) -> Result<Vec<Entry>, RegistryError> {
         self.shared.read(|backend| backend.members(scope, name))
     }
 
-    /// The registrations that match a query, in the order of name, process and revision,
-    /// cut to its limit. One consistent state.
+    /// Returns the registrations that match a query, from one consistent snapshot. They are
+    /// sorted by name, process and revision, and truncated to the query's limit.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`, `InvalidQuery`.
+    /// Returns `UnknownScope` or `InvalidQuery`.
     pub fn select(&self, scope: &str, query: &Query) -> Result<Vec<Entry>, RegistryError> {
         query.check()?;
         self.shared.read(|backend| backend.select(scope, query))
     }
 
-    /// How many entries [`select`](Self::select) would answer.
+    /// Returns the number of entries that [`select`](Self::select) would return.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`, `InvalidQuery`.
+    /// Returns `UnknownScope` or `InvalidQuery`.
     pub fn count(&self, scope: &str, query: &Query) -> Result<usize, RegistryError> {
         query.check()?;
         self.shared.read(|backend| backend.count(scope, query))
     }
 
-    /// Every registration of a scope, in the order of name, process and revision.
+    /// Returns all registrations of a scope, sorted by name, process and revision.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`.
+    /// Returns `UnknownScope` if the scope is not open.
     pub fn list(&self, scope: &str) -> Result<Vec<Entry>, RegistryError> {
         self.shared
             .read(|backend| backend.select(scope, &Query::all()))
     }
 
-    /// Every registered name of a scope, each once, in order.
+    /// Returns all registered names of a scope, sorted and deduplicated.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`.
+    /// Returns `UnknownScope` if the scope is not open.
     pub fn names(&self, scope: &str) -> Result<Vec<Label>, RegistryError> {
         let entries = self.list(scope)?.into_iter();
         let mut names: Vec<_> = entries.map(|entry| entry.key.name.clone()).collect();
@@ -491,30 +496,31 @@ impl<R: Runtime> Registry<R> {
         Ok(names)
     }
 
-    /// All scopes, in the order of their names.
+    /// Returns all scopes, sorted by name.
     #[must_use]
     pub fn scopes(&self) -> Vec<(Label, Keys)> {
         self.shared.read(|backend| backend.scopes())
     }
 
-    /// The names that a process is registered under, each once, in order.
+    /// Returns the names that a process is registered under, sorted and deduplicated.
     #[must_use]
     pub fn held_by(&self, process: ProcessId) -> Vec<Key> {
         self.shared.read(|backend| backend.held_by(process))
     }
 
-    /// A value that belongs to the whole registry; `None` if absent, which null is not.
+    /// Returns a registry-wide value, or `None` if it is absent. Null is a value, not
+    /// absence.
     #[must_use]
     pub fn meta(&self, field: &str) -> Option<Value> {
         self.shared.read(|backend| backend.meta(field))
     }
 
-    /// Subscribes to the changes of a scope that match a query. The first notice is
-    /// what the query finds now.
+    /// Subscribes to the changes in a scope that match a query. The first notice is a
+    /// snapshot of the current matches.
     ///
     /// # Errors
     ///
-    /// As [`Subscription::add`].
+    /// Returns the errors of [`Subscription::add`].
     pub fn watch(
         &self,
         scope: impl Into<Label>,
@@ -525,56 +531,57 @@ impl<R: Runtime> Registry<R> {
         Ok(subscription)
     }
 
-    /// How many filters the subscriptions have, all together.
+    /// Returns the total number of filters across all subscriptions.
     #[must_use]
     pub fn filter_count(&self) -> usize {
         self.shared.hub().filters()
     }
 
-    /// The kind of the active backend.
+    /// Returns the kind of the active backend.
     #[must_use]
     pub fn backend_kind(&self) -> &'static str {
         self.shared.read(|backend| backend.kind())
     }
 
-    /// How the backend is doing, measured now.
+    /// Measures and returns the current health of the backend.
     #[must_use]
     pub fn health(&self) -> BackendHealth {
         self.shared.read(|backend| backend.health())
     }
 
-    /// What the backend holds, counted now.
+    /// Returns the current size statistics of the backend.
     #[must_use]
     pub fn stats(&self) -> BackendStats {
         self.shared.read(|backend| backend.stats())
     }
 
-    /// Counts and durations of each operation that changes something, since the registry
-    /// began and whatever its backend was.
+    /// Returns counts and durations of each mutating operation since the registry started,
+    /// across backend switches.
     #[must_use]
     pub fn operation_stats(&self) -> Vec<OperationStats> {
         self.shared.meters().read()
     }
 
-    /// Inconsistencies within the backend. Empty unless there is a bug.
+    /// Returns the backend's internal inconsistencies. The result is empty unless there is
+    /// a bug.
     #[must_use]
     pub fn audit(&self) -> Vec<Label> {
         self.shared.read(|backend| backend.audit())
     }
 }
 
-/// Waiting for names, and sending to whoever is registered under them.
+/// Waiting for names and sending to their holders.
 impl<R: Runtime> Registry<R> {
-    /// Waits until a process is registered under the name, or is in the group. Answers the
-    /// registration; it may have gone again since.
+    /// Waits until a process is registered under the name or in the group, and returns the
+    /// registration. It may already have been removed again.
     ///
     /// # Errors
     ///
-    /// `DeadlineExceeded`, `UnknownScope`, `InvalidKey`.
+    /// Returns `DeadlineExceeded`, `UnknownScope` or `InvalidKey`.
     ///
     /// # Cancel safety
     ///
-    /// Cancel-safe: dropping the future withdraws the subscription.
+    /// This method is cancel safe. Dropping the future cancels the subscription.
     pub async fn await_registered(
         &self,
         scope: impl Into<Label>,
@@ -584,22 +591,22 @@ impl<R: Runtime> Registry<R> {
         waiting::registered(&self.shared, Key::new(scope, name), limit).await
     }
 
-    /// Locks a name for the tasks of this node alone: for those who look a name up before
-    /// they register it, and want no change between. Independent of who is registered
-    /// under the name, and no obstacle for those who do not ask for the lock.
+    /// Acquires a node-local advisory lock on a name, for example to make a lookup followed
+    /// by a registration atomic. The lock is independent of the name's registration, and
+    /// does not block callers that do not acquire it.
     ///
-    /// First come, first served; different names are locked independently. The lock is
-    /// released when the guard is dropped, also by the end of a process that holds
-    /// it. Taking it twice in one task waits for itself until the limit.
+    /// The lock is granted in FIFO order, and different names are locked independently. It
+    /// is released when the guard is dropped, including when the holding process exits. It
+    /// is not reentrant: acquiring it twice in one task blocks until the timeout.
     ///
     /// # Errors
     ///
-    /// `DeadlineExceeded`; `InvalidKey`, `UnknownScope`; `LimitReached` if too many
-    /// wait for this name already.
+    /// Returns `DeadlineExceeded`, `InvalidKey` or `UnknownScope`. Returns `LimitReached`
+    /// if the name has too many waiters.
     ///
     /// # Cancel safety
     ///
-    /// Cancel-safe: dropping the future gives the place in the queue up.
+    /// This method is cancel safe. Dropping the future removes the waiter from the queue.
     pub async fn lock(
         &self,
         scope: impl Into<Label>,
@@ -609,15 +616,14 @@ impl<R: Runtime> Registry<R> {
         waiting::locked(&self.shared, Key::new(scope, name), limit).await
     }
 
-    /// The mailbox of the process that is registered under a unique name, as it was given
-    /// with [`Registration::address`]. It stays that of this process whoever has the name
-    /// later; see [`via`](Self::via).
+    /// Returns the mailbox address registered under a unique name with
+    /// [`Registration::address`]. The address stays bound to that process even if the name
+    /// gets another holder; see [`via`](Self::via).
     ///
     /// # Errors
     ///
-    /// `NotRegistered`; `NotLocal` if the holder lives on another node; `NoHandle` if
-    /// nothing was registered for local callers, or something of another type;
-    /// `UnknownScope`; `Unsupported` (a group).
+    /// Returns `NotRegistered`, `NotLocal` (the holder is on another node), `NoHandle` (no
+    /// handle of this type was registered), `UnknownScope` or `Unsupported` (for a group).
     pub fn address<M: Send + 'static>(
         &self,
         scope: &str,
@@ -626,7 +632,7 @@ impl<R: Runtime> Registry<R> {
         self.shared.address(scope, name)
     }
 
-    /// An address by name: it is looked up at each use.
+    /// Returns an address that resolves the name on each use.
     pub fn via<M: Send + 'static>(
         &self,
         scope: impl Into<Label>,
@@ -635,14 +641,14 @@ impl<R: Runtime> Registry<R> {
         Via::new(self.shared.clone(), Key::new(scope, name))
     }
 
-    /// Sends a message to every member of a group (or the holder of a name) that lives
-    /// on this node, without waiting for any. A mailbox that is full or closed does not
-    /// keep it from the others. Answers the outcome of each, in the order of process and
-    /// revision; empty if the group has no member.
+    /// Sends a message to every local member of a group (or the holder of a name) without
+    /// waiting. A full or closed mailbox does not affect delivery to the others. Returns
+    /// one outcome per member, sorted by process and revision, or an empty vector if the
+    /// group has no members.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`; nobody was sent anything.
+    /// Returns `UnknownScope`, without sending, if the scope is not open.
     pub fn dispatch<M>(
         &self,
         scope: &str,
@@ -656,14 +662,13 @@ impl<R: Runtime> Registry<R> {
         Ok(dispatch::send(&self.shared, members, message))
     }
 
-    /// Calls `act` with every member of a group (or the holder of a name) that lives
-    /// on this node. One call that panics does not prevent the others. Answers
-    /// what each call returned, or the text of its panic, in the order of process and
-    /// revision.
+    /// Calls `act` with every local member of a group (or the holder of a name). A panic in
+    /// one call does not prevent the others. Returns each call's result or panic message,
+    /// sorted by process and revision.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`; `act` was not called.
+    /// Returns `UnknownScope`, without calling `act`, if the scope is not open.
     pub fn dispatch_with<T>(
         &self,
         scope: &str,

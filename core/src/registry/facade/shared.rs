@@ -1,5 +1,5 @@
-//! What the handles of one registry share: the backend, and the gate that holds changes
-//! back while the backend is replaced.
+//! State shared by the handles of a registry: the backend, and the gate that blocks changes
+//! during a backend switch.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
@@ -20,29 +20,29 @@ use crate::registry::query::Query;
 use crate::registry::watch::Hub;
 use crate::runtime::AnyRuntime;
 
-/// Whether changes are let in.
+/// The state of the gate that admits changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Gate {
     Open,
-    /// A switch waits until the changes under way are done.
+    /// A switch is in progress, and new changes are blocked.
     Closed,
 }
 
-/// Shared by the handles of one registry and by its subscriptions.
+/// State shared by the handles and subscriptions of one registry.
 pub(in crate::registry) struct Shared {
     backend: ActiveBackend,
-    /// Held for reading by whoever asks the backend for a change, and for writing by
-    /// whoever needs that nothing changes.
+    /// Read-locked while a change is submitted to the backend, and write-locked to exclude
+    /// all changes.
     gate: RwLock<Gate>,
-    /// Changes whose answer is still to come.
+    /// Number of in-flight changes.
     underway: AtomicUsize,
-    /// Notified when the gate opens, and when no more change is under way.
+    /// Notified when the gate opens and when the last in-flight change completes.
     notify: Notify,
     node: Node,
     host: SharedHost,
     hub: Arc<Hub>,
     locks: Arc<KeyLocks>,
-    /// Switches happen one after the other.
+    /// Serializes backend switches.
     switches: Arc<KeyLocks>,
     meters: Meters,
     watch_capacity: usize,
@@ -118,13 +118,13 @@ impl Shared {
         self.host.announce(event);
     }
 
-    /// What the backend answers to a read. `read` may be called twice.
+    /// Runs a read on the active backend. `read` may be called twice.
     #[inline]
     pub(super) fn read<T>(&self, read: impl Fn(&dyn Backend) -> T) -> T {
         self.backend.read(read)
     }
 
-    /// What the backend finds. `find` may be called twice.
+    /// Runs a lookup on the active backend. `find` may be called twice.
     #[inline(always)]
     pub(super) fn find<T, E>(
         &self,
@@ -133,7 +133,7 @@ impl Shared {
         self.backend.find(find)
     }
 
-    /// The mailbox that was registered for local callers under a unique name.
+    /// Returns the mailbox address registered under a unique name.
     pub(super) fn address<M: Send + 'static>(
         &self,
         scope: &str,
@@ -154,8 +154,8 @@ impl Shared {
         })
     }
 
-    /// Asks the backend for a change. If the gate is closed, the change is handed back, to
-    /// be tried again after [`opened`](Self::opened).
+    /// Submits a change to the backend. If the gate is closed, returns the change so that
+    /// it can be retried after [`opened`](Self::opened).
     pub(super) fn admit<T, C>(&self, change: C) -> Result<Admitted<'_, T>, C>
     where
         C: FnOnce(&dyn Backend) -> Answer<T>,
@@ -174,37 +174,36 @@ impl Shared {
         })
     }
 
-    /// Waits until changes are let in.
+    /// Waits until the gate is open.
     pub(super) async fn opened(&self) {
         self.notify.until(|| *self.pass() == Gate::Open).await;
     }
 
-    /// Does something while no change is let in.
+    /// Runs `act` while no change can be submitted.
     pub(super) fn exclusive<T>(&self, act: impl FnOnce(&dyn Backend) -> T) -> T {
         let _alone = self.gate.write().unwrap_or_else(PoisonError::into_inner);
         self.backend.with(act)
     }
 
-    /// Lets no more changes in until the answer is dropped. Switches take turns, so that
-    /// nobody else does so at the same time.
+    /// Closes the gate until the returned guard is dropped. Switches are serialized, so
+    /// there is at most one guard.
     pub(super) fn close(&self) -> ClosedGate<'_> {
         self.set_gate(Gate::Closed);
         ClosedGate(self)
     }
 
-    /// Waits until no change is under way.
+    /// Waits until no change is in flight.
     pub(super) async fn drained(&self) {
         self.notify.until(|| self.underway() == 0).await;
     }
 
-    /// How many changes are under way.
+    /// Returns the number of in-flight changes.
     pub(super) fn underway(&self) -> usize {
         self.underway.load(Ordering::Acquire)
     }
 
-    /// Makes the backend that `act` answers the active one, and calls `then` with the rest.
-    /// Meanwhile no change is let in, no process of this node ends, and no subscription
-    /// begins.
+    /// Activates the backend returned by `act`, then calls `then` with the other returned
+    /// value. Changes, local process exits and new subscriptions are blocked throughout.
     pub(super) fn exchange<T, U, E>(
         &self,
         act: impl FnOnce(&dyn Backend) -> Result<(Arc<dyn Backend>, T), E>,
@@ -220,8 +219,8 @@ impl Shared {
         *self.gate.write().unwrap_or_else(PoisonError::into_inner) = gate;
     }
 
-    /// As [`Backend::frozen`], of a backend that stays active meanwhile: no subscription can
-    /// begin on one that has just been replaced.
+    /// Calls [`Backend::frozen`] while preventing a switch, so that no subscription starts
+    /// on a backend that has just been replaced.
     pub(in crate::registry) fn frozen(
         &self,
         scope: &str,
@@ -234,18 +233,18 @@ impl Shared {
     }
 
     fn pass(&self) -> RwLockReadGuard<'_, Gate> {
-        // A backend that panicked under the gate has changed nothing that it guards.
+        // A backend that panics under this lock cannot have modified the gate.
         self.gate.read().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for Shared {
     fn drop(&mut self) {
-        // From here on nobody notices the end of a holder, so that everything that is still
-        // registered is removed now.
+        // Process exits are not observed after this point, so remove all remaining
+        // registrations.
         self.backend.with(|backend| {
             for (scope, _) in backend.scopes() {
-                // Nobody waits for the answer, and nobody can read a scope that stays open.
+                // The result is ignored: a scope that stays open is unreachable anyway.
                 drop(backend.close_scope(&scope));
             }
         });
@@ -255,7 +254,7 @@ impl Drop for Shared {
 impl ExitHook for Shared {
     fn process_exited(&self, process: ProcessId) {
         {
-            // Not stopped by a closed gate: a process that ends waits for nobody.
+            // A closed gate does not block this, because a process exit must not wait.
             let _passed = self.pass();
             self.backend.with(|backend| backend.process_exited(process));
         }
@@ -263,7 +262,7 @@ impl ExitHook for Shared {
     }
 }
 
-/// The gate, closed. Dropping this opens it.
+/// A guard that reopens the gate when dropped.
 pub(super) struct ClosedGate<'a>(&'a Shared);
 
 impl Drop for ClosedGate<'_> {
@@ -273,15 +272,15 @@ impl Drop for ClosedGate<'_> {
     }
 }
 
-/// What a backend said to a change.
+/// The result of submitting a change to the backend.
 pub(super) enum Admitted<'a, T> {
-    /// It is done.
+    /// The change has completed.
     Now(T),
-    /// The answer comes. It is to be dropped before the other.
+    /// The change is in flight. The result must be dropped before the guard.
     Later(Answer<T>, Underway<'a>),
 }
 
-/// A change whose answer is still to come, or whose caller is still there.
+/// A guard that counts a change as in flight until it completes or is cancelled.
 pub(super) struct Underway<'a>(&'a Shared);
 
 impl Drop for Underway<'_> {

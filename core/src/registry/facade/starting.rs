@@ -17,34 +17,36 @@ use crate::registry::watch::Hub;
 use crate::runtime::BoxFuture;
 use crate::supervision::{StartChildError, StartError, Supervisor};
 
-/// A registry could not be started. Nothing of it is left.
+/// An error from starting a registry. Nothing is left running.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartRegistryError {
-    /// The configuration makes no sense. A retry cannot help.
+    /// The configuration is invalid. Not retryable.
     #[error("the configuration is wrong")]
     Config(#[from] ConfigError),
-    /// A scope of the configuration could not be opened. A retry helps as the cause
-    /// says.
+    /// A configured scope could not be opened. Whether a retry can succeed depends on the
+    /// cause.
     #[error("scope {scope:?} could not be opened")]
     Scope {
         /// The scope.
         scope: Label,
-        /// Why not.
+        /// The cause.
         #[source]
         source: RegistryError,
     },
-    /// Its supervisor did not start. A retry helps as the cause says.
+    /// The registry's supervisor failed to start. Whether a retry can succeed depends on
+    /// the cause.
     #[error("its supervisor did not start")]
     Supervisor(#[from] StartError),
-    /// Its supervisor did not start below another one. A retry helps as the cause says.
+    /// The registry's supervisor failed to start as a child of another supervisor. Whether
+    /// a retry can succeed depends on the cause.
     #[error("its supervisor did not start below another one")]
     Child(#[from] StartChildError),
 }
 
 ends_a_process!(StartRegistryError);
 
-/// Makes the backend of a registry.
+/// Constructs the backend of a registry.
 type Make<'a> = Box<dyn FnOnce(&Node, SharedHost) -> Fitted + 'a>;
 
 type Started = BoxFuture<'static, Result<Registry, StartRegistryError>>;
@@ -96,7 +98,7 @@ async fn configured(
     Ok(registry)
 }
 
-/// A registry with the backend that `make` gives, without scopes and without processes.
+/// Creates a registry with the backend returned by `make`, without scopes or processes.
 pub(super) fn assembled(
     node: Node,
     name: Label,

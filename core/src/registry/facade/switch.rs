@@ -1,4 +1,4 @@
-//! Changing the backend under a registry that is in use.
+//! Options, results and errors of a live backend switch.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use crate::process::{ProcessId, ends_a_process};
 use crate::registry::error::RegistryError;
 use crate::registry::key::Key;
 
-/// Options of a switch to another backend.
+/// Options for a backend switch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SwitchOptions {
     pub(super) limit: Duration,
@@ -16,7 +16,7 @@ pub struct SwitchOptions {
 }
 
 impl SwitchOptions {
-    /// Sets the time limit of the whole switch.
+    /// Creates options with a timeout for the whole switch.
     #[must_use]
     pub const fn within(limit: Duration) -> Self {
         Self {
@@ -26,18 +26,18 @@ impl SwitchOptions {
         }
     }
 
-    /// Drops the registrations of other nodes, if the new backend knows only this node, or
-    /// knows others only from what they have registered there. Subscriptions are notified
-    /// that they are gone.
+    /// Allows the switch to drop registrations of other nodes, if the new backend is
+    /// node-local or sees only names that other nodes have registered in it. Subscriptions
+    /// are notified of the removals.
     #[must_use]
     pub const fn giving_up_remote_entries(mut self) -> Self {
         self.gives_up_remote = true;
         self
     }
 
-    /// Gives up names that processes of other nodes hold in the new backend. Subscriptions
-    /// are notified who has them, with [`Rule::Store`], and the processes of this node that
-    /// lose one are asked to exit unless the new backend is configured otherwise.
+    /// Allows the switch to give up names that remote processes hold in the new backend.
+    /// Subscriptions are notified of the winner, with [`Rule::Store`]. Local processes that
+    /// lose a name receive an exit signal unless the new backend is configured otherwise.
     ///
     /// [`Rule::Store`]: crate::registry::Rule::Store
     #[must_use]
@@ -51,91 +51,90 @@ impl SwitchOptions {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Switched {
-    /// The kind of the backend before.
+    /// The kind of the previous backend.
     pub from: Label,
-    /// The kind of the backend now.
+    /// The kind of the new backend.
     pub to: Label,
-    /// How many registrations of this node's processes moved.
+    /// Number of local registrations migrated.
     pub entries: usize,
-    /// How many registrations of other nodes' processes are no longer seen.
+    /// Number of remote registrations that were dropped.
     pub given_up: usize,
-    /// How many names of this node's processes were lost to those of other nodes.
+    /// Number of local names lost to remote processes.
     pub taken: usize,
 }
 
-/// The registry has not switched, or not entirely. Unless a variant says otherwise, the
-/// backend before goes on with everything that it holds.
+/// An error from a backend switch. Unless a variant states otherwise, the previous backend
+/// stays active with all its data.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SwitchError {
-    /// Other switches took all the time. A retry may help.
+    /// The switch timed out waiting for other switches. A retry may succeed.
     #[error("other switches took the whole {limit:?}")]
     Busy {
-        /// The limit.
+        /// The timeout that elapsed.
         limit: Duration,
     },
-    /// Changes whose answer is still to come took all the time. A retry may help.
+    /// The switch timed out waiting for in-flight changes. A retry may succeed.
     #[error("{changes} changes were still under way after {limit:?}")]
     Underway {
-        /// How many.
+        /// Number of changes still in flight.
         changes: usize,
-        /// The limit.
+        /// The timeout that elapsed.
         limit: Duration,
     },
-    /// The new backend would not see these, and the caller has not accepted that; see
+    /// The switch would drop remote registrations, and the caller has not allowed that. See
     /// [`SwitchOptions::giving_up_remote_entries`].
     #[error("{entries} registrations of other nodes would no longer be seen")]
     RemoteEntries {
-        /// How many.
+        /// Number of remote registrations.
         entries: usize,
     },
-    /// Processes of other nodes hold names that processes of this node hold as well, and
-    /// the caller has not accepted to lose them; see
-    /// [`SwitchOptions::giving_up_taken_names`]. A retry helps once one of both has let go
-    /// of each.
+    /// Remote processes hold names that local processes also hold, and the caller has not
+    /// accepted losing them. See [`SwitchOptions::giving_up_taken_names`]. Retryable once
+    /// one side has released each name.
     #[error("{} names are held elsewhere, the first of them {}", names.len(), first(names))]
     NamesTaken {
-        /// Which names, and who holds them there, in the order in which they were
-        /// registered here.
+        /// The conflicting names and their remote holders, in local registration order.
         names: Vec<(Key, ProcessId)>,
     },
-    /// The new backend needs its driver before it can take over, and that did not start. A
-    /// retry may help.
+    /// The new backend's driver, which it needs before taking over, failed to start. A
+    /// retry may succeed.
     #[error("the driver of the new backend did not start: {why}")]
     NotReady {
-        /// Why.
+        /// The cause.
         why: Label,
     },
-    /// The old backend could not export its registrations. A retry may help.
+    /// The old backend could not export its registrations. A retry may succeed.
     #[error("the backend could not hand over")]
     Export(#[source] RegistryError),
-    /// The new backend could not take everything over. A retry helps as the cause says.
+    /// The new backend could not import the registrations. Whether a retry can succeed
+    /// depends on the cause.
     #[error("the new backend could not take over")]
     Import(#[source] RegistryError),
-    /// The new backend took over, but does not hold what it was given: a bug of it.
+    /// The new backend is missing registrations after the import, which is a bug in it.
     #[error("the new backend holds {found} of {expected} registrations")]
     Incomplete {
-        /// How many it was given.
+        /// Number of registrations passed to the import.
         expected: usize,
-        /// How many it holds.
+        /// Number of registrations found afterwards.
         found: usize,
     },
-    /// One of the backends panicked, with this text: a bug of it.
+    /// One of the backends panicked, which is a bug in it.
     #[error("a backend panicked: {text}")]
     Panicked {
-        /// The text.
+        /// The panic message.
         text: Label,
     },
-    /// The new backend needs a driver, and the registry has no supervisor to run it;
-    /// see [`Registry::start`](super::Registry::start) and
+    /// The new backend needs a driver, but the registry has no supervisor to run it. See
+    /// [`Registry::start`](super::Registry::start) and
     /// [`Registry::child_spec`](super::Registry::child_spec).
     #[error("nobody runs the driver that the new backend needs")]
     NoSupervisor,
-    /// The new backend **has taken over** and holds everything, but its driver does not
-    /// run. Its supervisor starts it once it is itself restarted.
+    /// The new backend **has taken over** with all data, but its driver is not running. The
+    /// driver is started when its supervisor restarts.
     #[error("the new backend has taken over, but its driver did not start: {why}")]
     Driver {
-        /// Why.
+        /// The cause.
         why: Label,
     },
 }

@@ -23,14 +23,14 @@ use crate::registry::prepare_takeover::NameConflict;
 use crate::registry::query::Query;
 use crate::runtime::{BoxFuture, Clock, Timestamp, panic_text, timeout};
 
-/// What has moved, and what has not.
+/// The result of migrating the registrations.
 struct Moved {
     from: &'static str,
-    /// How many registrations of this node's processes moved.
+    /// Number of local registrations migrated.
     entries: usize,
-    /// Registrations of this node's processes whose names others have.
+    /// Local registrations whose names are held by remote processes.
     taken: Vec<(Entry, NameConflict)>,
-    /// Registrations of other nodes' processes that are no longer seen.
+    /// Remote registrations that were dropped.
     lost: Vec<Entry>,
 }
 
@@ -53,7 +53,7 @@ pub(super) fn switch(
     })
 }
 
-/// A switch under way.
+/// A switch in progress.
 struct Switch {
     registry: Registry,
     options: SwitchOptions,
@@ -65,7 +65,7 @@ impl Switch {
         let (node, shared) = (&self.registry.node, &self.registry.shared);
         let limit = self.options.limit;
         let busy = SwitchError::Busy { limit };
-        // A queue that is full counts as one that takes too long.
+        // A full queue is reported like a timeout.
         let claim = shared.switches().claim(Key::new("switch", "switch"));
         let turn = claim.map_err(|_| busy.clone())?;
         timeout(node.runtime(), limit, turn.granted())
@@ -82,7 +82,7 @@ impl Switch {
         switched.inspect_err(|why| self.refused(to, why))
     }
 
-    /// How much of its time is left.
+    /// Returns the time remaining until the timeout.
     fn rest(&self) -> Duration {
         let now = self.registry.node.runtime().now();
         self.options.limit.saturating_sub(now.since(self.begun))
@@ -90,7 +90,7 @@ impl Switch {
 
     fn refused(&self, to: &str, why: &SwitchError) {
         if matches!(why, SwitchError::Driver { .. }) {
-            // The new backend is active all the same.
+            // The new backend is active despite this error.
             return;
         }
         self.registry.announce(RegistryEvent::SwitchRefused {
@@ -101,7 +101,7 @@ impl Switch {
         });
     }
 
-    /// Switches to a backend whose driver starts afterwards, if it has one.
+    /// Switches to a backend whose driver, if any, starts after the takeover.
     async fn to_unprepared(&self, fitted: Fitted) -> Result<Switched, SwitchError> {
         let Registry { node, tree, .. } = &self.registry;
         let Fitted { backend, driver } = fitted;
@@ -124,14 +124,14 @@ impl Switch {
         Ok(switched)
     }
 
-    /// Switches to a backend that has to reserve all names first, with its driver.
+    /// Switches to a backend that must first reserve all names through its driver.
     async fn to_prepared(&self, fitted: Fitted) -> Result<Switched, SwitchError> {
         let Registry { node, tree, .. } = &self.registry;
         if !tree.is_running(node) {
             return Err(SwitchError::NoSupervisor);
         }
         let switched = self.prepare_and_take_over(fitted).await;
-        // That of the old backend, or of the new one if that is not active.
+        // Stop the old backend's driver, or the new one's if the switch failed.
         tree.stop_other_driver(self.rest()).await;
         switched
     }
@@ -160,7 +160,7 @@ impl Switch {
         Ok(switched)
     }
 
-    /// Closes the gate and waits until no change is under way.
+    /// Closes the gate and waits until no change is in flight.
     async fn drained(&self) -> Result<ClosedGate<'_>, SwitchError> {
         let shared = &self.registry.shared;
         let gate = shared.close();
@@ -172,7 +172,7 @@ impl Switch {
         Ok(gate)
     }
 
-    /// Lets the new backend reserve the names of the old one. Answers those that others have.
+    /// Reserves the old backend's names in the new one. Returns the names held elsewhere.
     async fn claim(&self, new: &dyn Backend) -> Result<Vec<NameConflict>, SwitchError> {
         let Some(claimant) = new.claimant() else {
             return Ok(Vec::new());
@@ -193,7 +193,7 @@ impl Switch {
         })
     }
 
-    /// The step in which everything moves. Also answers who is to be asked to exit.
+    /// Migrates the state atomically. Also returns the exit signals to send.
     fn take_over(
         &self,
         new: &Arc<dyn Backend>,
@@ -220,7 +220,7 @@ impl Switch {
         })
     }
 
-    /// Moves everything but the names that others have.
+    /// Migrates all registrations except those whose names are held elsewhere.
     fn carry_over(
         &self,
         old: &dyn Backend,
@@ -266,8 +266,8 @@ impl Switch {
         })
     }
 
-    /// Tells everybody what has not moved, and that the rest has. Answers who is to be
-    /// asked to exit.
+    /// Reports the lost registrations and the completed switch. Returns the exit signals to
+    /// send.
     fn tell(&self, switched: &Switched, moved: Moved) -> Exits {
         let shared = &self.registry.shared;
         let registry = || shared.name().clone();
@@ -304,8 +304,8 @@ impl Switch {
     }
 }
 
-/// What a backend exports for another one, and how many registrations of other nodes it
-/// sees that the other one cannot import.
+/// Returns the state exported by `old`, and the number of remote registrations visible in
+/// it.
 fn export(
     old: &dyn Backend,
     new: &dyn Backend,
@@ -322,14 +322,14 @@ fn export(
     Ok((transfer, remote))
 }
 
-/// Everything that a backend sees.
+/// Returns all registrations visible in a backend.
 fn everything(backend: &dyn Backend) -> Vec<Entry> {
     let scopes = backend.scopes().into_iter();
     let entries = scopes.filter_map(|(scope, _)| backend.select(&scope, &Query::all()).ok());
     entries.flatten().collect()
 }
 
-/// The result of `act`, with a panic of a backend as an error.
+/// Runs `act`, converting a backend panic into an error.
 fn contained<T>(act: impl FnOnce() -> Result<T, SwitchError>) -> Result<T, SwitchError> {
     catch_unwind(AssertUnwindSafe(act)).unwrap_or_else(|panic| {
         let text = Label::from(panic_text(&*panic));
@@ -337,7 +337,8 @@ fn contained<T>(act: impl FnOnce() -> Result<T, SwitchError>) -> Result<T, Switc
     })
 }
 
-/// A backend that may become active. If it does not, it releases what it has reserved.
+/// A guard that retires a candidate backend, releasing its reservations, unless it becomes
+/// active.
 struct Candidate<'a>(Option<&'a dyn Backend>);
 
 impl Drop for Candidate<'_> {
@@ -348,8 +349,7 @@ impl Drop for Candidate<'_> {
     }
 }
 
-/// A driver of a backend that is no longer active. If the switch is cancelled, it is
-/// restarted all the same.
+/// A guard that restarts the driver of a replaced backend even if the switch is cancelled.
 struct StaleDriver<'a>(Option<(&'a Tree, &'a Node)>);
 
 impl Drop for StaleDriver<'_> {

@@ -1,4 +1,4 @@
-//! The processes of a registry: the driver of its backend, and its monitor.
+//! The supervision tree of a registry: the backend's driver and the health monitor.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -12,25 +12,25 @@ use crate::supervision::{
     SupervisorSpec,
 };
 
-/// The ids of the supervisors above a driver. One of them is above the driver of the active
-/// backend. The other one exists only once a backend needed its driver before it became
-/// active; from then on the two take turns.
+/// The IDs of the driver supervisors. One supervises the active backend's driver. The other
+/// is created when a new backend needs its driver before activation; from then on the two
+/// alternate.
 const GROUPS: [&str; 2] = ["driver", "second driver"];
 
 struct Parts {
     /// The driver of the active backend.
     driver: Option<ChildSpec>,
-    /// Above which of the [`GROUPS`] it runs.
+    /// The index in [`GROUPS`] of the active driver's supervisor.
     group: usize,
     /// The driver of a backend that is about to become active.
     next: Option<ChildSpec>,
-    /// The supervisor above everything, as it runs now.
+    /// The currently running top supervisor.
     top: Option<SupervisorRef>,
-    /// The supervisors above the drivers, by group.
+    /// The driver supervisors, by group.
     above: [Option<SupervisorRef>; 2],
 }
 
-/// Which processes a registry has, and where they are.
+/// The child specs and supervisors of a registry.
 pub(super) struct Tree(Mutex<Parts>);
 
 impl Tree {
@@ -44,15 +44,15 @@ impl Tree {
         })))
     }
 
-    /// Whether there is a supervisor that could run a driver.
+    /// Returns `true` if the top supervisor is running.
     pub(super) fn is_running(&self, node: &Node) -> bool {
         let parts = self.lock();
         let top = parts.top.as_ref();
         top.is_some_and(|top| node.is_alive(top.id()))
     }
 
-    /// Sets the driver for the next start. Answers whether something has to be restarted
-    /// for that.
+    /// Sets the driver for the next start. Returns `true` if a restart is needed to apply
+    /// it.
     pub(super) fn set_driver(&self, driver: Option<ChildSpec>) -> bool {
         let mut parts = self.lock();
         let needed = driver.is_some() || parts.driver.is_some();
@@ -60,7 +60,7 @@ impl Tree {
         needed
     }
 
-    /// Stops the driver before, if there is one, and starts the one that is set.
+    /// Stops the previous driver, if any, and starts the configured one.
     pub(super) async fn restart_driver(&self, limit: Duration) -> Result<(), RestartGroupError> {
         let (top, group) = {
             let parts = self.lock();
@@ -72,8 +72,8 @@ impl Tree {
         }
     }
 
-    /// As [`restart_driver`](Self::restart_driver), without waiting for it: the
-    /// supervisor above the driver is asked to exit, and restarted.
+    /// Like [`restart_driver`](Self::restart_driver), but does not wait: sends an exit
+    /// signal to the driver's supervisor, which is then restarted.
     pub(super) fn ask_to_restart_driver(&self, node: &Node) {
         let above = {
             let parts = self.lock();
@@ -84,20 +84,20 @@ impl Tree {
         }
     }
 
-    /// The backend is active whose driver was started beside that of the one before.
+    /// Records that the backend whose driver was started alongside the previous one is
+    /// active.
     pub(super) fn next_is_active(&self) {
         let mut parts = self.lock();
         parts.driver = parts.next.take();
         parts.group = 1 - parts.group;
     }
 
-    /// Stops the driver whose backend is not active, if there is one. Whatever the limit cuts
-    /// short is done by the next switch: the backend has been retired, and its driver does
-    /// nothing.
+    /// Stops the inactive backend's driver, if any. On timeout, the next switch finishes
+    /// the job; the backend is retired, so its driver is idle until then.
     ///
     /// # Cancel safety
     ///
-    /// As if the limit had passed.
+    /// Cancellation has the same effect as a timeout.
     pub(super) async fn stop_other_driver(&self, limit: Duration) {
         let (top, other) = {
             let mut parts = self.lock();
@@ -107,7 +107,7 @@ impl Tree {
         if let Some(top) = top.map(|top| top.with_limit(limit))
             && top.terminate_child(other).await.is_ok()
         {
-            // It is not started again either way.
+            // The child is not restarted even if the deletion fails.
             drop(top.delete_child(other).await);
         }
     }
@@ -119,7 +119,7 @@ impl Tree {
 }
 
 impl Parts {
-    /// Which driver runs in a group.
+    /// Returns the driver that runs in a group.
     fn driver_of(&self, group: usize) -> Option<ChildSpec> {
         let driver = match group == self.group {
             true => &self.driver,
@@ -135,7 +135,7 @@ pub(super) fn child_spec(registry: Registry) -> ChildSpec {
     ChildSpec::supervisor_with(name, move || supervisor_spec(&registry).into())
 }
 
-/// The supervisor above everything, with the children that it has at present.
+/// Returns the spec of the top supervisor with its current children.
 pub(super) fn supervisor_spec(registry: &Registry) -> SupervisorSpec {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(5, Duration::from_secs(10))
@@ -151,12 +151,12 @@ pub(super) fn supervisor_spec(registry: &Registry) -> SupervisorSpec {
     monitor.into_iter().fold(spec, SupervisorSpec::child)
 }
 
-/// The supervisor above a driver.
+/// Returns the spec of a driver's supervisor.
 fn above_driver(registry: &Registry, group: usize) -> ChildSpec {
-    // With it the supervisor keeps the registry alive when all handles have been dropped.
+    // This clone keeps the registry alive after all other handles are dropped.
     let registry = registry.clone();
     ChildSpec::supervisor_with(GROUPS[group], move || {
-        // The whole of it is captured, and not only the field that is used.
+        // Capture the whole registry, not just the field in use.
         let registry = &registry;
         let driver = registry.tree.lock().driver_of(group);
         let spec = SupervisorSpec::new(Strategy::OneForOne)
@@ -166,8 +166,8 @@ fn above_driver(registry: &Registry, group: usize) -> ChildSpec {
     })
 }
 
-/// Starts the driver of a backend that is about to become active, beside that of the
-/// active one.
+/// Starts the driver of a backend that is about to become active, alongside the active
+/// driver.
 ///
 /// # Cancel safety
 ///
@@ -194,14 +194,14 @@ pub(super) async fn start_next_driver(
     }
 }
 
-/// Learns where the supervisor above everything is.
+/// A listener that records the handle of the top supervisor.
 struct Top(Arc<Tree>);
 
 impl Listener for Top {
     fn begun(&self, _context: &Context, supervisor: &SupervisorRef) {
         let mut parts = self.0.lock();
         parts.top = Some(supervisor.clone());
-        // It begins with one group, and with the driver of the active backend.
+        // It starts with one group, which runs the active backend's driver.
         parts.group = 0;
         parts.next = None;
     }
@@ -209,7 +209,7 @@ impl Listener for Top {
     fn heard(&self, _context: &Context, _event: &SupervisionEvent) {}
 }
 
-/// Learns where the supervisor above a driver is.
+/// A listener that records the handle of a driver's supervisor.
 struct AboveDriver(Arc<Tree>, usize);
 
 impl Listener for AboveDriver {

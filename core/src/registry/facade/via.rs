@@ -11,8 +11,8 @@ use crate::registry::error::RegistryError;
 use crate::registry::key::Key;
 use crate::runtime::Runtime;
 
-/// An address by name, as `{via, Module, Name}` in Erlang: the holder of the name is looked
-/// up at each use. Cheap to clone. A name without a holder, and a group, are errors.
+/// An address that resolves a name on each use, like `{via, Module, Name}` in Erlang. Cheap
+/// to clone. Using it fails if the name is unregistered or is a group.
 pub struct Via<R: Runtime, M> {
     shared: Arc<Shared>,
     key: Key,
@@ -28,17 +28,17 @@ impl<R: Runtime, M: Send + 'static> Via<R, M> {
         }
     }
 
-    /// The name.
+    /// Returns the key that this address resolves.
     #[must_use]
     pub const fn key(&self) -> &Key {
         &self.key
     }
 
-    /// The mailbox of the present holder of the name.
+    /// Returns the mailbox address of the name's current holder.
     ///
     /// # Errors
     ///
-    /// As [`Registry::address`](super::Registry::address).
+    /// Returns the errors of [`Registry::address`](super::Registry::address).
     pub fn resolve(&self) -> Result<Address<M>, RegistryError> {
         self.shared.address(&self.key.scope, &self.key.name)
     }
@@ -47,7 +47,8 @@ impl<R: Runtime, M: Send + 'static> Via<R, M> {
     ///
     /// # Errors
     ///
-    /// See [`ViaError`].
+    /// Returns [`ViaError`] if the name cannot be resolved or the mailbox rejects the
+    /// message.
     pub fn try_send(&self, message: M) -> Result<(), ViaError<M>> {
         match self.resolve() {
             Ok(address) => Ok(address.try_send(message)?),
@@ -55,16 +56,17 @@ impl<R: Runtime, M: Send + 'static> Via<R, M> {
         }
     }
 
-    /// Sends a message, and waits for room for at most `limit` if the mailbox is full
-    /// and its policy is to wait.
+    /// Sends a message, waiting up to `limit` for capacity if the mailbox is full and its
+    /// policy is to wait.
     ///
     /// # Errors
     ///
-    /// See [`ViaError`].
+    /// Returns [`ViaError`] if the name cannot be resolved or the mailbox does not accept
+    /// the message in time.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future withdraws a message that is still waiting.
+    /// Dropping the future cancels a send that is still waiting.
     pub async fn send_within(&self, limit: Duration, message: M) -> Result<(), ViaError<M>> {
         let clock = self.shared.clock();
         match self.resolve() {
@@ -73,16 +75,16 @@ impl<R: Runtime, M: Send + 'static> Via<R, M> {
         }
     }
 
-    /// Sends the message that `message` makes around a [`Reply`], and waits for the
-    /// answer, all within `limit`. Without a holder no message is made.
+    /// Sends the request that `message` builds from a [`Reply`] and waits for the response,
+    /// all within `limit`. `message` is not called if the name cannot be resolved.
     ///
     /// # Errors
     ///
-    /// See [`ViaCallError`].
+    /// Returns [`ViaCallError`] if the name cannot be resolved or the call fails.
     ///
     /// # Cancel safety
     ///
-    /// As [`Address::call`].
+    /// Same as [`Address::call`].
     pub async fn call<T>(
         &self,
         limit: Duration,
@@ -110,26 +112,26 @@ impl<R: Runtime, M> fmt::Debug for Via<R, M> {
     }
 }
 
-/// A message was not delivered; it comes back to the sender.
+/// An error from sending by name. Contains the undelivered message.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ViaError<M> {
-    /// There is nobody to send to. A retry helps as the cause says.
+    /// The name could not be resolved. Whether a retry can succeed depends on the cause.
     #[error("{error}")]
     Registry {
-        /// Why not.
+        /// The cause.
         error: RegistryError,
         /// The message.
         message: M,
     },
-    /// The holder's mailbox did not take it. A retry helps if it was full, or once
-    /// the name has another holder.
+    /// The holder's mailbox rejected the message. Retryable if the mailbox was full, or
+    /// once the name has another holder.
     #[error(transparent)]
     Delivery(#[from] DeliveryError<M>),
 }
 
 impl<M> ViaError<M> {
-    /// The message that was not delivered.
+    /// Returns the undelivered message.
     pub fn into_message(self) -> M {
         match self {
             Self::Registry { message, .. } => message,
@@ -138,7 +140,7 @@ impl<M> ViaError<M> {
     }
 }
 
-// By hand, so that messages need not be `Debug`.
+// Implemented manually so that `M` need not be `Debug`.
 impl<M> fmt::Debug for ViaError<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -154,20 +156,21 @@ impl<M: 'static> From<ViaError<M>> for ExitReason {
     }
 }
 
-/// A call by name got no answer.
+/// An error from a call by name.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ViaCallError<M> {
-    /// There is nobody to ask; no message was made. A retry helps as the cause says.
+    /// The name could not be resolved, and no request was built. Whether a retry can
+    /// succeed depends on the cause.
     #[error(transparent)]
     Registry(#[from] RegistryError),
-    /// The holder gave no answer. A retry helps as the cause says, or once the name has
-    /// another holder.
+    /// The holder did not respond. A retry may succeed depending on the cause, or once the
+    /// name has another holder.
     #[error(transparent)]
     Call(#[from] CallError<M>),
 }
 
-// By hand, so that messages need not be `Debug`.
+// Implemented manually so that `M` need not be `Debug`.
 impl<M> fmt::Debug for ViaCallError<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -24,7 +24,7 @@ pub(super) fn registered(
         let mut subscription = Subscription::new(shared.clone());
         subscription.add(key.scope, Query::all().name(key.name))?;
         let found = timeout(shared.clock(), limit, first(&mut subscription)).await;
-        // Without a process to end with, a subscription has no end but this.
+        // The subscription is not tied to a process, so only the timeout can end the wait.
         found
             .ok()
             .flatten()
@@ -32,7 +32,7 @@ pub(super) fn registered(
     })
 }
 
-/// The first registration that a subscription reports.
+/// Returns the first registration that the subscription reports.
 async fn first(subscription: &mut Subscription) -> Option<Entry> {
     while let Some(notice) = subscription.next().await {
         let entry = match notice {

@@ -1,4 +1,4 @@
-//! What the local backends answer.
+//! The `Backend` implementation of the local backends.
 
 use std::sync::MutexGuard;
 use std::sync::atomic::Ordering;
@@ -19,8 +19,8 @@ use crate::registry::{
 };
 
 impl Local {
-    /// Why a unique name was not found. Asked for only then, so that what is found
-    /// costs one look.
+    /// Determines why a unique name was not found. Called only on a miss, so that a hit
+    /// costs a single map lookup.
     #[cold]
     fn missing<T>(&self, scope: &str, operation: &str) -> Result<Option<T>, RegistryError> {
         match self.scope(scope) {
@@ -30,8 +30,8 @@ impl Local {
         }
     }
 
-    /// What a query is answered from, with `act` called while nothing can change that it
-    /// could mean. The locks are held for no longer than that takes.
+    /// Returns a snapshot of the query's candidates, and calls `act` while they cannot
+    /// change. The locks are held only for that long.
     pub(super) fn candidates(
         &self,
         scope: &str,
@@ -47,7 +47,7 @@ impl Local {
         Ok(candidates(&states, scope, query))
     }
 
-    /// Whether readers see as many names as there are.
+    /// Checks that the readers' map has as many names as the tables.
     fn readers_agree(&self, states: &[MutexGuard<'_, State>]) -> Result<(), Label> {
         let names = states.iter().map(|state| state.table.names_held());
         self.names.agree(names.sum())
@@ -335,7 +335,7 @@ impl Backend for Local {
     }
 
     fn retire(&self) {
-        // Whoever changes something holds one of the locks: none does after this.
+        // Every writer holds one of these locks, so no change happens after this.
         let _states = self.lock_all();
         self.retired.store(true, Ordering::Release);
     }
@@ -343,7 +343,7 @@ impl Backend for Local {
     fn forget(&self) {
         for partition in &self.partitions {
             let held = partition.lock().table.clear();
-            // What users gave is dropped after the lock.
+            // User-supplied values are dropped after the lock is released.
             drop(held);
         }
         self.scopes.clear();

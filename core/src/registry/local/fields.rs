@@ -1,4 +1,4 @@
-//! The values of a whole registry.
+//! Registry-wide values.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -8,8 +8,8 @@ use arc_swap::ArcSwap;
 use crate::label::Label;
 use crate::registry::metadata::Value;
 
-/// Values by field, read without a lock. They are few and seldom change: each change
-/// copies them all.
+/// A copy-on-write map of values with lock-free reads. The values are few and rarely
+/// change.
 #[derive(Default)]
 pub(super) struct Fields {
     now: ArcSwap<BTreeMap<Label, Value>>,
@@ -17,17 +17,17 @@ pub(super) struct Fields {
 }
 
 impl Fields {
-    /// The value of a field.
+    /// Returns the value of a field.
     pub(super) fn get(&self, field: &str) -> Option<Value> {
         self.now.load().get(field).cloned()
     }
 
-    /// All, as they are now.
+    /// Returns a copy of all values.
     pub(super) fn all(&self) -> BTreeMap<Label, Value> {
         (**self.now.load()).clone()
     }
 
-    /// Lets `act` change them, one after the other.
+    /// Modifies the values with `act`. Writers are serialized.
     pub(super) fn change<T>(&self, act: impl FnOnce(&mut BTreeMap<Label, Value>) -> T) -> T {
         let _alone = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
         let mut all = self.all();

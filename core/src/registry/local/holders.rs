@@ -1,27 +1,28 @@
-//! Which partitions a process holds something in.
+//! Tracks the partitions in which each process has registrations.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::process::ProcessId;
 
-/// The numbers of partitions as bits, by process.
+/// A bitmask of partitions per process.
 type Noted = BTreeMap<ProcessId, u64>;
 
-/// Leads from a holder to its partitions, so that its end does not concern the others.
+/// Maps a holder to its partitions, so that its exit locks only those.
 ///
-/// A partition is noted before it is asked whether the process may be registered there: a
-/// process that ends later finds the note. The process may then hold nothing there.
+/// A partition is recorded before the check that the process may be registered, so a later
+/// exit always finds the record. A recorded partition may therefore have no entry of the
+/// process.
 pub(super) struct Holders {
-    /// Each for some of the processes, so that those who register at the same time
-    /// seldom meet.
+    /// Sharded by process to reduce contention between concurrent registrations.
     noted: Box<[Mutex<Noted>]>,
 }
 
 impl Holders {
     const PARTS: usize = 16;
 
-    /// Of a backend with so many partitions; a single one is never in question.
+    /// Creates the map for the given number of partitions. A single partition needs no
+    /// tracking.
     pub(super) fn new(partitions: usize) -> Self {
         let parts = if partitions > 1 { Self::PARTS } else { 0 };
         Self {
@@ -29,15 +30,15 @@ impl Holders {
         }
     }
 
-    /// Notes that a process may come to hold something there.
+    /// Records that a process may have registrations in a partition.
     pub(super) fn note(&self, process: ProcessId, partition: usize) {
         if let Some(mut noted) = self.part(process) {
             *noted.entry(process).or_default() |= 1 << partition;
         }
     }
 
-    /// Takes a note away. Under the lock of the partition, where the process holds
-    /// nothing.
+    /// Removes a record. The caller must hold the partition's lock, and the process must
+    /// have no registration in it.
     pub(super) fn forget(&self, process: ProcessId, partition: usize) {
         let Some(mut noted) = self.part(process) else {
             return;
@@ -50,7 +51,8 @@ impl Holders {
         }
     }
 
-    /// The numbers of the partitions in which a process may hold something, in order.
+    /// Returns the partitions in which a process may have registrations, in ascending
+    /// order.
     pub(super) fn of(&self, process: ProcessId) -> impl Iterator<Item = usize> + use<> {
         let mut noted = match self.part(process) {
             Some(noted) => noted.get(&process).copied().unwrap_or_default(),
@@ -63,12 +65,12 @@ impl Holders {
         })
     }
 
-    /// Takes all notes away.
+    /// Removes all records.
     pub(super) fn clear(&self) {
         self.noted.iter().for_each(|part| lock(part).clear());
     }
 
-    /// How many processes are noted.
+    /// Returns the number of recorded processes.
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
         self.noted.iter().map(|part| lock(part).len()).sum()

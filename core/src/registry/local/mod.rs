@@ -1,11 +1,11 @@
-//! Backends that keep the registrations of one node in its memory: `memory` (one
-//! table) and `partitioned` (many, each with a writer lock of its own).
+//! The node-local in-memory backends: `memory` (one table) and `partitioned` (several
+//! tables, each with its own writer lock).
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
-//! | `store.rs`, `options.rs` | what they consist of, and how registrations change |
-//! | `backend.rs` | what they answer |
-//! | `partition.rs`, `holders.rs`, `fields.rs` | a table with its lock, the partitions of each process, values of the registry |
+//! | `store.rs`, `options.rs` | state, mutations and options |
+//! | `backend.rs` | the `Backend` implementation |
+//! | `partition.rs`, `holders.rs`, `fields.rs` | a table with its lock, the partitions of each process, registry-wide values |
 
 mod backend;
 mod fields;

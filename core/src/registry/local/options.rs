@@ -1,28 +1,28 @@
-//! How a local backend is set up.
+//! Options of the local backends.
 
 use crate::label::Label;
 
-/// How a local backend is set up.
+/// Options for a local backend.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LocalOptions {
-    /// Whether only the holder may register itself, remove its registration and change its
-    /// metadata. `false` unless set.
+    /// Whether only the holder may register itself, remove its registration and update its
+    /// metadata. Defaults to `false`.
     pub owner_only: bool,
-    /// The fields of metadata of which an index is kept, in every scope. A field that
-    /// is a list is known by each of its elements. None unless set.
+    /// The metadata fields to index, in every scope. A list is indexed by each of its
+    /// elements. Empty by default.
     pub indexed: Vec<Label>,
-    /// The most registrations in all scopes. 100 million unless set.
+    /// Maximum number of registrations across all scopes. Defaults to 100 million.
     pub entries_max: usize,
-    /// The most scopes. 65 536 unless set.
+    /// Maximum number of scopes. Defaults to 65 536.
     pub scopes_max: usize,
 }
 
 impl LocalOptions {
-    /// The most values of the whole registry.
+    /// Maximum number of registry-wide values.
     pub const META_MAX: usize = 1024;
 
-    /// As stated at each field.
+    /// Returns the default options.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -33,28 +33,28 @@ impl LocalOptions {
         }
     }
 
-    /// Only the holder may change what it holds.
+    /// Enables owner-only mode, in which only the holder may modify a registration.
     #[must_use]
     pub const fn owner_only(mut self) -> Self {
         self.owner_only = true;
         self
     }
 
-    /// With an index of one more field.
+    /// Adds an index on a metadata field.
     #[must_use]
     pub fn indexed(mut self, field: impl Into<Label>) -> Self {
         self.indexed.push(field.into());
         self
     }
 
-    /// With this limit of registrations.
+    /// Sets the maximum number of registrations.
     #[must_use]
     pub const fn entries_max(mut self, most: usize) -> Self {
         self.entries_max = most;
         self
     }
 
-    /// With this limit of scopes.
+    /// Sets the maximum number of scopes.
     #[must_use]
     pub const fn scopes_max(mut self, most: usize) -> Self {
         self.scopes_max = most;

@@ -9,14 +9,14 @@ use crate::registry::tables::{Names, Table};
 /// One table with its writer lock.
 pub(super) struct Partition(Mutex<State>);
 
-/// What the lock guards.
+/// The state protected by a partition's lock.
 pub(super) struct State {
     pub(super) table: Table,
     /// Registrations that succeeded.
     pub(super) registered: u64,
-    /// Registrations that were refused because another process held the name.
+    /// Registrations rejected because another process held the name.
     pub(super) refused: u64,
-    /// Registrations that went.
+    /// Registrations that were removed.
     pub(super) removed: u64,
 }
 
@@ -30,13 +30,13 @@ impl Partition {
         }))
     }
 
-    /// The table, for as long as the guard is held. A panic of a writer before this one
-    /// is seen in the health of the backend.
+    /// Locks the partition. Poisoning is ignored here and reported in the backend's health.
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether a writer has panicked, so that a change may be half done.
+    /// Returns `true` if a writer has panicked, possibly leaving a change partially
+    /// applied.
     pub(super) fn is_poisoned(&self) -> bool {
         self.0.is_poisoned()
     }

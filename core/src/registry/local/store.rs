@@ -1,4 +1,4 @@
-//! The local backends: what they consist of, and how their registrations change.
+//! The state and mutations of the local backends.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,25 +26,24 @@ use crate::registry::{
 };
 use crate::runtime::Entropy;
 
-/// A backend that keeps the registrations of this node's processes in its memory.
+/// A backend that keeps the registrations of local processes in memory.
 ///
-/// Reads of one name take no lock and wait for nobody. A change holds the writer lock
-/// of the partition that the name belongs to. Whatever concerns several partitions
-/// takes their locks in the order of their numbers, so that its answer is one
-/// consistent view; a query holds them only to copy the roots of trees that stay as they
-/// are, and looks through those afterwards.
+/// Single-name reads are lock-free. A change holds the writer lock of the name's partition.
+/// Operations on several partitions acquire the locks in index order and so see a
+/// consistent state. A query holds them only to clone the roots of persistent trees, which
+/// it scans after unlocking.
 pub struct Local {
     pub(super) kind: &'static str,
     pub(super) host: SharedHost,
     pub(super) options: LocalOptions,
     rules: Rules,
-    /// What readers see of all partitions.
+    /// The readers' map, shared by all partitions.
     pub(super) names: Names,
-    /// The kind of keys of each scope, under the scope and an empty name.
+    /// The key kind of each scope, keyed by the scope and an empty name.
     pub(super) scopes: KeyMap<Keys, ()>,
     pub(super) partitions: Box<[Partition]>,
     pub(super) holders: Holders,
-    /// Registrations in all partitions, with those that have just been let in.
+    /// Number of registrations in all partitions, including reserved capacity.
     pub(super) entries: AtomicUsize,
     pub(super) revision: AtomicU64,
     pub(super) fields: Fields,
@@ -52,17 +51,17 @@ pub struct Local {
 }
 
 impl Local {
-    /// The most partitions.
+    /// Maximum number of partitions.
     pub const PARTITIONS_MAX: usize = 64;
 
-    /// The `memory` backend: one table, one writer lock.
+    /// Creates the `memory` backend: one table with one writer lock.
     pub fn memory<E: Entropy>(host: SharedHost, entropy: &E, options: LocalOptions) -> Self {
         Self::new("memory", host, entropy, options, 1)
     }
 
-    /// The `partitioned` backend: so many tables, between 1 and
-    /// [`PARTITIONS_MAX`](Self::PARTITIONS_MAX), each with a writer lock of its own.
-    /// A key belongs to one of them by its hash.
+    /// Creates the `partitioned` backend. `partitions` is clamped between 1 and
+    /// [`PARTITIONS_MAX`](Self::PARTITIONS_MAX), and each has its own writer lock. Keys are
+    /// assigned to partitions by hash.
     pub fn partitioned<E: Entropy>(
         host: SharedHost,
         entropy: &E,
@@ -101,49 +100,49 @@ impl Local {
         }
     }
 
-    /// A name to look for.
+    /// Returns the hashed lookup key for a name.
     #[inline(always)]
     pub(super) fn probe<'a>(&self, scope: &'a str, name: &'a str) -> Probe<'a> {
         self.names.map().probe(scope, name)
     }
 
-    /// The number of the partition that a hash belongs to.
+    /// Returns the partition index for a hash.
     pub(super) fn number(&self, hash: u64) -> usize {
-        // The high half of a product: the map inside a partition uses the low bits.
+        // Use the high bits, because the map uses the low bits.
         (((hash >> 32) * self.partitions.len() as u64) >> 32) as usize
     }
 
-    /// The partition that a hash belongs to.
+    /// Returns the partition for a hash.
     pub(super) fn partition(&self, hash: u64) -> &Partition {
         &self.partitions[self.number(hash)]
     }
 
-    /// The number of the partition that a key belongs to.
+    /// Returns the partition index for a key.
     pub(super) fn number_of(&self, key: &Key) -> usize {
         self.number(self.probe(&key.scope, &key.name).hash)
     }
 
-    /// The partition that a key belongs to.
+    /// Returns the partition for a key.
     pub(super) fn partition_of(&self, key: &Key) -> &Partition {
         &self.partitions[self.number_of(key)]
     }
 
-    /// All partitions, in order.
+    /// Locks all partitions in index order.
     pub(super) fn lock_all(&self) -> Vec<MutexGuard<'_, State>> {
         self.partitions.iter().map(Partition::lock).collect()
     }
 
-    /// The kind of a scope, without a lock.
+    /// Returns the key kind of a scope without locking.
     pub(super) fn scope(&self, scope: &str) -> Option<Keys> {
         self.scopes.first(self.probe(scope, ""))
     }
 
-    /// The number of the next change.
+    /// Allocates the next revision.
     pub(super) fn next_revision(&self) -> u64 {
         self.revision.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// Makes room for so many registrations, which then happen for certain.
+    /// Reserves capacity for `rows` registrations, which must then be inserted.
     pub(super) fn reserve(&self, rows: usize) -> Result<(), RegistryError> {
         let limit = self.options.entries_max;
         let reserved = self
@@ -160,7 +159,7 @@ impl Local {
         }
     }
 
-    /// Refuses changes once another backend has taken over.
+    /// Fails if another backend has taken over.
     pub(super) fn serves(&self) -> Result<(), RegistryError> {
         if self.retired.load(Ordering::Acquire) {
             let why = "another backend has taken over, and nothing was changed";
@@ -170,11 +169,11 @@ impl Local {
     }
 }
 
-/// What became of a registration that could happen.
+/// The result of applying a valid registration.
 enum Settled {
-    /// It is new, or its metadata are.
+    /// The registration is new, or its metadata changed.
     Changed(Change),
-    /// Nothing that anybody could see has changed.
+    /// There is no observable change.
     Same(Entry),
 }
 
@@ -196,7 +195,7 @@ impl Settled {
     }
 }
 
-/// Changes. Each is refused once another backend has replaced this one.
+/// Mutations. All fail once another backend has replaced this one.
 impl Local {
     pub(super) fn open(&self, scope: &Label, keys: Keys) -> Result<(), RegistryError> {
         let mut states = self.lock_all();
@@ -259,7 +258,7 @@ impl Local {
             registry: self.host.registry().clone(),
             scope: scope.clone(),
         });
-        // What users gave is dropped after the locks.
+        // User-supplied values are dropped after the locks are released.
         drop(states);
         Ok(count)
     }
@@ -279,7 +278,8 @@ impl Local {
         }
         let settled = self.settle(&mut state, wanted, own.as_ref());
         self.tell(settled.change());
-        // What users gave, such as the handle before, is dropped after the lock.
+        // User-supplied values, such as the old handle, are dropped after the lock is
+        // released.
         drop(state);
         Ok(settled.registered())
     }
@@ -317,7 +317,7 @@ impl Local {
             let settled = self.settle(state, wanted, own.as_ref());
             changes.extend_from_slice(settled.change());
             registered.push(settled.registered());
-            // What users gave is dropped after the locks.
+            // User-supplied values are dropped after the locks are released.
             before.push(own);
         }
         self.tell(&changes);
@@ -325,8 +325,8 @@ impl Local {
         Ok(registered)
     }
 
-    /// Whether the process may be registered by whoever asks, in the partition of this
-    /// number, where its end will look for what it holds.
+    /// Checks that the caller may register the process, and records partition `number` for
+    /// cleanup when the process exits.
     fn may_register(
         &self,
         state: &State,
@@ -343,8 +343,8 @@ impl Local {
         may
     }
 
-    /// Whether a row of a batch may happen after those before it, and whether it is a
-    /// new registration. Then there is room for it.
+    /// Checks a batch row against the preceding rows. Returns `true`, and reserves
+    /// capacity, if it is a new registration.
     fn may_join_batch<'a>(
         &self,
         state: &State,
@@ -365,13 +365,13 @@ impl Local {
         }
     }
 
-    /// Stores a registration that may happen, and for which there is room. `own` is that of
-    /// the same process under the same unique name.
+    /// Stores a validated registration whose capacity is reserved. `own` is the process's
+    /// existing registration of the same unique name.
     fn settle(&self, state: &mut State, wanted: &Registration, own: Option<&Entry>) -> Settled {
         let priority = own.map_or(wanted.priority, |own| own.priority);
         let entry = |revision| {
             let scope = state.table.scope(&wanted.key.scope);
-            // All keys of a scope share its name.
+            // All keys of a scope share one allocation of its name.
             let scope = scope.map_or(&wanted.key.scope, |scope| &scope.label);
             Entry::from(EntryParts {
                 key: Key::new(scope, &wanted.key.name),
@@ -407,8 +407,8 @@ impl Local {
         }
     }
 
-    /// Counts and announces a refusal, if it was one because of another holder. A row
-    /// of a batch that another row of it excludes has found no holder.
+    /// Counts a rejection and emits its event if another process holds the name. A conflict
+    /// between rows of one batch has no existing holder and is not counted.
     fn refused(
         &self,
         state: &mut State,
@@ -525,7 +525,7 @@ impl Local {
         self.entries.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// Tells of registrations that went, as one batch; none is no batch.
+    /// Reports removed registrations as one batch, unless there are none.
     fn tell_gone(&self, changes: &mut Vec<Change>, gone: Vec<Entry>, cause: &Cause) {
         changes.extend(gone.into_iter().map(|entry| Change::Unregistered {
             entry,
@@ -551,7 +551,8 @@ impl fmt::Debug for Local {
     }
 }
 
-/// The registration of a unique name by the same process; an error if another one has it.
+/// Returns the process's existing registration of a unique name, or an error if another
+/// process holds it.
 fn own(table: &Table, wanted: &Registration) -> Result<Option<Entry>, RegistryError> {
     let key = &wanted.key;
     if keys(table, &key.scope)? == Keys::Duplicate {
@@ -565,7 +566,7 @@ fn own(table: &Table, wanted: &Registration) -> Result<Option<Entry>, RegistryEr
     }
 }
 
-/// The registrations that may match a query, of all that is locked.
+/// Returns the registrations in the locked partitions that may match a query.
 pub(super) fn candidates(
     states: &[MutexGuard<'_, State>],
     scope: &str,
@@ -575,7 +576,7 @@ pub(super) fn candidates(
     tables.map(|table| table.candidates(scope, query)).collect()
 }
 
-/// The order of answers: name, process, revision.
+/// Sorts entries in result order: by name, process and revision.
 pub(super) fn sort(entries: &mut [Entry]) {
     entries.sort_by(|one, other| {
         let of = |entry: &Entry| (entry.process, entry.revision);

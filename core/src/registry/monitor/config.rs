@@ -1,4 +1,4 @@
-//! How often the monitor looks, and what it does.
+//! Configuration of the health monitor and of failover.
 
 use std::time::Duration;
 
@@ -7,18 +7,18 @@ use serde::{Deserialize, Serialize};
 use crate::registry::backend_config::BackendConfig;
 use crate::registry::config::ConfigError;
 
-/// Replaces an unhealthy backend by another one.
+/// A policy that replaces an unhealthy backend with another one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct FailOver {
-    /// The backend to switch to. It gets all registrations; if that fails, the old backend
-    /// goes on and an incident says why.
+    /// The backend to switch to. All registrations are migrated to it. If that fails, the
+    /// old backend stays active and an incident reports the cause.
     pub to: BackendConfig,
-    /// Whether entries of other nodes may be given up for that.
+    /// Whether the failover may drop entries of other nodes.
     #[serde(default)]
     pub gives_up_remote_entries: bool,
-    /// How long the switch may take, in milliseconds. 5 s unless set.
+    /// Timeout for the switch, in milliseconds. Defaults to 5 s.
     #[serde(default = "limit_ms")]
     pub limit_ms: u64,
 }
@@ -28,7 +28,7 @@ const fn limit_ms() -> u64 {
 }
 
 impl FailOver {
-    /// A fail-over to this backend that gives nothing up.
+    /// Creates a failover to the given backend that drops no entries.
     #[must_use]
     pub const fn to(to: BackendConfig) -> Self {
         Self {
@@ -38,7 +38,7 @@ impl FailOver {
         }
     }
 
-    /// Entries of other nodes may be given up.
+    /// Allows the failover to drop entries of other nodes.
     #[must_use]
     pub const fn giving_up_remote_entries(mut self) -> Self {
         self.gives_up_remote_entries = true;
@@ -50,20 +50,20 @@ impl FailOver {
     }
 }
 
-/// How the health of a backend is monitored.
+/// The configuration of a backend's health monitor.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct MonitorConfig {
-    /// The time between two checks, in milliseconds. 1 s unless set.
+    /// Interval between checks, in milliseconds. Defaults to 1 s.
     pub interval_ms: u64,
-    /// How many checks in a row must disagree with the present status before it changes. 3
-    /// unless set.
+    /// Number of consecutive checks that must disagree with the current status to change
+    /// it. Defaults to 3.
     pub threshold: u32,
-    /// How long changes may take on average, and a look itself, before the backend is
-    /// degraded, in milliseconds. 1 s unless set.
+    /// Maximum mean latency of changes, and maximum duration of a check, before the backend
+    /// is degraded, in milliseconds. Defaults to 1 s.
     pub latency_max_ms: u64,
-    /// What to do about an unhealthy backend. Nothing unless set.
+    /// The failover for an unhealthy backend. Disabled by default.
     pub fail_over: Option<FailOver>,
 }
 
@@ -79,34 +79,34 @@ impl Default for MonitorConfig {
 }
 
 impl MonitorConfig {
-    /// As stated at each field.
+    /// Returns the default configuration.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Sets the time between two checks, in milliseconds.
+    /// Sets the interval between checks, in milliseconds.
     #[must_use]
     pub const fn interval_ms(mut self, interval_ms: u64) -> Self {
         self.interval_ms = interval_ms;
         self
     }
 
-    /// Sets how many checks in a row change the status.
+    /// Sets the number of consecutive checks required to change the status.
     #[must_use]
     pub const fn threshold(mut self, threshold: u32) -> Self {
         self.threshold = threshold;
         self
     }
 
-    /// Sets the limit for the duration of changes and checks, in milliseconds.
+    /// Sets the latency limit for changes and checks, in milliseconds.
     #[must_use]
     pub const fn latency_max_ms(mut self, latency_max_ms: u64) -> Self {
         self.latency_max_ms = latency_max_ms;
         self
     }
 
-    /// With this fail-over.
+    /// Enables failover.
     #[must_use]
     pub fn fail_over(mut self, fail_over: FailOver) -> Self {
         self.fail_over = Some(fail_over);

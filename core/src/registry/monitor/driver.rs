@@ -1,4 +1,4 @@
-//! The process that looks after a backend.
+//! The health monitor process.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::registry::facade::{Registry, SwitchOptions};
 use crate::registry::report::BackendHealth;
 use crate::runtime::{Clock, panic_text};
 
-/// Looks after the backend for ever.
+/// Checks the backend periodically. Never returns.
 pub(in crate::registry) async fn run(context: Context, registry: Registry, monitor: MonitorConfig) {
     let mut counted = registry.operation_stats();
     let mut kind = registry.backend_kind();
@@ -22,7 +22,7 @@ pub(in crate::registry) async fn run(context: Context, registry: Registry, monit
         let interval = Duration::from_millis(monitor.interval_ms);
         context.runtime().sleep(interval).await;
         if kind != registry.backend_kind() {
-            // Another backend is active: what was counted before does not concern it.
+            // The backend was switched, so discard the earlier measurements.
             kind = registry.backend_kind();
             counted = registry.operation_stats();
             verdict = Verdict::new(monitor.threshold);
@@ -53,7 +53,7 @@ pub(in crate::registry) async fn run(context: Context, registry: Registry, monit
     }
 }
 
-/// Asks the backend how it is doing. One that panics does not take the monitor along.
+/// Returns the backend's health. A panic in the backend is caught and returned as an error.
 fn ask(registry: &Registry) -> Result<BackendHealth, Label> {
     let asked = catch_unwind(AssertUnwindSafe(|| registry.health()));
     asked.map_err(|panic| format!("the check panicked: {}", panic_text(&*panic)).into())
@@ -69,8 +69,7 @@ fn announce(registry: &Registry, turn: Turn) {
     });
 }
 
-/// Tries to switch to another backend. If that is refused, it is tried again after the
-/// next check.
+/// Attempts the failover. A failed switch is retried after the next check.
 async fn replace(context: &Context, registry: &Registry, fail_over: &FailOver) {
     let mut options = SwitchOptions::within(fail_over.limit());
     if fail_over.gives_up_remote_entries {

@@ -1,10 +1,10 @@
-//! The monitor of a registry's backend.
+//! The health monitor of a registry's backend.
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
-//! | `config.rs` | how often it looks, and what it does |
-//! | `verdict.rs` | what it makes of what it saw, without any waiting |
-//! | `driver.rs` | the process that looks |
+//! | `config.rs` | check interval, thresholds and failover |
+//! | `verdict.rs` | derives the health status from observations (no I/O) |
+//! | `driver.rs` | the monitor process |
 
 mod config;
 mod driver;

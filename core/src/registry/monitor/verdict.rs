@@ -1,4 +1,4 @@
-//! What the monitor makes of what it saw. Pure.
+//! Pure functions that derive a health status from observations.
 
 use std::time::Duration;
 
@@ -7,29 +7,29 @@ use crate::label::Label;
 use crate::registry::facade::{Operation, OperationStats};
 use crate::registry::report::BackendHealth;
 
-/// What one look at a backend came to.
+/// The result of one health check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Observation {
     pub(super) status: HealthStatus,
     pub(super) detail: Label,
 }
 
-/// What happened to the changes between two looks.
+/// Statistics of the changes between two checks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Window {
-    /// Changes that came to an end.
+    /// Number of completed changes.
     pub(super) count: u64,
-    /// Those that the backend could not do.
+    /// Number of changes that failed in the backend.
     pub(super) failed: u64,
-    /// The operation that took longest, on average of those that were timed, and how long.
+    /// The operation with the highest mean latency among timed calls, and that latency.
     pub(super) slowest: Option<(Operation, Duration)>,
-    /// How long the look took. It waits for what a query waits for: reads are not timed,
-    /// since a clock would cost more than a look-up.
+    /// The duration of the check. It contends for the same locks as a query and stands in
+    /// for read latency, because timing reads would cost more than a lookup.
     pub(super) look: Duration,
 }
 
 impl Window {
-    /// What lies between two readings of the counters.
+    /// Returns the difference between two readings of the counters.
     pub(super) fn between(before: &[OperationStats], now: &[OperationStats]) -> Self {
         let mut window = Self::default();
         for (before, now) in before.iter().zip(now) {
@@ -48,9 +48,10 @@ impl Window {
     }
 }
 
-/// Puts together what a backend says of itself and how its changes fared: the worse of
-/// the two counts. More than half of the changes failed: unhealthy; some did, or those of
-/// one operation took longer than `latency_max` on average, or the look did: degraded.
+/// Returns the worse of the backend's self-reported health and the status derived from
+/// `window`. The latter is unhealthy if more than half of the changes failed. It is
+/// degraded if any failed, or if the check or an operation's mean latency exceeded
+/// `latency_max`.
 pub(super) fn observe(
     health: &BackendHealth,
     window: Window,
@@ -85,7 +86,7 @@ pub(super) fn observe(
     }
 }
 
-/// A verdict that changed.
+/// A transition of the health status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Turn {
     pub(super) from: HealthStatus,
@@ -93,14 +94,14 @@ pub(super) struct Turn {
     pub(super) detail: Label,
 }
 
-/// The verdict over many looks. It changes only after so many looks in a row that all
-/// say something else: to the best that any of them said if it gets worse, to the
-/// worst if it gets better.
+/// The health status with hysteresis. It changes only after `threshold` consecutive checks
+/// that are all worse or all better, and then to the observed status closest to the current
+/// one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Verdict {
     threshold: u32,
     status: HealthStatus,
-    /// Looks in a row that say something worse, or something better.
+    /// The current streak of worse or better checks.
     run: Option<Run>,
 }
 
@@ -112,7 +113,7 @@ struct Run {
 }
 
 impl Verdict {
-    /// A backend that has just become active counts as healthy.
+    /// Creates the status of a newly activated backend, which starts as healthy.
     pub(super) const fn new(threshold: u32) -> Self {
         Self {
             threshold,

@@ -1,4 +1,4 @@
-//! The contract of backends, kept by a replica.
+//! The `Backend` implementation of the replicated backend.
 
 use super::inspection;
 use super::replica::Replica;
@@ -150,11 +150,11 @@ impl Backend for Replicated {
     }
 
     fn audit(&self) -> Vec<Label> {
-        // Nodes that come and go are half there.
+        // Finish pending joins and departures, which are only partially applied.
         self.shared.step(Replica::finish_moves);
         let state = self.shared.lock();
         let host = &self.shared.host;
-        // Processes of other nodes are asked for by nobody but their own.
+        // The liveness of a remote process is checked only by its own node.
         let lives = |process| !host.is_local(process) || host.lives(process);
         let mut problems = state.table.audit(&lives);
         problems.extend(self.shared.readers.agree(&state.table).err());
@@ -188,7 +188,7 @@ impl Backend for Replicated {
             let handles = self.shared.readers.clear(&mut state.table);
             (handles, inspection::clear(&mut state.replica))
         };
-        // What users gave is dropped after the lock.
+        // User-supplied values are dropped after the lock is released.
         drop(gone);
     }
 }

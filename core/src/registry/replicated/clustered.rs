@@ -1,4 +1,4 @@
-//! A replicated backend with a membership of its own.
+//! A replicated backend that runs its own membership protocol.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,13 +10,13 @@ use crate::process::Node;
 use crate::registry::backend_spec::BackendSpec;
 use crate::supervision::{ChildSpec, Strategy, SupervisorSpec};
 
-/// A backend as configured, driven by a supervisor with two children: the membership,
-/// and the replication that listens to it. At the end the replication stops first, so
-/// that it can hand on what it has before the cluster is left.
+/// Returns a spec whose driver is a supervisor with two children: the membership, and the
+/// replication subscribed to it. On shutdown the replication stops first, so that it can
+/// flush its changes before the node leaves the cluster.
 ///
 /// # Panics
 ///
-/// If one of the configurations has not been validated.
+/// Panics if one of the configurations is invalid.
 pub(in crate::registry) fn clustered(
     membership: MembershipConfig,
     config: ReplicatedConfig,

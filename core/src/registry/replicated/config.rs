@@ -1,4 +1,4 @@
-//! How a replicated registry works.
+//! Configuration of the replicated backend.
 
 use std::time::Duration;
 
@@ -8,74 +8,76 @@ use super::conflict::Resolver;
 use crate::label::Label;
 use crate::runtime::Port;
 
-/// What happens to a process that loses its name to one of another node.
+/// The policy for a process that loses its name to a remote process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum OnConflict {
-    /// It is asked to exit, with [`ExitReason::Shutdown`](crate::process::ExitReason)
-    /// and who holds the name now. One that is restarted finds the name taken.
+    /// The process receives an exit signal with
+    /// [`ExitReason::Shutdown`](crate::process::ExitReason) and the new holder. If
+    /// restarted, it finds the name taken.
     Exit,
-    /// It goes on without the name; subscriptions are notified.
+    /// The process keeps running without the name. Subscriptions are notified.
     Tell,
 }
 
-/// The configuration of a replicated registry. Every node of a cluster should use the same.
+/// The configuration of a replicated registry. All nodes of a cluster should use the same
+/// one.
 ///
-/// In a file, times are whole milliseconds in fields that end in `_ms`, such as
-/// `sync_interval_ms`; what a [`RegistryConfig`](crate::registry::RegistryConfig) says
-/// itself (`owner_only`, `indexes`, `entries_max`) is not repeated, and a resolver can
-/// only be set in code.
+/// In a file, durations are integer milliseconds in fields ending in `_ms`, such as
+/// `sync_interval_ms`. `owner_only`, `indexes` and `entries_max` are set in the
+/// [`RegistryConfig`](crate::registry::RegistryConfig) instead. A resolver can only be set
+/// in code.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ReplicatedConfig {
-    /// The port of the replication, the same on all nodes; one for each registry.
+    /// The replication port. Must be the same on all nodes and distinct for each registry.
     pub port: Port,
-    /// How often a node compares its state with some others, give or take a quarter.
+    /// Interval between anti-entropy rounds, with ±25% jitter.
     #[serde(rename = "sync_interval_ms", with = "crate::milliseconds")]
     pub sync_interval: Duration,
-    /// With how many others, however many there are.
+    /// Number of peers contacted per round, regardless of cluster size.
     pub sync_fanout: u8,
-    /// How long own changes are collected before they are sent together.
+    /// Delay for batching local changes before they are pushed to peers.
     #[serde(rename = "push_delay_ms", with = "crate::milliseconds")]
     pub push_delay: Duration,
-    /// How long an answer may take before the question is asked again.
+    /// Timeout after which a request to a peer is retried.
     #[serde(rename = "answer_limit_ms", with = "crate::milliseconds")]
     pub answer_limit: Duration,
-    /// From how many peers a node fetches at the same time.
+    /// Maximum number of concurrent pulls from peers.
     pub pulls_max: usize,
-    /// How many of its own changes a node keeps for those that missed some. Whoever
-    /// missed more takes a snapshot.
+    /// Maximum number of local changes retained for lagging peers. A peer that is further
+    /// behind fetches a snapshot.
     pub log_steps_max: usize,
-    /// How many bytes of them, roughly.
+    /// Approximate maximum size of the retained changes, in bytes.
     pub log_bytes_max: usize,
-    /// How many changes of one peer may wait for those before them. More are fetched
+    /// Maximum number of out-of-order changes buffered per peer. Excess changes are fetched
     /// again later.
     pub pending_max: usize,
-    /// How many changes of other nodes are applied before local callers get their turn.
+    /// Maximum number of remote changes applied before yielding to local callers.
     pub apply_batch_max: usize,
-    /// How many messages may wait to be handled.
+    /// Capacity of the inbox, in messages.
     pub inbox_capacity: usize,
-    /// How many registrations one node may hold.
+    /// Maximum number of registrations per node.
     #[serde(skip)]
     pub entries_max: usize,
-    /// How many scopes one node may open.
+    /// Maximum number of scopes that one node may open.
     pub scopes_max: usize,
-    /// How many fields of the whole registry may ever be used.
+    /// Maximum number of registry-wide fields, including deleted ones.
     pub meta_max: usize,
-    /// Whether only a holder may take away or change its registration.
+    /// Whether only the holder may remove or update its registration.
     #[serde(skip)]
     pub owner_only: bool,
-    /// The fields of metadata of which an index is kept on this node, in every scope.
+    /// The metadata fields to index on this node, in every scope.
     #[serde(skip)]
     pub indexes: Vec<Label>,
-    /// What happens to a process that loses a name.
+    /// The policy for a process that loses a name.
     pub on_conflict: OnConflict,
-    /// How long this node may lack changes that it knows of before it calls itself
+    /// Maximum time for which known changes may be missing before this node reports itself
     /// degraded.
     #[serde(rename = "lag_max_ms", with = "crate::milliseconds")]
     pub lag_max: Duration,
-    /// Decides conflicts before the rules that need no resolver.
+    /// A conflict resolver that takes precedence over the built-in rules.
     #[serde(skip)]
     pub resolver: Option<Resolver>,
 }
@@ -106,20 +108,20 @@ impl Default for ReplicatedConfig {
     }
 }
 
-/// A configuration that makes no sense. No effect; correct it.
+/// An invalid configuration of the replicated backend. Nothing was started. Not retryable.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReplicatedConfigError {
-    /// A number that must be at least one is zero.
+    /// A value that must be positive is zero.
     #[error("{field} must not be zero")]
     Zero {
-        /// Which one.
+        /// The offending field.
         field: Label,
     },
 }
 
 impl ReplicatedConfig {
-    /// The default on another port.
+    /// Returns the default configuration with the given port.
     #[must_use]
     pub fn on(port: Port) -> Self {
         Self {
@@ -128,8 +130,7 @@ impl ReplicatedConfig {
         }
     }
 
-    /// Sets how often this node compares its state with others, and how long it waits for an
-    /// answer before it asks again.
+    /// Sets the anti-entropy interval and the timeout after which a request is retried.
     #[must_use]
     pub const fn sync_timing(mut self, sync_interval: Duration, answer_limit: Duration) -> Self {
         self.sync_interval = sync_interval;
@@ -144,7 +145,7 @@ impl ReplicatedConfig {
         self.sync_timing(sync_interval, answer_limit)
     }
 
-    /// With a log of this size.
+    /// Sets the limits of the change log, in steps and bytes.
     #[must_use]
     pub const fn log(mut self, steps_max: usize, bytes_max: usize) -> Self {
         self.log_steps_max = steps_max;
@@ -159,32 +160,32 @@ impl ReplicatedConfig {
         self
     }
 
-    /// Sets what happens to a process that loses a name.
+    /// Sets the policy for a process that loses a name.
     #[must_use]
     pub const fn on_conflict(mut self, on_conflict: OnConflict) -> Self {
         self.on_conflict = on_conflict;
         self
     }
 
-    /// With or without owner-only mode.
+    /// Enables or disables owner-only mode.
     #[must_use]
     pub const fn owner_only(mut self, owner_only: bool) -> Self {
         self.owner_only = owner_only;
         self
     }
 
-    /// With an index of one more field.
+    /// Adds an index on a metadata field.
     #[must_use]
     pub fn index(mut self, field: impl Into<Label>) -> Self {
         self.indexes.push(field.into());
         self
     }
 
-    /// Checks that it makes sense.
+    /// Validates the configuration.
     ///
     /// # Errors
     ///
-    /// See [`ReplicatedConfigError`].
+    /// Returns [`ReplicatedConfigError`] if a value that must be positive is zero.
     pub fn validate(&self) -> Result<(), ReplicatedConfigError> {
         let counts = [
             ("sync_interval", self.sync_interval.is_zero()),

@@ -1,4 +1,4 @@
-//! Who keeps a name that two nodes have given away.
+//! Conflict resolution for a name registered on two nodes.
 
 use std::cmp::{Ordering, Reverse};
 use std::fmt;
@@ -14,18 +14,18 @@ use crate::registry::key::Key;
 use crate::registry::stamp::Stamp;
 use crate::runtime::panic_text;
 
-/// A claim to a name: everything that decides a conflict between nodes. Fixed when the name
-/// is given away, so that all nodes decide alike whatever happens meanwhile.
+/// A claim to a name, containing all inputs to conflict resolution. It is fixed at
+/// registration, so that all nodes reach the same decision regardless of later changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Claim {
     /// The name.
     pub key: Key,
-    /// Who claims it.
+    /// The claiming process.
     pub process: ProcessId,
-    /// As it was registered first. Registering again does not change it.
+    /// The priority of the first registration. Re-registering does not change it.
     pub priority: i32,
-    /// When it was registered, in the order of logical clocks.
+    /// The logical time of the registration.
     pub stamp: Stamp,
 }
 
@@ -40,18 +40,18 @@ impl Claim {
     }
 }
 
-/// A user's function that ranks claims; the highest rank keeps the name.
+/// A user-defined function that ranks claims. The highest rank keeps the name.
 ///
-/// It ranks one claim at a time and not one against another, so that it is a total
-/// order by construction and no two nodes can decide differently. It must be a function
-/// of the claim alone, the same on all nodes, and short: it is called while the registry
-/// is locked, and must not use it. One that panics ranks the claim below all others;
-/// among claims of equal rank the rules that need no resolver decide.
+/// It ranks claims individually instead of comparing pairs, so the order is total by
+/// construction and all nodes agree. It must depend only on the claim and be identical on
+/// all nodes. It runs while the registry is locked, so it must be fast and must not use the
+/// registry. If it panics, the claim ranks below all others. Ties are broken by the
+/// built-in rules.
 #[derive(Clone)]
 pub struct Resolver(Arc<dyn Fn(&Claim) -> u64 + Send + Sync>);
 
 impl Resolver {
-    /// Ranks by a function.
+    /// Creates a resolver from a ranking function.
     pub fn new(rank: impl Fn(&Claim) -> u64 + Send + Sync + 'static) -> Self {
         Self(Arc::new(rank))
     }
@@ -72,22 +72,22 @@ impl fmt::Debug for Resolver {
     }
 }
 
-/// What the resolver said of a claim: nothing if there is none or if it panicked, which
-/// is below every rank.
+/// The resolver's rank for a claim. `None`, the lowest rank, if there is no resolver or it
+/// panicked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank(Option<u64>);
 
 impl Rank {
-    /// Asks the resolver, if there is one.
+    /// Ranks a claim with the resolver, if any.
     ///
     /// # Errors
     ///
-    /// The text of its panic; the claim then has the rank of a claim without one.
+    /// Returns the panic message, together with the lowest rank, if the resolver panics.
     pub(super) fn of(claim: &Claim, resolver: Option<&Resolver>) -> (Self, Result<(), Label>) {
         let Some(Resolver(rank)) = resolver else {
             return (Self(None), Ok(()));
         };
-        // The claim is only read, and what the resolver itself holds is its own affair.
+        // The claim is immutable, and the resolver is responsible for its own state.
         match catch_unwind(AssertUnwindSafe(|| rank(claim))) {
             Ok(rank) => (Self(Some(rank)), Ok(())),
             Err(panic) => (Self(None), Err(panic_text(&*panic).into())),
@@ -95,7 +95,7 @@ impl Rank {
     }
 }
 
-/// Orders two claims of one name: the lesser one keeps it. Also says which rule decided.
+/// Compares two claims to a name; the lesser one wins. Also returns the deciding rule.
 pub(super) fn decide(one: (&Claim, Rank), other: (&Claim, Rank)) -> (Ordering, Rule) {
     let by_rank = Reverse(one.1).cmp(&Reverse(other.1));
     let (one, other) = (one.0, other.0);

@@ -1,4 +1,4 @@
-//! What a shared registry has dropped.
+//! Counters of dropped replication messages.
 
 use std::collections::BTreeSet;
 
@@ -8,21 +8,21 @@ use super::error::ReplicationError;
 use super::wire::Refusal;
 use crate::runtime::NodeId;
 
-/// Counts of messages that a replicated registry has dropped, over restarts of its driver.
+/// Counts of messages dropped by a replicated registry, cumulative across driver restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ReplicationCounts {
-    /// Messages received that are none of the protocol, or were damaged.
+    /// Received messages that were malformed or corrupt.
     pub garbage: u64,
-    /// Messages received that are of another version.
+    /// Received messages with another protocol version.
     pub other_version: u64,
-    /// Messages received that are of another registry.
+    /// Received messages that belong to another registry.
     pub other_registry: u64,
-    /// Messages that the network refused to send.
+    /// Outgoing messages that the network rejected.
     pub refused: u64,
 }
 
-/// What was dropped, and which peers were reported for it.
+/// The drop counters, and the peers already reported.
 #[derive(Debug, Default)]
 pub(super) struct Dropped {
     pub(super) counts: ReplicationCounts,
@@ -31,7 +31,7 @@ pub(super) struct Dropped {
 }
 
 impl Dropped {
-    /// Counts a message of a peer. Answers what is to be said, once a peer.
+    /// Counts a rejected message. Returns the error to report, once per peer.
     pub(super) fn refuse(&mut self, peer: NodeId, refusal: Refusal) -> Option<ReplicationError> {
         let counts = &mut self.counts;
         match refusal {

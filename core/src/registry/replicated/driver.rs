@@ -1,4 +1,4 @@
-//! Runs the replication of one node: the only file of this folder that waits.
+//! The replication driver of one node. All waiting in this backend happens here.
 
 use std::collections::BTreeMap;
 use std::future::{Future, poll_fn};
@@ -20,35 +20,35 @@ use crate::runtime::{
     Clock, Entropy, EntropyStream, Inbox, Message, Network, NodeId, SendError, Timestamp,
 };
 
-/// How long the driver may take to start.
+/// Startup timeout of the driver.
 pub(super) const START_LIMIT: Duration = Duration::from_secs(5);
 
-/// Room for the longest registration: on the wire, metadata take up to twice their
-/// weight.
+/// The message size needed for the largest registration. Encoded metadata takes up to twice
+/// its weight.
 const MESSAGE_LEN_MIN: usize = 2 * Metadata::WEIGHT_MAX + 2 * Key::LEN_MAX + 2 * PACKET_LEN;
 
-/// How often the end of a replica is announced, and the pause after each time.
+/// Number of times a replica's termination is broadcast, and the pause after each.
 const END_REPEATS: u32 = 3;
 const END_PAUSE: Duration = Duration::from_millis(100);
 
-/// How many things are dealt with before other tasks get their turn.
+/// Number of inputs handled before yielding to other tasks.
 const BATCH: usize = 64;
 
-/// Whoever wants to compare more seldom does not within the life of a node.
+/// Cap on the anti-entropy interval. It exceeds the lifetime of any node.
 const INTERVAL_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
 
-/// How long local callers who wait have the registry to themselves between two batches.
+/// Pause between batches that lets waiting local callers acquire the lock.
 const TURN: Duration = Duration::from_millis(1);
 
 type Timer = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// What the driver deals with next.
+/// The next input for the driver.
 enum Next {
     Signal(Signal),
     Members(MemberNews),
     News,
     Message(Message),
-    /// Changes of other nodes wait to be applied.
+    /// Remote changes are waiting to be applied.
     Changes,
     Closed,
     Due,
@@ -60,18 +60,18 @@ struct Driver {
     feed: Box<dyn MemberFeed>,
     inbox: Inbox,
     rng: EntropyStream,
-    /// When to compare with others next.
+    /// Time of the next anti-entropy round.
     tick: Timestamp,
-    /// When to hand out own changes, if there are some.
+    /// Time at which pending local changes are pushed, if any.
     flush: Option<Timestamp>,
     timer: Option<(Timestamp, Timer)>,
-    /// Whether changes of other nodes wait to be applied.
+    /// Whether remote changes are waiting to be applied.
     behind: bool,
-    /// When a refused send was last reported, by peer.
+    /// Time of the last reported send failure, per peer.
     refused: BTreeMap<NodeId, Timestamp>,
 }
 
-/// The body of the driver's process.
+/// Runs the driver process.
 pub(super) async fn run(
     context: Context,
     shared: Arc<Shared>,
@@ -113,13 +113,13 @@ impl Driver {
                     return Ok(end);
                 }
             }
-            // Many turns can pass without a wait.
+            // The loop may run many iterations without suspending.
             self.look_at_the_clock()?;
             yield_once().await;
         }
     }
 
-    /// Deals with one thing. Answers why the driver ends, if it does.
+    /// Handles one input. Returns the exit reason if the driver must stop.
     async fn take_turn(&mut self) -> Result<Option<ExitReason>, ExitReason> {
         match poll_fn(|task| self.poll_next(task)).await {
             Next::Signal(Signal::Exit { reason, .. }) => {
@@ -127,7 +127,7 @@ impl Driver {
                 self.announce_end().await?;
                 return Ok(Some(reason));
             }
-            // Nothing is linked, monitored or started here.
+            // The driver has no links, monitors or children.
             Next::Signal(Signal::Down { .. } | Signal::ChildExited { .. }) => {}
             Next::Members(news) => {
                 let now = self.now();
@@ -143,7 +143,7 @@ impl Driver {
             Next::Message(message) => self.receive(&message).await,
             Next::Changes => {
                 self.advance(|_| {}).await;
-                // There may be many, and own changes wait for nobody.
+                // The backlog may be long, and must not delay pushing local changes.
                 self.look_at_the_clock()?;
             }
             Next::Closed => {
@@ -156,8 +156,8 @@ impl Driver {
         Ok(None)
     }
 
-    /// Signals first, then the membership, then own changes, then messages, then what is
-    /// due.
+    /// Polls the inputs in priority order: signals, membership, local changes, messages,
+    /// remote backlog, timers.
     fn poll_next(&mut self, task: &mut task::Context<'_>) -> Poll<Next> {
         if let Poll::Ready(signal) = pin!(self.context.signal()).poll(task) {
             return Poll::Ready(Next::Signal(signal));
@@ -188,9 +188,8 @@ impl Driver {
         })
     }
 
-    /// If another backend has replaced this one, its end is announced more than once, in
-    /// case a message is lost. Meanwhile it is said to those who come up, too, and to those
-    /// who ask for something.
+    /// If the backend was replaced, broadcasts its termination several times to tolerate
+    /// message loss. Peers that join or send a request in the meantime are notified too.
     async fn announce_end(&mut self) -> Result<(), ExitReason> {
         for _ in 0..END_REPEATS {
             let ended = self.shared.step(Replica::say_end);
@@ -209,7 +208,7 @@ impl Driver {
                         self.shared.step(|replica| replica.member(news, now));
                     }
                     Next::Message(message) => self.receive(&message).await,
-                    // It has no registrations left that they could change.
+                    // The replica has no registrations left to change.
                     Next::Changes => self.behind = false,
                     Next::Signal(_) | Next::News => {}
                 }
@@ -233,15 +232,15 @@ impl Driver {
         self.send()
     }
 
-    /// The next comparison: after an interval, give or take a quarter, so that nodes
-    /// that started together do not go on together.
+    /// Schedules the next anti-entropy round with ±25% jitter, so that nodes that started
+    /// together do not stay synchronized.
     fn plan_tick(&mut self, now: Timestamp) {
         let interval = self.shared.config.sync_interval.min(INTERVAL_MAX);
         let factor = 0.75 + 0.5 * self.rng.unit();
         self.tick = now + interval.mul_f64(factor);
     }
 
-    /// The time, which health and figures go by as well.
+    /// Returns the current time and stores it for health checks and statistics.
     fn now(&self) -> Timestamp {
         let now = self.context.runtime().now();
         self.shared.lock().now = now;
@@ -264,8 +263,8 @@ impl Driver {
         self.advance(|replica| replica.receive(packet, now)).await;
     }
 
-    /// Applies some changes of other nodes after `act`. If more are left, local callers get
-    /// their turn before them.
+    /// Runs `act`, then applies one batch of remote changes. If more remain, yields to
+    /// local callers first.
     async fn advance(&mut self, act: impl FnOnce(&mut Replica)) {
         let now = self.now();
         let most = self.shared.config.apply_batch_max;
@@ -288,7 +287,7 @@ impl Driver {
         }
     }
 
-    /// Sends what waits to be sent, and says what waits to be said.
+    /// Sends the queued messages and reports the queued warnings.
     fn send(&mut self) -> Result<(), ExitReason> {
         let outbox = std::mem::take(&mut self.shared.lock().outbox);
         for what in outbox.warnings {
@@ -309,8 +308,8 @@ impl Driver {
         Ok(())
     }
 
-    /// A refused send is an incident that names the peer, but not more often than
-    /// something could be done about it. What was lost is found out later.
+    /// Reports a failed send as an incident, rate-limited per peer. Anti-entropy repairs
+    /// the loss later.
     fn settle(&mut self, peer: NodeId, failure: Failure<SendError>) -> Result<(), ExitReason> {
         let severity = match failure.error() {
             SendError::Unreachable { .. } | SendError::QueueFull { .. } => Severity::Warning,
@@ -337,7 +336,7 @@ impl Drop for Driver {
     }
 }
 
-/// Lets other tasks run.
+/// Yields to other tasks once.
 async fn yield_once() {
     let mut yielded = false;
     poll_fn(|task| {

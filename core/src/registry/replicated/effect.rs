@@ -1,4 +1,4 @@
-//! What a replica wants to be done.
+//! Side effects produced by a replica.
 
 use super::wire::Body;
 use crate::event::RegistryEvent;
@@ -9,22 +9,21 @@ use crate::registry::entry::Entry;
 use crate::registry::key::Keys;
 use crate::runtime::NodeId;
 
-/// What a replica wants to be done, in this order.
+/// A side effect produced by a replica. Effects must be applied in order.
 #[derive(Debug)]
 pub(super) enum Effect {
-    /// Readers see a scope from here on.
+    /// Makes a scope visible to readers.
     OpenScope(Label, Keys),
-    /// Readers see it no longer; its entries went before.
+    /// Hides a scope whose entries have already been removed.
     CloseScope(Label),
-    /// Readers see this change, and subscriptions are notified.
+    /// Applies a change for readers and notifies subscriptions.
     Change(Change),
-    /// Readers see this entry instead of the one with its key and revision; nobody is
-    /// told, since only what local callers get is new. What they got before is dropped
-    /// with the effect.
+    /// Replaces the entry with the same key and revision. Subscriptions are not notified,
+    /// because only the handle changed. The old handle is dropped with the effect.
     Refresh {
-        /// As it is now.
+        /// The new entry.
         entry: Entry,
-        /// As it was.
+        /// The previous entry.
         before: Entry,
     },
     /// The snapshot of a node is being applied: its registrations after this revision are
@@ -32,14 +31,14 @@ pub(super) enum Effect {
     Arriving(NodeId, u64),
     /// The snapshot is complete and visible.
     Arrived,
-    /// An event is announced.
+    /// Emits an event.
     Fact(RegistryEvent),
-    /// Something that an operator should know of.
+    /// Reports a warning to the operator.
     Warn(Label),
-    /// A process of this node is asked to exit, without the lock of the backend.
+    /// Sends an exit signal to a local process after the backend's lock is released.
     Exit(ProcessId, ExitReason),
-    /// A message goes out.
+    /// Sends a message to one node.
     Send(NodeId, Body),
-    /// One message goes out to several nodes.
+    /// Sends the same message to several nodes.
     SendAll(Vec<NodeId>, Body),
 }

@@ -1,47 +1,47 @@
-//! What may go wrong with replication itself, as opposed to a caller's request.
+//! Replication errors that are not tied to a caller's request.
 
 use crate::label::Label;
 use crate::process::ends_a_process;
 use crate::runtime::NodeId;
 
-/// A problem with replication that an operator should know of. The registry goes on unless
-/// the variant says otherwise.
+/// A replication problem reported to the operator. The registry keeps running unless the
+/// variant states otherwise.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReplicationError {
-    /// A peer speaks another version of the protocol: it is not understood and not
-    /// replicated with. Said once for each peer. Helps: the same version everywhere.
+    /// A peer uses another protocol version, so nothing is replicated with it. Reported
+    /// once per peer. Run the same version on all nodes.
     #[error("{peer} speaks version {version} of the replication, which this node does not")]
     VersionMismatch {
         /// The peer.
         peer: NodeId,
-        /// Its version.
+        /// The peer's protocol version.
         version: u8,
     },
-    /// A peer sends for another registry to the port of this one. Ignored, and said
-    /// once for each peer. Helps: a port of its own for each registry.
+    /// A peer sends messages of another registry to this registry's port. They are ignored,
+    /// and reported once per peer. Give each registry its own port.
     #[error("{peer} replicates another registry on this port")]
     OtherRegistry {
         /// The peer.
         peer: NodeId,
     },
-    /// Two nodes opened a scope with different kinds of keys. All go by the one that
-    /// opened it first. Helps: the same kind everywhere.
+    /// Two nodes opened a scope with different key kinds. The kind that was opened first
+    /// wins. Use the same kind on all nodes.
     #[error("{what}")]
     ScopeClash {
-        /// Which scope and which node.
+        /// A description that names the scope and the node.
         what: Label,
     },
-    /// The network takes no messages that are long enough for the longest registration.
-    /// The driver ends. A retry cannot help.
+    /// The network's maximum message size is too small for the largest registration. The
+    /// driver exits. Not retryable.
     #[error("the network takes {len_max} bytes a message, and replication needs {needed}")]
     NetworkTooNarrow {
-        /// The longest message, in bytes.
+        /// The maximum message size, in bytes.
         len_max: usize,
-        /// What is needed, in bytes.
+        /// The required size, in bytes.
         needed: usize,
     },
-    /// The runtime has closed the inbox. The driver ends. A retry cannot help.
+    /// The runtime closed the inbox. The driver exits. Not retryable.
     #[error("the inbox of the replication was closed")]
     Closed,
 }

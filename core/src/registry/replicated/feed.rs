@@ -1,4 +1,4 @@
-//! Where a replica learns who is in the cluster.
+//! Sources of membership updates for a replica.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -8,27 +8,27 @@ use std::task::{Context, Poll, Waker};
 use crate::membership::{Member, MemberChange, MembershipSubscription};
 use crate::runtime::Runtime;
 
-/// A change of the cluster membership, for a replica. About other nodes only; what is said
-/// of the own node is passed over.
+/// A membership update for a replica. Updates about the local node are ignored.
 ///
-/// Nothing that must be certain rests on it: a member that was wrongly said to be gone
-/// gets its rows back from itself, and what was given away meanwhile is decided by rule.
+/// Safety does not depend on its accuracy. The rows of a member wrongly declared down are
+/// fetched from it again, and names registered in the meantime go through conflict
+/// resolution.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MemberNews {
-    /// These are all members now.
+    /// The complete current member list.
     All(Vec<Member>),
-    /// A member from here on.
+    /// A member joined.
     Up(Member),
-    /// No longer a member: taken for dead, or replaced by a newer start of its node.
+    /// A member was declared dead or replaced by a newer incarnation of its node.
     Down(Member),
-    /// No longer a member: left of its own accord.
+    /// A member left gracefully.
     Left(Member),
 }
 
-/// A source of membership changes. A fresh one is asked for at each start of the driver,
-/// and begins with [`MemberNews::All`].
+/// A source of membership updates. A new feed is created at each start of the driver, and
+/// must begin with [`MemberNews::All`].
 pub trait MemberFeed: Send + 'static {
-    /// The next news, or the waker is woken once there is one.
+    /// Polls for the next update, registering the waker if there is none.
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<MemberNews>;
 }
 
@@ -45,7 +45,7 @@ impl<R: Runtime> MemberFeed for MembershipSubscription<R> {
                 MemberChange::Up(member) => MemberNews::Up(member),
                 MemberChange::Down(member) => MemberNews::Down(member),
                 MemberChange::Left(member) => MemberNews::Left(member),
-                // A suspect is still a member, and what it holds is still true.
+                // A suspect is still a member, and its registrations remain valid.
                 MemberChange::Suspected(_) | MemberChange::Refuted(_) => continue,
             });
         }
@@ -56,20 +56,21 @@ impl<R: Runtime> MemberFeed for MembershipSubscription<R> {
 struct Script {
     members: Vec<Member>,
     news: VecDeque<MemberNews>,
-    /// Which reader is the last one; others hear nothing any more.
+    /// The ID of the latest reader. Earlier readers receive no further updates.
     reader: u64,
     waker: Option<Waker>,
 }
 
-/// A feed that is fed by hand, for those who know the members from elsewhere.
+/// A manually driven feed, for applications with their own source of membership.
 #[derive(Clone, Default)]
 pub struct ManualFeed(Arc<Mutex<Script>>);
 
 impl ManualFeed {
-    /// How much news may wait; beyond it the present members stand for it.
+    /// Maximum number of queued updates. On overflow they are replaced by the current
+    /// member list.
     const NEWS_MAX: usize = 1_024;
 
-    /// Tells the last reader, and those that come.
+    /// Sends an update to the latest reader and records it for future readers.
     pub fn tell(&self, news: MemberNews) {
         let waker = {
             let mut script = self.lock();
@@ -95,8 +96,8 @@ impl ManualFeed {
         }
     }
 
-    /// A reader, which begins with the present members. The one before hears nothing
-    /// any more.
+    /// Returns a reader that starts with the current member list. The previous reader
+    /// receives no further updates.
     #[must_use]
     pub fn reader(&self) -> ManualReader {
         let mut script = self.lock();
@@ -122,7 +123,7 @@ impl fmt::Debug for ManualFeed {
     }
 }
 
-/// Reads a [`ManualFeed`].
+/// The reading end of a [`ManualFeed`].
 #[derive(Debug)]
 pub struct ManualReader {
     feed: ManualFeed,

@@ -1,4 +1,4 @@
-//! What one owner holds after so many steps.
+//! The state of one owner at a given sequence number.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,20 +15,20 @@ pub(super) struct Holdings {
     pub(super) rows: BTreeMap<u64, Arc<Row>>,
 }
 
-/// What a step did to the holdings.
+/// The effect of a step on the holdings.
 #[derive(Debug)]
 pub(super) enum Moved {
-    /// A scope is new, or claimed differently.
+    /// A scope was opened, or its claim changed.
     ScopeOpened(Label),
-    /// A scope is gone with these rows.
+    /// A scope was closed, and these rows were removed.
     ScopeClosed(Label, Vec<Arc<Row>>),
-    /// A row is new.
+    /// A row was added.
     Added(Arc<Row>),
-    /// A row is another one.
+    /// A row was replaced.
     Replaced(Arc<Row>),
-    /// A row is gone.
+    /// A row was removed.
     Removed(Arc<Row>, Cause),
-    /// The step was about a row that is not there.
+    /// The step referred to an unknown row.
     Nothing,
 }
 
@@ -67,7 +67,7 @@ impl Holdings {
         }
     }
 
-    /// Everything, scopes first, rows in the order of their numbers, with handles.
+    /// Returns all records, including handles: scopes first, then rows in ascending order.
     pub(super) fn records(&self) -> impl Iterator<Item = Record> {
         let scopes = self.scopes.iter().map(|(scope, claim)| Record::Scope {
             scope: scope.clone(),
@@ -76,7 +76,7 @@ impl Holdings {
         scopes.chain(self.rows.values().cloned().map(Record::Row))
     }
 
-    /// What the records of a snapshot say.
+    /// Builds holdings from the records of a snapshot.
     pub(super) fn from_records(sequence: u64, records: impl IntoIterator<Item = Record>) -> Self {
         let mut holdings = Self {
             sequence,

@@ -1,4 +1,4 @@
-//! What a replica reports, and what it exports for another backend and imports from one.
+//! Statistics, audits, export and import of a replica.
 
 use serde::{Deserialize, Serialize};
 
@@ -25,23 +25,23 @@ use super::conflict::Claim;
 pub struct PeerStats {
     /// The newest known incarnation of the node.
     pub member: Member,
-    /// Whether it is a member of the cluster; only then are its entries seen.
+    /// Whether the peer is a cluster member. Its entries are visible only if it is.
     pub up: bool,
-    /// How many entries it holds, as far as is known.
+    /// Number of the peer's entries known locally.
     pub entries: usize,
-    /// How many of its changes have been applied; `None` before the first snapshot.
+    /// Number of the peer's changes applied, or `None` before the first snapshot.
     pub applied: Option<u64>,
-    /// How many changes it is known to have made.
+    /// Number of changes that the peer is known to have made.
     pub known: u64,
-    /// How many changes wait for those before them.
+    /// Number of buffered out-of-order changes.
     pub pending: usize,
-    /// For how long changes have been known to be missing.
+    /// Time for which known changes have been missing.
     pub behind_for: Duration,
-    /// How many snapshots of it were taken over.
+    /// Number of the peer's snapshots applied.
     pub snapshots: u64,
 }
 
-/// What is known of the other nodes, in their order.
+/// Returns the statistics of all peers, sorted by node.
 pub(super) fn peer_stats(replica: &Replica, now: Timestamp) -> Vec<PeerStats> {
     let peers = replica.peers.values();
     peers
@@ -58,8 +58,8 @@ pub(super) fn peer_stats(replica: &Replica, now: Timestamp) -> Vec<PeerStats> {
         .collect()
 }
 
-/// The members of which changes have been missing for longer than the limit, and
-/// those whose changes came faster than they could be kept.
+/// Returns the members whose changes have been missing for longer than `lag_max`, and those
+/// whose buffer overflowed.
 pub(super) fn laggards(replica: &Replica, now: Timestamp) -> (Vec<NodeId>, Vec<NodeId>) {
     let is_late = |peer: &Peer| {
         let since = peer.behind_since;
@@ -73,7 +73,7 @@ pub(super) fn laggards(replica: &Replica, now: Timestamp) -> (Vec<NodeId>, Vec<N
     )
 }
 
-/// Own registrations with what only this backend knows; others are counted.
+/// Exports the local registrations with their claim stamps. Remote ones are only counted.
 pub(super) fn export(replica: &Replica) -> BackendSnapshot {
     let own = replica.own.rows.values().filter_map(|row| {
         let entry = contender(replica, replica.me.node, row)?.entry()?;
@@ -131,8 +131,8 @@ pub(super) fn import(
     Ok(())
 }
 
-/// Drops all registrations of a replica that has ended. It still knows its peers, to tell
-/// them.
+/// Drops all registrations of a terminated replica. Keeps the peer list for broadcasting
+/// the termination.
 pub(super) fn clear(replica: &mut Replica) -> impl Sized + use<> {
     let config = &replica.config;
     replica.log = Log::new(config.log_steps_max, config.log_bytes_max);
@@ -158,8 +158,8 @@ fn contender<'a>(replica: &'a Replica, owner: NodeId, row: &Row) -> Option<&'a C
     found.next()
 }
 
-/// What does not agree: the view with what its owners hold, who is shown with the
-/// rule, and own rows with living processes.
+/// Returns inconsistencies between the view and the owners' holdings, between visible
+/// entries and the conflict rules, and between local rows and live processes.
 pub(super) fn audit(replica: &Replica, lives: &dyn Fn(&Row) -> bool) -> Vec<Label> {
     let mut problems: Vec<Label> = Vec::new();
     let others = replica

@@ -1,14 +1,14 @@
-//! What this node has changed, by number, for as long as there is room.
+//! The bounded log of this node's changes.
 
 use std::collections::VecDeque;
 
 use super::row::Step;
 
-/// The last steps of one owner, in order. It is the queue towards all peers at once:
-/// whoever wants a step that is no longer there needs a snapshot instead.
+/// The most recent steps of one owner, in order. It serves as the send queue for all peers.
+/// A peer that needs an evicted step must fetch a snapshot.
 #[derive(Debug)]
 pub(super) struct Log {
-    /// The number of the oldest step that is kept, or of the next one.
+    /// The number of the oldest retained step, or of the next step if the log is empty.
     first: u64,
     steps: VecDeque<(Step, usize)>,
     bytes: usize,
@@ -27,12 +27,12 @@ impl Log {
         }
     }
 
-    /// The number of the last step; 0 before the first one.
+    /// Returns the number of the last step, or 0 if there has been none.
     pub(super) fn last(&self) -> u64 {
         self.first + self.steps.len() as u64 - 1
     }
 
-    /// Adds a step, and forgets the oldest ones if there is no room.
+    /// Appends a step and evicts the oldest steps that exceed the limits.
     pub(super) fn push(&mut self, step: Step) {
         let weight = weight(&step);
         self.bytes += weight;
@@ -46,12 +46,12 @@ impl Log {
         }
     }
 
-    /// Whether every step after this number is still there.
+    /// Returns `true` if all steps after `number` are retained.
     pub(super) const fn reaches_back_to(&self, number: u64) -> bool {
         number + 1 >= self.first
     }
 
-    /// The steps after a number, as far as they are kept.
+    /// Returns the retained steps after `number`.
     pub(super) fn after(&self, number: u64) -> impl Iterator<Item = &Step> {
         let skipped = (number + 1).saturating_sub(self.first);
         let skipped = usize::try_from(skipped).unwrap_or(usize::MAX);
@@ -59,7 +59,7 @@ impl Log {
     }
 }
 
-/// What a step takes up, in bytes, roughly.
+/// Returns the approximate size of a step, in bytes.
 fn weight(step: &Step) -> usize {
     const FIXED: usize = 64;
     FIXED

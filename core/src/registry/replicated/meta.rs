@@ -1,4 +1,4 @@
-//! Values of the whole registry: the last writer wins, on every node alike.
+//! Registry-wide values, replicated as a last-writer-wins map.
 
 use std::collections::BTreeMap;
 
@@ -10,23 +10,24 @@ use crate::label::Label;
 use crate::registry::metadata::Value;
 use crate::registry::stamp::Stamp;
 
-/// What was written to a field last.
+/// The last write to a field.
 ///
-/// A deletion is a write of nothing and is kept for good: if it were forgotten, a node
-/// that was away would bring the value back. So fields that were ever used count
-/// towards the limit, and memory is bounded by it.
+/// A deletion is stored as a permanent tombstone; otherwise a node returning from a
+/// partition would resurrect the value. Every field ever written therefore counts towards
+/// the limit, which bounds memory use.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Written {
-    /// When. Greater wins, then the greater origin.
+    /// The time of the write. The greater stamp wins, then the greater origin.
     pub(super) stamp: Stamp,
-    /// Who. Not only which node: the clock of a node begins anew with each life.
+    /// The writer. The node ID alone is insufficient, because the clock resets with each
+    /// life.
     pub(super) origin: Origin,
-    /// What; `None` deletes.
+    /// The value, or `None` for a deletion.
     pub(super) value: Option<Value>,
 }
 
-/// All fields. They belong to nobody, so that they outlive the nodes that wrote them;
-/// they travel whole whenever two nodes find that theirs differ.
+/// All registry-wide fields. They have no owner and outlive the nodes that wrote them. Two
+/// nodes exchange the whole map when their hashes differ.
 #[derive(Debug, Default)]
 pub(super) struct Meta {
     fields: BTreeMap<Label, Written>,
@@ -38,39 +39,39 @@ impl Meta {
         self.fields.get(field)?.value.as_ref()
     }
 
-    /// Whether the field was ever written.
+    /// Returns `true` if the field was ever written.
     pub(super) fn knows(&self, field: &str) -> bool {
         self.fields.contains_key(field)
     }
 
-    /// How many fields were ever written.
+    /// Returns the number of fields ever written.
     pub(super) fn len(&self) -> usize {
         self.fields.len()
     }
 
-    /// The fields that have a value.
+    /// Returns the fields that have a value.
     pub(super) fn present(&self) -> impl Iterator<Item = (&Label, &Value)> {
         let fields = self.fields.iter();
         fields.filter_map(|(field, written)| Some((field, written.value.as_ref()?)))
     }
 
-    /// The greatest clock that wrote.
+    /// Returns the greatest clock value among the writes.
     pub(super) fn clock(&self) -> u64 {
         let clocks = self.fields.values().map(|written| written.stamp.clock);
         clocks.max().unwrap_or(0)
     }
 
-    /// Every field that was ever written.
+    /// Returns all fields, including tombstones.
     pub(super) fn all(&self) -> impl Iterator<Item = (&Label, &Written)> {
         self.fields.iter()
     }
 
-    /// Equal for nodes that know the same.
+    /// Returns a hash that is equal on nodes with the same writes.
     pub(super) const fn hash(&self) -> u64 {
         self.hash
     }
 
-    /// Takes a write over if it wins; whether it did.
+    /// Applies a write if it wins over the stored one. Returns `true` if it did.
     pub(super) fn merge(&mut self, field: Label, written: Written) -> bool {
         let order = |written: &Written| (written.stamp.clock, written.stamp.alone, written.origin);
         if let Some(known) = self.fields.get(&field)
@@ -78,7 +79,8 @@ impl Meta {
         {
             return false;
         }
-        // Fields are combined by XOR, so that one can be replaced without the others.
+        // Fingerprints are combined with XOR, so that the hash can be updated
+        // incrementally.
         if let Some(known) = self.fields.get(&field) {
             self.hash ^= fingerprint(&field, known);
         }
@@ -88,7 +90,7 @@ impl Meta {
     }
 }
 
-/// A write is known by its writer and its stamp, which no writer uses twice.
+/// Hashes a write by its field, writer and stamp. A writer never reuses a stamp.
 fn fingerprint(field: &Label, written: &Written) -> u64 {
     let mut hash = Xxh3::new();
     hash.update(field.as_bytes());
@@ -129,7 +131,7 @@ mod tests {
             };
             (Label::from(format!("f{field}")), written)
         });
-        // A writer uses a stamp once, as a clock does.
+        // A real clock never yields the same stamp twice.
         prop::collection::vec(write, 0..12).prop_map(|writes| {
             let mut seen = std::collections::BTreeSet::new();
             let fresh =

@@ -1,16 +1,16 @@
 //! The backend `replicated`: available on every side of a network partition, and eventually
 //! consistent after it.
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
 //! | `row.rs`, `origin.rs`, `log.rs`, `holdings.rs` | the rows of an owner, and its numbered changes |
-//! | `view.rs`, `conflict.rs` | what readers see; who keeps a name that two nodes gave away |
-//! | `replica.rs` | the replica, without any waiting: requests of callers, large changes step by step |
-//! | `peers.rs`, `peer.rs`, `snapshot.rs`, `moves.rs` | members, their changes, comparing, snapshots |
-//! | `meta.rs`, `inspection.rs` | values of the whole registry; reports, export and import |
-//! | `store.rs`, `backend.rs` | the lock around the replica, and the trait of backends |
+//! | `view.rs`, `conflict.rs` | the view for readers; conflict resolution |
+//! | `replica.rs` | the replica state machine (no I/O): local requests, incremental bulk changes |
+//! | `peers.rs`, `peer.rs`, `snapshot.rs`, `moves.rs` | members, their changes, anti-entropy, snapshots |
+//! | `meta.rs`, `inspection.rs` | registry-wide values; reports, export and import |
+//! | `store.rs`, `backend.rs` | the locked replica, and the `Backend` implementation |
 //! | `driver.rs`, `feed.rs`, `wire.rs`, `effect.rs`, `error.rs`, `counts.rs` | the process that sends and receives |
-//! | `clustered.rs` | the backend of a configuration, with a membership of its own |
+//! | `clustered.rs` | the backend built from a configuration, with its own membership |
 
 mod backend;
 mod clustered;

@@ -1,5 +1,5 @@
-//! Snapshots that are being applied and nodes whose registrations are being removed, step by
-//! step: local callers get their turn in between.
+//! State for applying snapshots and removing departed nodes incrementally, so that local
+//! callers can run in between.
 
 use std::collections::btree_map::IntoValues;
 use std::sync::Arc;
@@ -11,25 +11,24 @@ use crate::label::Label;
 use crate::membership::Member;
 use crate::runtime::NodeId;
 
-/// A snapshot of a node that is being applied. Readers see nothing of it until it is
-/// complete.
+/// A peer's snapshot that is being applied. It is hidden from readers until complete.
 #[derive(Debug)]
 pub(super) struct Arrival {
     pub(super) node: NodeId,
     pub(super) begun: bool,
-    /// What has not been looked at.
+    /// The unprocessed records.
     pub(super) records: IntoIter<Record>,
-    /// What has.
+    /// The state built from the processed records.
     pub(super) snapshot: Holdings,
-    /// The row that was looked at last.
+    /// The number of the last processed row.
     pub(super) last: u64,
-    /// Changes of what readers see already, made in one step at the end: what has gone,
-    /// before what takes its place.
+    /// Changes to already visible entries, applied atomically at the end: removals first,
+    /// then their replacements.
     pub(super) gone: Vec<Arc<Row>>,
     pub(super) other: Vec<Moved>,
 }
 
-/// A node that is no longer a member, and whose rows are being removed.
+/// A departed node whose rows are being removed.
 #[derive(Debug)]
 pub(super) struct Departure {
     pub(super) member: Member,
@@ -54,7 +53,7 @@ impl Arrival {
         }
     }
 
-    /// The next record if it is a scope, which all come before the rows.
+    /// Returns the next record if it is a scope. All scopes precede the rows.
     pub(super) fn next_scope(&mut self) -> Option<Record> {
         let is_scope = matches!(self.records.as_slice().first(), Some(Record::Scope { .. }));
         is_scope.then(|| self.records.next()).flatten()

@@ -1,4 +1,4 @@
-//! Whose rows they are.
+//! The identity of the replica that owns a set of rows.
 
 use std::fmt;
 
@@ -10,21 +10,21 @@ use crate::runtime::{Incarnation, NodeId};
 /// One replica on one incarnation of a node: the single writer of its rows. Displayed as
 /// `n1.2+5`.
 ///
-/// A node that switches its registry to another backend and back has a second life
-/// within its incarnation, which begins without rows. Of two origins of one node the
-/// greater one has replaced the smaller one for good.
+/// A node that switches its registry to another backend and back starts a new *life*, with
+/// no rows, within the same incarnation. A greater origin of a node permanently supersedes
+/// a smaller one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Origin {
     /// The node.
     pub node: NodeId,
-    /// Which start of it.
+    /// The incarnation of the node.
     pub incarnation: Incarnation,
-    /// Which replica of that start; a later one has a greater number.
+    /// The replica within that incarnation. Later replicas have greater numbers.
     pub life: u64,
 }
 
 impl Origin {
-    /// The member of the cluster that it belongs to.
+    /// Returns the cluster member that this origin belongs to.
     #[must_use]
     pub const fn member(self) -> Member {
         Member {

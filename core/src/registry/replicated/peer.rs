@@ -1,4 +1,4 @@
-//! What is known of one other node.
+//! The replication state of one peer.
 
 use std::collections::BTreeMap;
 
@@ -10,53 +10,53 @@ use crate::label::Label;
 use crate::membership::Member;
 use crate::runtime::{NodeId, Timestamp};
 
-/// How an origin compares with what is known of its node.
+/// The relation of an origin to the known origin of its node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Acquaintance {
-    /// It has been replaced, or it has ended: its messages are ignored.
+    /// The origin was superseded or has terminated. Its messages are ignored.
     Past,
-    /// It is the one that is known.
+    /// The origin is the known one.
     Known,
-    /// It replaces the one that is known.
+    /// The origin supersedes the known one.
     New,
 }
 
-/// What is known of one other node.
+/// The replication state of one peer.
 #[derive(Debug)]
 pub(super) struct Peer {
     /// The newest known incarnation.
     pub(super) member: Member,
-    /// Whether it is a member of the cluster. Only then are its rows seen.
+    /// Whether the peer is a cluster member. Its rows are visible only if it is.
     pub(super) up: bool,
     /// The newest known life of that incarnation.
     pub(super) life: Option<u64>,
-    /// Whether that life has said that it ended.
+    /// Whether that life has reported its termination.
     pub(super) ended: bool,
-    /// What it holds, once a whole snapshot has arrived.
+    /// The peer's state, once a complete snapshot has arrived.
     pub(super) holdings: Option<Holdings>,
-    /// The highest step of that life that was ever applied. Kept while the node is down:
-    /// nothing older is taken when it comes back.
+    /// The highest step of that life ever applied. Retained while the node is down, so that
+    /// no older snapshot is accepted when it returns.
     pub(super) mark: u64,
-    /// Steps that are there before those that come first.
+    /// Steps received out of order.
     pub(super) pending: BTreeMap<u64, Step>,
-    /// Whether steps were dropped because `pending` was full, until it has caught up.
+    /// Whether steps were dropped because `pending` was full. Reset after catching up.
     pub(super) overflowed: bool,
     pub(super) assembly: Option<Assembly>,
-    /// The scopes that it has open, while a snapshot of it is being taken over.
+    /// The peer's open scopes while its snapshot is being applied.
     pub(super) arriving: Option<BTreeMap<Label, ScopeClaim>>,
-    /// When it was last asked for, or last came closer, if that is under way.
+    /// Time at which the in-flight pull, if any, was sent or last made progress.
     pub(super) pull: Option<Timestamp>,
-    /// When it was last asked for, whatever came of that.
+    /// Time of the last pull, regardless of its outcome.
     pub(super) asked: Option<Timestamp>,
-    /// The highest step that it is known to have made.
+    /// The highest step that the peer is known to have made.
     pub(super) head: u64,
-    /// Since when this node is known to lack some of them.
+    /// Time since which this node is known to be missing steps.
     pub(super) behind_since: Option<Timestamp>,
-    /// Who else has more of it than this node.
+    /// Another node that has applied more of this peer's steps.
     pub(super) relay: Option<NodeId>,
-    /// How many questions the owner has not answered since it last said anything.
+    /// Number of pulls sent to the peer since its last message.
     pub(super) silence: u32,
-    /// How many snapshots of it were taken over.
+    /// Number of the peer's snapshots applied.
     pub(super) snapshots: u64,
 }
 
@@ -83,12 +83,13 @@ impl Peer {
         }
     }
 
-    /// Whether a snapshot of it is being applied, which its changes wait for.
+    /// Returns `true` while a snapshot is being applied, during which the peer's steps
+    /// wait.
     pub(super) const fn is_arriving(&self) -> bool {
         self.arriving.is_some()
     }
 
-    /// The origin, once something was heard of it.
+    /// Returns the peer's origin, if known.
     pub(super) fn origin(&self) -> Option<Origin> {
         let Member { node, incarnation } = self.member;
         self.life.map(|life| Origin {
@@ -98,7 +99,7 @@ impl Peer {
         })
     }
 
-    /// How many steps of it have been applied.
+    /// Returns the number of applied steps, or `None` before the first snapshot.
     pub(super) fn applied(&self) -> Option<u64> {
         self.holdings.as_ref().map(|holdings| holdings.sequence)
     }
@@ -113,8 +114,8 @@ impl Peer {
         }
     }
 
-    /// Forgets the origin for the sake of a newer one of the same node. Whoever calls
-    /// has taken the holdings before.
+    /// Resets the state for a newer origin of the same node. The caller must have taken the
+    /// holdings first.
     pub(super) fn succeed(&mut self, origin: Origin) {
         *self = Self {
             up: self.up && self.member == origin.member(),
@@ -124,7 +125,7 @@ impl Peer {
         };
     }
 
-    /// Keeps steps until those before them have been applied; at most `most` of them.
+    /// Buffers up to `most` steps until their predecessors have been applied.
     pub(super) fn keep(&mut self, after: u64, steps: Vec<Step>, most: usize) {
         let applied = self.applied().unwrap_or(0);
         for (sequence, step) in (after + 1..).zip(steps) {
@@ -133,7 +134,7 @@ impl Peer {
                 continue;
             }
             if self.pending.len() >= most && !self.pending.contains_key(&sequence) {
-                // What comes first is worth more than what comes later.
+                // Prefer earlier steps to later ones.
                 let last = self.pending.last_entry();
                 match last.filter(|last| *last.key() > sequence) {
                     Some(last) => drop(last.remove()),
@@ -148,7 +149,7 @@ impl Peer {
         }
     }
 
-    /// The next step, if it is there and a snapshot was before it.
+    /// Takes the next step if it is buffered and a snapshot has been applied.
     pub(super) fn next_step(&mut self) -> Option<Step> {
         if self.is_arriving() {
             return None;
@@ -157,13 +158,13 @@ impl Peer {
         self.pending.remove(&next)
     }
 
-    /// Whether the next step is there.
+    /// Returns `true` if the next step can be applied.
     pub(super) fn has_next_step(&self) -> bool {
         let next = self.applied().map(|applied| applied + 1);
         !self.is_arriving() && next.is_some_and(|next| self.pending.contains_key(&next))
     }
 
-    /// Drops what has been applied meanwhile, and says whether anything is missing.
+    /// Discards buffered data that is already applied. Returns `true` if steps are missing.
     pub(super) fn tidy(&mut self) -> bool {
         let Some(applied) = self.applied() else {
             return true;
@@ -181,7 +182,7 @@ impl Peer {
         self.head > applied
     }
 
-    /// Forgets everything but what protects from taking old news for new.
+    /// Drops all state except that needed to reject stale messages.
     pub(super) fn drop_state(&mut self) -> Option<Holdings> {
         self.pending.clear();
         self.assembly = None;

@@ -1,11 +1,10 @@
-//! What a replica and its peers tell each other: who is a member, the steps of each owner,
-//! and how replicas find out what they lack.
+//! The replication protocol: membership, propagation of steps, and anti-entropy.
 //!
-//! Own changes are sent to all members at once. Whatever is lost on the way is found out
-//! later: at every interval a node sends a hash of all that it has to a few others, and where
-//! hashes differ the two tell each other how far they have which owner. Who lacks something
-//! asks its owner; if the owner does not answer, whoever has more of it: what an owner said
-//! is true whoever passes it on.
+//! Local changes are pushed to all members. Anti-entropy repairs message loss: at every
+//! interval, a node sends a hash of its state to a few peers, and if the hashes differ,
+//! both exchange their sequence numbers per owner. Missing data is pulled from its owner.
+//! If the owner does not respond, it is pulled from a peer that is further ahead, because
+//! an owner's data is valid regardless of which node relays it.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -31,7 +30,7 @@ use crate::membership::Member;
 use crate::registry::change::Cause;
 use crate::runtime::{NodeId, Timestamp};
 
-/// What a node has asked for.
+/// A deferred pull request from a node.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Question {
     asker: Member,
@@ -39,24 +38,24 @@ pub(super) struct Question {
     after: Option<(u64, u64)>,
 }
 
-/// Who is a member.
+/// Membership handling.
 impl Replica {
-    /// How many nodes that are no members yet have a question kept.
+    /// Maximum number of deferred pull requests from non-members.
     const QUESTIONS_MAX: usize = 1_024;
 
-    /// Whether the membership says that this is a member.
+    /// Returns `true` if the origin belongs to a current member.
     pub(super) fn is_member(&self, origin: Origin) -> bool {
         let peer = self.peers.get(&origin.node);
         peer.is_some_and(|peer| peer.up && peer.member == origin.member())
     }
 
-    /// Takes nothing of a node that is no member. It may be one soon, and know that before
-    /// this node does: what it has asked for waits until then. What it has told is asked for
-    /// then, or found out by comparing.
+    /// Handles a message from a non-member. The sender may have joined without this node
+    /// knowing yet, so a pull request is deferred until then. Data is discarded, and
+    /// recovered later by a pull or by anti-entropy.
     pub(super) fn put_off(&mut self, from: Origin, body: &Body) {
         self.counts.ignored += 1;
         match body {
-            // It may have been one, and takes only back what it has told.
+            // The sender may be a former member, and this only retracts its own data.
             Body::Ended => self.end_of(from),
             Body::Pull { of, from: after } => {
                 if self.questions.len() < Self::QUESTIONS_MAX {
@@ -74,7 +73,7 @@ impl Replica {
         }
     }
 
-    /// Takes what the membership says.
+    /// Applies a membership update.
     pub(super) fn member(&mut self, news: MemberNews, now: Timestamp) {
         if self.ended {
             return self.tell_of_the_end(news);
@@ -94,7 +93,8 @@ impl Replica {
         self.resolve();
     }
 
-    /// Who is a member again may still count on this replica, and is told like the others.
+    /// Notifies rejoining members of the termination, since they may still hold this
+    /// replica's rows.
     fn tell_of_the_end(&mut self, news: MemberNews) {
         let members = match news {
             MemberNews::All(members) => members,
@@ -120,7 +120,7 @@ impl Replica {
         let known = self.peers.entry(member.node);
         let known = known.or_insert_with(|| Peer::new(member));
         if known.member != member {
-            // News of an older start comes too late, unless the newer one has gone.
+            // Ignore an older incarnation unless the newer one is down.
             if known.up && known.member.incarnation > member.incarnation {
                 return;
             }
@@ -142,15 +142,15 @@ impl Replica {
         let Some(peer) = self.peers.get_mut(&member.node) else {
             return;
         };
-        // News of an older incarnation than the known one is outdated.
+        // Ignore a stale update about an older incarnation.
         if peer.member.incarnation > member.incarnation {
             return;
         }
         self.forget(member.node);
     }
 
-    /// The rows of a node are no longer seen, nor is it taken for a member. What
-    /// protects from taking old news for new is kept.
+    /// Marks a node as down and removes its rows. Keeps the state needed to reject stale
+    /// messages.
     fn forget(&mut self, node: NodeId) {
         self.stop_arrival(node);
         let Some(peer) = self.peers.get_mut(&node) else {
@@ -165,8 +165,8 @@ impl Replica {
         }
     }
 
-    /// Learns that a node has another life, which has replaced the one before for good.
-    /// Which start of a node is a member is for the membership to say.
+    /// Records an observed origin. A newer life permanently supersedes the previous one.
+    /// Only the membership determines which incarnation of a node is a member.
     pub(super) fn meet(&mut self, origin: Origin, now: Timestamp) {
         let peer = self.peers.get_mut(&origin.node);
         let Some(peer) = peer.filter(|peer| peer.member == origin.member()) else {
@@ -188,7 +188,7 @@ impl Replica {
         self.ask(origin.node, now);
     }
 
-    /// An origin has said that it ended: what it held goes, and never comes back.
+    /// Handles the termination of an origin by removing its rows permanently.
     pub(super) fn end_of(&mut self, origin: Origin) {
         let Some(peer) = self.peers.get_mut(&origin.node) else {
             return;
@@ -205,9 +205,9 @@ impl Replica {
     }
 }
 
-/// What others say.
+/// Handling of incoming messages.
 impl Replica {
-    /// Takes a message. Steps in it wait for [`advance`](Self::advance).
+    /// Handles a message. Its steps are buffered until [`advance`](Self::advance).
     pub(super) fn receive(&mut self, packet: Packet, now: Timestamp) {
         let Packet { from, clock, body } = packet;
         if from.node == self.me.node {
@@ -264,7 +264,7 @@ impl Replica {
         self.resolve();
     }
 
-    /// A replica that has ended answers so to peers that ask it for something.
+    /// Responds with `Ended` to requests received after termination.
     fn answer_for_the_dead(&mut self, to: NodeId, body: &Body) {
         match body {
             Body::Summary { .. }
@@ -300,12 +300,12 @@ impl Replica {
         }
     }
 
-    /// Applies waiting steps, at most so many. Answers whether more are waiting.
+    /// Applies up to `most` buffered steps. Returns `true` if work remains.
     pub(super) fn advance(&mut self, most: usize, now: Timestamp) -> bool {
         if self.ended {
             return false;
         }
-        // Whoever comes or goes leaves half of the turn to the others.
+        // Joins and departures get at most half of the budget if steps are waiting.
         let share = match self.ready.is_empty() {
             true => most,
             false => most.div_ceil(2),
@@ -333,7 +333,7 @@ impl Replica {
         !self.ready.is_empty() || self.is_moving()
     }
 
-    /// Applies the next step of a node, if it is there.
+    /// Applies the next step of a node, if it is buffered.
     fn step_of(&mut self, node: NodeId) -> bool {
         let Some(peer) = self.peers.get_mut(&node) else {
             return false;
@@ -417,7 +417,7 @@ impl Replica {
         }
     }
 
-    /// Makes what is known of a node what a snapshot says, all at once.
+    /// Replaces a node's state with a snapshot in a single step.
     fn take_over(&mut self, node: NodeId, mut snapshot: Holdings, now: Timestamp) {
         let Some(peer) = self.peers.get_mut(&node) else {
             return;
@@ -428,7 +428,7 @@ impl Replica {
         let claims = snapshot.rows.values().map(|row| row.claim.stamp.clock);
         self.clock = self.clock.max(claims.max().unwrap_or(0));
         snapshot.rows.retain(|_, row| row.is_of(member));
-        // Scopes that are gone or of another kind take their rows along.
+        // Remove the rows of scopes that were closed or changed their key kind.
         let changed = before.scopes.iter().filter(|(scope, claim)| {
             let now = snapshot.scopes.get(*scope);
             now.is_none_or(|now| now.keys != claim.keys)
@@ -497,29 +497,29 @@ impl Replica {
     }
 }
 
-/// Comparing with others, and fetching what is missing.
+/// Anti-entropy and fetching of missing data.
 impl Replica {
-    /// How many parts of a snapshot are under way at a time.
+    /// Maximum number of snapshot parts in flight.
     pub(super) const WINDOW: usize = 8;
-    /// How many questions an owner may leave unanswered before others are asked.
+    /// Number of pulls without a response from the owner before a relay is tried.
     const PATIENCE: u32 = 2;
-    /// How long a snapshot is handed out after it was made, while the steps since then
-    /// are still there and took nothing away.
+    /// Time for which a snapshot is reused, provided that the log still has all later steps
+    /// and none is a removal.
     const SNAPSHOT_LIFE: Duration = Duration::from_secs(1);
-    /// How long a snapshot is kept that nobody asks for any more.
+    /// Time for which an unused snapshot is cached.
     const SNAPSHOT_REST: Duration = Duration::from_secs(10);
-    /// Stands for the last step of an origin that has ended, so that the news of its end
-    /// is passed on by whoever has heard it.
+    /// The sequence number that marks a terminated origin, so that anti-entropy propagates
+    /// the termination.
     const ENDED: u64 = u64::MAX;
-    /// The longest head, in bytes.
+    /// Maximum encoded size of a head, in bytes.
     const HEAD_LEN: usize = 32;
 
-    /// Hands own changes to all members.
+    /// Pushes local changes to all members.
     pub(super) fn flush(&mut self) {
         let (last, up) = (self.log.last(), self.up_nodes());
         if self.pushed < last {
-            // If the log was too short for what happened since, the members notice that
-            // steps are missing, and ask.
+            // If the log has evicted unsent steps, an empty delta makes the members detect
+            // the gap and pull.
             let bodies = match self.log.reaches_back_to(self.pushed) {
                 true => self.deltas(self.pushed),
                 false => vec![self.delta(last, Vec::new())],
@@ -537,8 +537,8 @@ impl Replica {
         }
     }
 
-    /// Compares itself with some others, asks again what was not answered, and forgets
-    /// what nobody needs. `below` gives a number from 0 to its argument, exclusively.
+    /// Runs one anti-entropy round, retries timed-out requests and evicts unused snapshots.
+    /// `below(n)` must return a number in `0..n`.
     pub(super) fn tick(&mut self, now: Timestamp, below: &mut dyn FnMut(u64) -> u64) {
         if self.ended {
             return;
@@ -563,13 +563,13 @@ impl Replica {
         }
     }
 
-    /// Ends for good: tells everybody, and holds nothing.
+    /// Terminates the replica permanently and notifies all members.
     pub(super) fn end(&mut self) {
         self.ended = true;
         self.say_end();
     }
 
-    /// Tells everybody that it has ended, if it has; whether it has.
+    /// Broadcasts the termination if the replica has terminated. Returns `true` if so.
     pub(super) fn say_end(&mut self) -> bool {
         if self.ended {
             let up = self.up_nodes();
@@ -588,7 +588,7 @@ impl Replica {
         }
     }
 
-    /// How far this node has whom, itself included.
+    /// Returns the applied sequence number of each origin, including this node's.
     fn heads(&self) -> Vec<Head> {
         let others = self.up().filter_map(|(_, peer)| {
             let origin = peer.origin()?;
@@ -604,7 +604,7 @@ impl Replica {
         heads
     }
 
-    /// Equal for nodes that have the same of the same.
+    /// Returns a hash that is equal on nodes with the same heads and registry-wide values.
     pub(super) fn summary(&self) -> u64 {
         let mut hash = Xxh3::new();
         for head in self.heads() {
@@ -681,7 +681,7 @@ impl Replica {
         chunks.map(|fields| Body::Meta { fields }).collect()
     }
 
-    /// Looks what is missing of a node, and asks for it.
+    /// Pulls a node's missing steps, if any.
     pub(super) fn catch_up(&mut self, node: NodeId, now: Timestamp) {
         let Some(peer) = self.peers.get_mut(&node) else {
             return;
@@ -699,8 +699,8 @@ impl Replica {
         }
     }
 
-    /// Asks for what is missing of a node, unless that was asked already or too much
-    /// else is under way.
+    /// Sends a pull for a node's missing data, unless one is in flight or the concurrency
+    /// limit is reached.
     pub(super) fn ask(&mut self, node: NodeId, now: Timestamp) {
         let pulls = self.peers.values().filter(|peer| peer.pull.is_some());
         let busy = pulls.count() >= self.config.pulls_max;
@@ -715,7 +715,7 @@ impl Replica {
         if asked == node {
             peer.silence = peer.silence.saturating_add(1);
         } else {
-            // Should it not answer either, the owner is asked again.
+            // If the relay does not respond either, the owner is tried again.
             peer.relay = None;
         }
         peer.pull = Some(now);
@@ -725,8 +725,8 @@ impl Replica {
         self.send(asked, Body::Pull { of, from });
     }
 
-    /// Asks for what else is missing, as far as there is room for more questions. Who was asked
-    /// last comes last: nodes that do not answer must not keep the others waiting.
+    /// Pulls other missing data up to the concurrency limit. The least recently pulled node
+    /// comes first, so that unresponsive nodes cannot starve the others.
     fn ask_others(&mut self, now: Timestamp) {
         let lacks = |peer: &Peer| peer.applied().is_none_or(|applied| applied < peer.head);
         let lacking = self
@@ -739,8 +739,8 @@ impl Replica {
             .for_each(|(_, node)| self.ask(node, now));
     }
 
-    /// Asks again for the parts of a snapshot that did not come in time. A question that was
-    /// not answered at all makes room for others.
+    /// Retries snapshot parts that timed out. A pull that got no response at all is
+    /// abandoned to free its slot.
     fn ask_again(&mut self, node: NodeId, now: Timestamp) {
         let limit = self.config.answer_limit;
         let Some(peer) = self.peers.get_mut(&node) else {
@@ -778,7 +778,7 @@ impl Replica {
         peer.pull = None;
     }
 
-    /// Answers what `of` has changed since.
+    /// Responds to a pull with the changes of `of` since `from`.
     pub(super) fn answer_pull(
         &mut self,
         to: NodeId,
@@ -822,7 +822,7 @@ impl Replica {
         }
     }
 
-    /// The own steps after this one, which the log must have, in messages.
+    /// Packs the local steps after `after` into messages. The log must still have them.
     fn deltas(&self, mut after: u64) -> Vec<Body> {
         let chunks = chunked(self.log.after(after).cloned(), self.room);
         let bodies = chunks.map(|steps| {
@@ -833,7 +833,7 @@ impl Replica {
         bodies.collect()
     }
 
-    /// Sends the first parts of all that an origin holds, as far as this node knows.
+    /// Sends the first parts of a snapshot of an origin's locally known state.
     fn send_snapshot(&mut self, to: NodeId, origin: Origin, now: Timestamp) {
         let holdings = match self.peers.get(&origin.node) {
             None if origin == self.me => &self.own,
@@ -847,8 +847,8 @@ impl Replica {
         let is_own = origin == self.me;
         let is_good = |sequence: u64, made: Timestamp| {
             let fresh = now.since(made) < Self::SNAPSHOT_LIFE;
-            // Whoever begins anew decides conflicts by what it gets, and must not yield to
-            // a claim that was given up before it asked.
+            // A restarted requester resolves conflicts against this snapshot, and must not
+            // lose to a claim that was released before its request.
             sequence == current
                 || (is_own
                     && fresh
@@ -878,8 +878,8 @@ impl Replica {
         }
     }
 
-    /// Goes on with a snapshot that was asked for, at most so many records of it, and sends
-    /// its first parts once it is complete. Answers how many records there were.
+    /// Processes up to `most` records of a requested snapshot, and sends its first parts
+    /// once it is complete. Returns the number of records processed.
     pub(super) fn cut(&mut self, mut cutting: Cutting, most: usize) -> usize {
         let cut = cutting.go_on(most, wire::len);
         if !cutting.is_complete() {
@@ -900,7 +900,7 @@ impl Replica {
         self.send_parts(to, origin, sequence, &parts, now);
     }
 
-    /// Sends parts of a snapshot; another snapshot if that one is no longer there.
+    /// Sends the requested snapshot parts, or a new snapshot if that one was evicted.
     pub(super) fn answer_parts(
         &mut self,
         to: NodeId,
@@ -943,8 +943,7 @@ impl Replica {
     }
 }
 
-/// Puts things into messages of at most `room` bytes; a longer one has a message of its
-/// own.
+/// Splits items into chunks of at most `room` bytes. An oversized item gets its own chunk.
 fn chunked<T: serde::Serialize>(
     things: impl Iterator<Item = T>,
     room: usize,

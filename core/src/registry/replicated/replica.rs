@@ -1,6 +1,6 @@
-//! The replica of one node: what it holds itself, what it knows of the others, and what
-//! its readers see. Awaits nothing, reads no clock and draws no number: what is to be
-//! done comes out as effects.
+//! The replica state machine: local registrations, the state of peers, and the readers'
+//! view. It performs no I/O and uses no clock or randomness; side effects are returned as
+//! values.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -36,14 +36,14 @@ use crate::registry::stamp::Stamp;
 use crate::registry::tables::{Batch, NameClaim, Rules, already_registered};
 use crate::runtime::NodeId;
 
-/// Says whether a process of this node may be registered.
+/// A predicate that returns whether a local process may be registered.
 pub(super) type Admits<'a> = &'a dyn Fn(ProcessId) -> bool;
 
 type Answer<T> = Result<T, RegistryError>;
 
-/// Why a registration is not possible.
+/// The reason a registration is rejected.
 enum Refused {
-    /// Another process has the name.
+    /// Another process holds the name.
     Held(ProcessId),
     Otherwise(RegistryError),
 }
@@ -54,71 +54,71 @@ impl From<RegistryError> for Refused {
     }
 }
 
-/// What was counted since the replica was made.
+/// Counters since the replica was created.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Counts {
     pub(super) refused: u64,
-    /// Messages that were ignored: of past origins, or of nodes that are not members.
+    /// Ignored messages, from stale origins or non-members.
     pub(super) ignored: u64,
 }
 
 /// The replica of one node.
 ///
-/// This node is the single writer of the rows of its own processes. Every change of
-/// them is a numbered [`Step`], and everybody applies the steps of an owner in their
-/// order, from a snapshot on; so what is known of an owner is always what it held at
-/// some time, and never older than what was known before. Readers see the union of all
-/// that is known of the members of the cluster, of a unique name only the best claim.
+/// Each node is the single writer of its own processes' rows. Every change is a numbered
+/// [`Step`], and all nodes apply an owner's steps in order, starting from a snapshot. The
+/// local copy of an owner's state is therefore always a state that the owner had, and never
+/// regresses. Readers see the union of all members' rows, with only the winning claim for a
+/// unique name.
 #[derive(Debug)]
 pub(super) struct Replica {
     pub(super) me: Origin,
     pub(super) registry: Label,
     pub(super) config: Arc<ReplicatedConfig>,
     rules: Rules,
-    /// How much room for steps and records a message has, in bytes.
+    /// Space for steps and records in one message, in bytes.
     pub(super) room: usize,
     pub(super) own: Holdings,
-    /// The own rows by process.
+    /// Local row numbers, by process.
     pub(super) held: BTreeMap<ProcessId, BTreeSet<u64>>,
     pub(super) log: Log,
-    /// The last own step that was handed to the peers.
+    /// The last local step pushed to peers.
     pub(super) pushed: u64,
     pub(super) clock: u64,
-    /// Whether no other node has been heard of yet.
+    /// Whether no message from a peer has been received yet.
     pub(super) alone: bool,
     pub(super) peers: BTreeMap<NodeId, Peer>,
     pub(super) view: View,
     pub(super) meta: Meta,
-    /// Fields that were written here and not yet handed to the peers.
+    /// Locally written fields not yet pushed to peers.
     pub(super) meta_unsent: BTreeSet<Label>,
-    /// Scopes that were closed here; what peers hold in them is not seen.
+    /// Locally closed scopes. Peers' rows in them are hidden.
     pub(super) closed: VecDeque<Label>,
-    /// Whose claim of which scope was found to be of the wrong kind.
+    /// The scopes and owners whose claims have a conflicting key kind.
     clashes: BTreeSet<(Label, NodeId)>,
     pub(super) cuts: Cuts,
-    /// Snapshots that were asked for and are not complete yet.
+    /// Requested snapshots that are still being prepared.
     pub(super) cuttings: VecDeque<Cutting>,
     /// Whether it rejects registrations because it was drained.
     pub(super) handed_over: bool,
     pub(super) ended: bool,
-    /// Snapshots that are being taken over, one after the other, and nodes whose rows go
-    /// before.
+    /// Snapshots being applied, one at a time, and departed nodes, whose rows are removed
+    /// first.
     pub(super) arrivals: VecDeque<Arrival>,
     pub(super) departures: VecDeque<Departure>,
-    /// What nodes have asked for that are no members yet.
+    /// Deferred pull requests from nodes that are not yet members.
     pub(super) questions: BTreeMap<NodeId, Question>,
-    /// Nodes whose next step is there.
+    /// Nodes whose next step is buffered.
     pub(super) ready: BTreeSet<NodeId>,
     /// The node whose steps were applied last.
     pub(super) served: NodeId,
-    /// Unique names with an own row that something has happened to.
+    /// Unique names to check for a conflict with a local row.
     contested: BTreeSet<Key>,
     pub(super) counts: Counts,
     pub(super) out: Vec<Effect>,
 }
 
 impl Replica {
-    /// How many scopes that were closed here are remembered.
+    /// Maximum number of locally closed scopes remembered.
     const CLOSED_MAX: usize = 1_024;
 
     pub(super) fn new(
@@ -160,17 +160,17 @@ impl Replica {
         }
     }
 
-    /// What is to be done because of all that was said since this was last asked.
+    /// Takes the effects accumulated since the last call.
     pub(super) fn effects(&mut self) -> Vec<Effect> {
         std::mem::take(&mut self.out)
     }
 
-    /// Whether own changes wait to be handed to the peers.
+    /// Returns `true` if local changes are waiting to be pushed.
     pub(super) fn has_news(&self) -> bool {
         self.pushed < self.log.last() || !self.meta_unsent.is_empty()
     }
 
-    /// The stamp of what is claimed now.
+    /// Advances the clock and returns a stamp for a new claim.
     pub(super) const fn stamp(&mut self) -> Stamp {
         self.clock += 1;
         Stamp {
@@ -183,13 +183,13 @@ impl Replica {
         self.out.push(Effect::Send(to, body));
     }
 
-    /// The members of the cluster besides this node, in order.
+    /// Returns the other cluster members, sorted by node.
     pub(super) fn up(&self) -> impl Iterator<Item = (NodeId, &Peer)> {
         let peers = self.peers.iter().map(|(node, peer)| (*node, peer));
         peers.filter(|(_, peer)| peer.up)
     }
 
-    /// Makes the next own step.
+    /// Applies a local step and appends it to the log.
     pub(super) fn commit(&mut self, step: Step) {
         let moved = self.own.apply(&step);
         self.log.push(step.without_handle());
@@ -213,7 +213,7 @@ impl Replica {
         self.moved(self.me.node, moved);
     }
 
-    /// Lets readers see what a step of an owner did.
+    /// Applies the effect of an owner's step to the view.
     pub(super) fn moved(&mut self, owner: NodeId, moved: Moved) {
         match moved {
             Moved::ScopeOpened(scope) => self.reconsider(&scope),
@@ -230,7 +230,7 @@ impl Replica {
         }
     }
 
-    /// Readers see a row, if its owner's scope is of the kind that is seen.
+    /// Adds a row to the view if its owner's scope has the effective key kind.
     pub(super) fn show(&mut self, owner: NodeId, row: Arc<Row>) {
         let key = row.claim.key.clone();
         let Some(keys) = self.view.keys(&key.scope) else {
@@ -250,7 +250,7 @@ impl Replica {
         self.view.remove(owner, row, cause, &mut self.out);
     }
 
-    /// What an owner says of a scope, if it has a say.
+    /// Returns an owner's claim on a scope, if the owner is this node or a member.
     fn claim_of(&self, owner: NodeId, scope: &Label) -> Option<ScopeClaim> {
         if owner == self.me.node {
             return self.own.scopes.get(scope).copied();
@@ -263,15 +263,15 @@ impl Replica {
         scopes.get(scope).copied()
     }
 
-    /// Everybody who has a say, and what they say of a scope.
+    /// Returns the claims on a scope of this node and all members.
     fn claims(&self, scope: &Label) -> Vec<(ScopeClaim, NodeId)> {
         let owners = self.up().map(|(node, _)| node).chain([self.me.node]);
         let claims = owners.filter_map(|owner| Some((self.claim_of(owner, scope)?, owner)));
         claims.collect()
     }
 
-    /// Makes a scope what those who have a say make of it: it exists for as long as one
-    /// of them has it open, and has the kind of keys of the first who opened it.
+    /// Recomputes a scope from the members' claims. It exists while any member has it open,
+    /// and has the key kind of the earliest claim.
     pub(super) fn reconsider(&mut self, scope: &Label) {
         let claims = match self.closed.contains(scope) {
             true => Vec::new(),
@@ -310,7 +310,7 @@ impl Replica {
         }
     }
 
-    /// Says once of each owner that its scope has the wrong kind of keys.
+    /// Warns once per owner whose scope has a conflicting key kind.
     fn note_clashes(&mut self, scope: &Label, keys: Option<Keys>, now: BTreeSet<NodeId>) {
         self.clashes
             .retain(|(name, owner)| name != scope || now.contains(owner));
@@ -327,8 +327,8 @@ impl Replica {
         }
     }
 
-    /// Gives up what this node has lost: own rows of names that another node's process
-    /// holds by the rule, and own scopes of the wrong kind.
+    /// Releases local rows that lost a conflict to a remote process, and reopens local
+    /// scopes that have a conflicting key kind.
     pub(super) fn resolve(&mut self) {
         while let Some(key) = self.contested.pop_first() {
             while let Some((lost, best, rule)) = self.view.beaten(self.me.node, &key) {
@@ -372,7 +372,7 @@ impl Replica {
         }
     }
 
-    /// Remembers that a scope was closed here.
+    /// Records that a scope was closed locally.
     pub(super) fn remember_closed(&mut self, scope: &Label) {
         if self.closed.len() >= Self::CLOSED_MAX {
             self.closed.pop_front();
@@ -381,9 +381,9 @@ impl Replica {
     }
 }
 
-/// What local callers ask for. Answered at once, from what this node knows.
+/// Local requests. They complete immediately, based on this node's state.
 impl Replica {
-    /// Opens a scope here.
+    /// Opens a scope locally.
     pub(super) fn open_scope(&mut self, scope: &Label, keys: Keys) -> Answer<()> {
         self.serves()?;
         let known = self.view.keys(scope);
@@ -412,7 +412,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Closes a scope here: own rows in it go everywhere, others are no longer seen.
+    /// Closes a scope locally: removes its local rows on all nodes, and hides its remote
+    /// rows.
     pub(super) fn close_scope(&mut self, scope: &Label) -> Answer<usize> {
         self.serves()?;
         self.keys(scope)?;
@@ -439,7 +440,7 @@ impl Replica {
         Ok(self.enter(wanted))
     }
 
-    /// All, or none and the first that could not.
+    /// Registers all rows, or none and returns the first error.
     pub(super) fn register_all(
         &mut self,
         wanted: Vec<Registration>,
@@ -458,9 +459,9 @@ impl Replica {
         Ok(wanted.map(|wanted| self.enter(wanted)).collect())
     }
 
-    /// Whether a registration is possible, and if so, whether it adds one. `claim` says what
-    /// it does to its name, given the holder that is seen; `added` is how many
-    /// registrations of its batch are new so far.
+    /// Validates a registration and returns whether it adds a row. `claim` classifies its
+    /// effect on the name, given the visible holder. `added` is the number of new
+    /// registrations so far in its batch.
     fn check(
         &self,
         wanted: &Registration,
@@ -492,8 +493,8 @@ impl Replica {
         Ok(true)
     }
 
-    /// The error of a registration that is not possible. One because of another holder is
-    /// counted and announced.
+    /// Returns the error for a rejected registration. If another process holds the name,
+    /// also counts it and emits an event.
     fn refused(&mut self, wanted: &Registration, refused: Refused) -> RegistryError {
         match refused {
             Refused::Held(holder) => {
@@ -510,12 +511,13 @@ impl Replica {
         }
     }
 
-    /// Carries out a registration that was checked.
+    /// Applies a validated registration.
     fn enter(&mut self, wanted: Registration) -> Registered {
         let key = wanted.key;
         let keys = self.view.keys(&key.scope).unwrap_or(Keys::Unique);
         if !self.own.scopes.contains_key(&key.scope) {
-            // Known from others so far; rows need a scope of their owner.
+            // So far only peers have opened the scope, but a row needs a scope of its
+            // owner.
             let (scope, stamp) = (key.scope.clone(), self.stamp());
             let claim = ScopeClaim { keys, stamp };
             self.commit(Step::ScopeOpened { scope, claim });
@@ -551,7 +553,7 @@ impl Replica {
         Registered { entry, fresh: true }
     }
 
-    /// Gives local callers another handle.
+    /// Replaces the handle of a local row.
     fn refresh(&mut self, number: u64, handle: Option<crate::registry::entry::Handle>) {
         let Some(row) = self.own.rows.get_mut(&number) else {
             return;
@@ -561,8 +563,8 @@ impl Replica {
         self.view.replace(self.me.node, row, false, &mut self.out);
     }
 
-    /// An own row as readers see it; one that is in the view, as every own row of a
-    /// caller is.
+    /// Returns the entry of a local row. The row must be in the view, as every row of a
+    /// local request is.
     fn own_entry(&self, key: &Key, number: u64) -> Entry {
         let own = self.view.contenders(key).iter();
         let own = own.filter(|it| it.owner == self.me.node && it.row.number == number);
@@ -588,7 +590,7 @@ impl Replica {
         Ok(entry)
     }
 
-    /// Takes away what `owner` holds and the query means. Answers what went.
+    /// Removes and returns the registrations of `owner` that match the query.
     pub(super) fn unregister_matching(
         &mut self,
         scope: &Label,
@@ -640,8 +642,8 @@ impl Replica {
         }
     }
 
-    /// Removes every own registration, so that others can register the names, and rejects
-    /// new ones. Answers how many there were.
+    /// Removes all local registrations, so that other nodes can register the names, and
+    /// rejects new ones. Returns the number removed.
     pub(super) fn hand_over(&mut self) -> Answer<usize> {
         self.serves()?;
         self.handed_over = true;
@@ -675,7 +677,7 @@ impl Replica {
         Ok(before)
     }
 
-    /// Writes a field of the registry as of now, or forgets it, and lets the others know.
+    /// Writes or deletes a registry-wide field, and queues it for replication.
     pub(super) fn write_field(&mut self, field: Label, value: Option<Value>) {
         let written = Written {
             stamp: self.stamp(),
@@ -702,15 +704,15 @@ impl Replica {
     }
 }
 
-/// What concerns many registrations is done step by step, so that local callers get their
-/// turn in between: nodes come and go, and snapshots are made for others.
+/// Bulk work runs incrementally, so that local callers can run in between: joins,
+/// departures, and preparing snapshots for peers.
 impl Replica {
-    /// Whether some of that is under way.
+    /// Returns `true` if bulk work is in progress.
     pub(super) fn is_moving(&self) -> bool {
         !self.arrivals.is_empty() || !self.departures.is_empty() || !self.cuttings.is_empty()
     }
 
-    /// A whole snapshot of a node has arrived.
+    /// Queues a node's complete snapshot to be applied.
     pub(super) fn arrive(&mut self, arrival: Arrival) {
         if let Some(peer) = self.peers.get_mut(&arrival.node) {
             let scopes = peer.holdings.as_ref().map(|it| it.scopes.clone());
@@ -719,7 +721,7 @@ impl Replica {
         }
     }
 
-    /// Goes on with it, at most so many rows. Answers how many there were.
+    /// Continues the bulk work for up to `most` rows. Returns the number processed.
     pub(super) fn go_on(&mut self, most: usize) -> usize {
         let mut left = most;
         while left > 0
@@ -748,7 +750,7 @@ impl Replica {
         }
     }
 
-    /// A node is no longer a member: its snapshots are dropped.
+    /// Drops the pending snapshots of a departed node.
     pub(super) fn stop_arrival(&mut self, node: NodeId) {
         if self
             .arrivals
@@ -760,7 +762,7 @@ impl Replica {
         self.arrivals.retain(|arrival| arrival.node != node);
     }
 
-    /// Ends everything that is under way.
+    /// Completes all bulk work.
     pub(super) fn finish_moves(&mut self) {
         while self.is_moving() {
             self.go_on(usize::MAX);
@@ -794,8 +796,8 @@ impl Replica {
         taken
     }
 
-    /// Scopes exist from the beginning on, as if they had been opened before there was
-    /// anything in them.
+    /// Starts applying a snapshot. Its scopes become visible immediately, as if they had
+    /// been opened empty.
     fn begin(&mut self, arrival: &mut Arrival) {
         arrival.begun = true;
         while let Some(Record::Scope { scope, claim }) = arrival.next_scope() {
@@ -836,12 +838,12 @@ impl Replica {
         }
     }
 
-    /// Whether readers see a holder of a unique name.
+    /// Returns `true` if a unique name has a holder in the view.
     fn is_held(&self, key: &Key) -> bool {
         self.view.keys(&key.scope) == Some(Keys::Unique) && !self.view.contenders(key).is_empty()
     }
 
-    /// Lets readers see all of a snapshot.
+    /// Makes a fully applied snapshot visible.
     fn complete(&mut self, mut arrival: Arrival, member: Member) {
         let node = arrival.node;
         let Some(peer) = self.peers.get_mut(&node) else {
@@ -868,11 +870,11 @@ impl Replica {
             peer_incarnation: member.incarnation,
             entries,
         }));
-        // To see whether anything is missing.
+        // Schedule a check for missing steps.
         self.ready.insert(node);
     }
 
-    /// A node is no longer a member: its registrations are removed.
+    /// Removes the registrations of a departed node.
     pub(super) fn depart(&mut self, member: Member, holdings: Holdings) {
         let departure = Departure {
             member,
@@ -912,13 +914,13 @@ impl Replica {
         gone
     }
 
-    /// Whether rows of a node are still to go.
+    /// Returns `true` if the node's rows are still being removed.
     pub(super) fn is_departing(&self, node: NodeId) -> bool {
         self.departures.iter().any(|it| it.member.node == node)
     }
 
-    /// Whoever wants a name need not wait until the turn of a holder comes that has gone
-    /// with its node.
+    /// Removes a departed holder of `key` ahead of the incremental removal, so that a new
+    /// registration need not wait for it.
     pub(super) fn free(&mut self, key: &Key) {
         if self.departures.is_empty() {
             return;

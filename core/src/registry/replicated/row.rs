@@ -1,4 +1,4 @@
-//! What an owner says of its registrations: rows, and the steps that change them.
+//! Replicated data: rows, and the steps that change them.
 
 use std::sync::Arc;
 
@@ -13,49 +13,50 @@ use crate::registry::key::Keys;
 use crate::registry::metadata::Metadata;
 use crate::registry::stamp::Stamp;
 
-/// One registration, as its owner tells it. Immutable: a change makes another row with
+/// One registration as replicated by its owner. Immutable: an update creates a new row with
 /// the same number.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Row {
-    /// The step that made it: unique among the rows of one origin, and ascending in
-    /// the order of registrations.
+    /// The number of the step that created the row. Unique per origin, and ascending in
+    /// registration order.
     pub(super) number: u64,
-    /// What conflicts are decided by; never changes.
+    /// The input to conflict resolution. Never changes.
     pub(super) claim: Claim,
-    /// What is known of the holder.
+    /// The metadata of the registration.
     pub(super) metadata: Metadata,
-    /// What the holder gave to local callers. Never leaves the node.
+    /// The handle for local callers. Never leaves the node.
     #[serde(skip)]
     pub(super) handle: Option<Handle>,
 }
 
-/// What a scope is, as one owner says.
+/// One owner's claim on a scope.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ScopeClaim {
-    /// What its keys are.
+    /// The key kind.
     pub(super) keys: Keys,
-    /// When the owner opened it.
+    /// The logical time at which the owner opened the scope.
     pub(super) stamp: Stamp,
 }
 
-/// One change that an owner made of what it holds. An owner numbers its steps from 1,
-/// and everybody applies them in that order.
+/// One change to an owner's state. An owner numbers its steps from 1, and all nodes apply
+/// them in that order.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) enum Step {
-    /// A scope exists from here on.
+    /// A scope was opened.
     ScopeOpened { scope: Label, claim: ScopeClaim },
-    /// A scope is gone, and all rows of the owner in it.
+    /// A scope was closed, which removes the owner's rows in it.
     ScopeClosed { scope: Label },
-    /// A row is new.
+    /// A row was added.
     Registered(Arc<Row>),
-    /// The metadata of a row were replaced.
+    /// The metadata of a row was replaced.
     Updated { row: u64, metadata: Metadata },
-    /// A row is gone.
+    /// A row was removed.
     Removed { row: u64, cause: Cause },
 }
 
 impl Row {
-    /// Whether it may be a row of this member: nobody registers the processes of others.
+    /// Returns `true` if the row's process belongs to `member`. A node registers only its
+    /// own processes.
     pub(super) fn is_of(&self, member: Member) -> bool {
         let process = self.claim.process;
         process.node == member.node && process.incarnation == member.incarnation
@@ -63,7 +64,7 @@ impl Row {
 }
 
 impl Step {
-    /// Whether it can be the step of a member with this number.
+    /// Returns `true` if this is valid as step `number` of `member`.
     pub(super) fn is_valid(&self, number: u64, member: Member) -> bool {
         match self {
             Self::Registered(row) => row.number == number && row.is_of(member),
@@ -74,7 +75,7 @@ impl Step {
         }
     }
 
-    /// Whether the owner holds less after it.
+    /// Returns `true` if the step removes a row or a scope.
     pub(super) const fn takes_away(&self) -> bool {
         match self {
             Self::ScopeClosed { .. } | Self::Removed { .. } => true,
@@ -82,7 +83,8 @@ impl Step {
         }
     }
 
-    /// The step as others are told it. Who keeps it keeps nothing of the holder alive.
+    /// Strips the handle, so that retaining the step keeps none of the holder's resources
+    /// alive.
     pub(super) fn without_handle(self) -> Self {
         match self {
             Self::Registered(row) => Self::Registered(without_handle(row)),
@@ -94,7 +96,7 @@ impl Step {
     }
 }
 
-/// The row as others are told it.
+/// Strips the handle from a row.
 fn without_handle(mut row: Arc<Row>) -> Arc<Row> {
     if row.handle.is_some() {
         Arc::make_mut(&mut row).handle = None;
@@ -102,17 +104,17 @@ fn without_handle(mut row: Arc<Row>) -> Arc<Row> {
     row
 }
 
-/// A piece of a snapshot.
+/// A record of a snapshot.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) enum Record {
     /// A scope that the owner has open.
     Scope { scope: Label, claim: ScopeClaim },
-    /// A row that the owner has.
+    /// A row of the owner.
     Row(Arc<Row>),
 }
 
 impl Record {
-    /// The record as others are told it.
+    /// Strips the handle from the record.
     pub(super) fn without_handle(self) -> Self {
         match self {
             Self::Row(row) => Self::Row(without_handle(row)),

@@ -1,4 +1,4 @@
-//! Snapshots on their way: cut into parts by who sends them, put together by who asked.
+//! Snapshot transfer: splitting into parts on the sender, and reassembly on the receiver.
 
 use std::vec::IntoIter;
 
@@ -6,29 +6,30 @@ use super::origin::Origin;
 use super::row::Record;
 use crate::runtime::{NodeId, Timestamp};
 
-/// How many parts a snapshot may have.
+/// Maximum number of parts in a snapshot.
 const PARTS_MAX: u32 = 1 << 16;
 
-/// A snapshot that arrives in parts, in any order and any number of times. It counts
-/// for nothing until it is complete.
+/// A snapshot being reassembled from parts that may be reordered or duplicated. It is not
+/// used until complete.
 #[derive(Debug)]
 pub(super) struct Assembly {
     pub(super) sender: NodeId,
     pub(super) sequence: u64,
     parts: Vec<Option<Vec<Record>>>,
     missing: usize,
-    /// How many of the parts that were asked for last have not arrived.
+    /// Number of outstanding parts of the last request.
     awaited: usize,
-    /// How often missing parts were asked for again since one arrived.
+    /// Number of retries since a part last arrived.
     retries: u32,
 }
 
 impl Assembly {
-    /// How often missing parts are asked for again before the whole is.
+    /// Maximum number of retries for missing parts before the whole snapshot is requested
+    /// again.
     const RETRIES_MAX: u32 = 3;
 
-    /// A snapshot of which nothing has arrived and `awaited` parts are under way;
-    /// `None` if it has no or too many parts.
+    /// Starts a reassembly with `awaited` parts in flight. Returns `None` if `parts` is
+    /// zero or too large.
     pub(super) fn new(sender: NodeId, sequence: u64, parts: u32, awaited: usize) -> Option<Self> {
         let sensible = (1..=PARTS_MAX).contains(&parts);
         sensible.then(|| Self {
@@ -41,7 +42,7 @@ impl Assembly {
         })
     }
 
-    /// Takes a part. Answers whether it was missing.
+    /// Stores a part. Returns `true` if it was missing.
     pub(super) fn take(&mut self, part: u32, records: Vec<Record>) -> bool {
         match self.parts.get_mut(part as usize) {
             Some(place @ None) => {
@@ -59,12 +60,12 @@ impl Assembly {
         self.missing == 0
     }
 
-    /// Whether all parts that were asked for have arrived.
+    /// Returns `true` if all requested parts have arrived.
     pub(super) const fn is_waiting_for_nothing(&self) -> bool {
         self.awaited == 0
     }
 
-    /// The first parts that are missing, at most so many, which are asked for now.
+    /// Returns the first `most` missing parts and marks them as requested.
     pub(super) fn ask(&mut self, most: usize) -> Vec<u32> {
         let parts = (0..).zip(&self.parts);
         let missing = parts.filter_map(|(part, records)| records.is_none().then_some(part));
@@ -73,19 +74,19 @@ impl Assembly {
         wanted
     }
 
-    /// Whether it is worth asking for the missing parts once more.
+    /// Counts a retry. Returns `false` if the retries are exhausted.
     pub(super) fn retry(&mut self) -> bool {
         self.retries += 1;
         self.retries <= Self::RETRIES_MAX
     }
 
-    /// Everything, in order. Meant for a complete one.
+    /// Returns all records in order. The snapshot should be complete.
     pub(super) fn records(self) -> impl Iterator<Item = Record> {
         self.parts.into_iter().flatten().flatten()
     }
 }
 
-/// A snapshot, cut into parts that fit into messages.
+/// A snapshot split into message-sized parts.
 #[derive(Debug)]
 pub(super) struct Cut {
     pub(super) origin: Origin,
@@ -100,7 +101,7 @@ impl Cut {
         self.parts.get(part as usize).map(Vec::as_slice)
     }
 
-    /// How many parts there are: at least one.
+    /// Returns the number of parts, which is at least one.
     pub(super) fn parts(&self) -> u32 {
         u32::try_from(self.parts.len()).unwrap_or(u32::MAX)
     }
@@ -110,24 +111,24 @@ impl Cut {
     }
 }
 
-/// A snapshot that is being cut into parts.
+/// A snapshot that is being split into parts.
 #[derive(Debug)]
 pub(super) struct Cutting {
     pub(super) origin: Origin,
     pub(super) sequence: u64,
     pub(super) made: Timestamp,
-    /// Who has asked for it.
+    /// The nodes that requested it.
     pub(super) askers: Vec<NodeId>,
     records: IntoIter<Record>,
     parts: Vec<Vec<Record>>,
     len_max: usize,
-    /// How much room the last part has.
+    /// Space remaining in the last part, in bytes.
     room: usize,
 }
 
 impl Cutting {
-    /// Of records, into parts of at most `len_max` bytes; a longer record has a part of its
-    /// own.
+    /// Starts splitting records into parts of at most `len_max` bytes. An oversized record
+    /// gets its own part.
     pub(super) fn new(
         origin: Origin,
         sequence: u64,
@@ -151,7 +152,7 @@ impl Cutting {
         self.records.len() == 0
     }
 
-    /// Cuts at most so many records, whose lengths `len` says. Answers how many.
+    /// Processes up to `most` records, sized by `len`. Returns the number processed.
     pub(super) fn go_on(&mut self, most: usize, len: impl Fn(&Record) -> usize) -> usize {
         let before = self.records.len();
         for record in self.records.by_ref().take(most) {
@@ -170,15 +171,15 @@ impl Cutting {
     }
 }
 
-/// The snapshots that somebody is fetching: a few, each kept while it is asked for.
+/// A small cache of the snapshots that peers are fetching.
 #[derive(Debug, Default)]
 pub(super) struct Cuts(Vec<Cut>);
 
 impl Cuts {
-    /// How many are kept; the one that was not asked for the longest goes first.
+    /// The cache capacity. The least recently used snapshot is evicted first.
     const CUTS_MAX: usize = 8;
 
-    /// The newest one of an origin for which `is_good`.
+    /// Returns the newest snapshot of an origin that satisfies `is_good`.
     pub(super) fn newest(
         &mut self,
         origin: Origin,
@@ -192,7 +193,7 @@ impl Cuts {
         Some(cut)
     }
 
-    /// Keeps one that is complete.
+    /// Caches a completed snapshot.
     pub(super) fn keep(&mut self, cutting: Cutting) -> &Cut {
         if self.0.len() >= Self::CUTS_MAX {
             let oldest = (0..self.0.len()).min_by_key(|place| self.0[*place].used);
@@ -210,7 +211,7 @@ impl Cuts {
         &self.0[self.0.len() - 1]
     }
 
-    /// Forgets those that were last asked for before `limit`.
+    /// Evicts the snapshots last used before `limit`.
     pub(super) fn forget_before(&mut self, limit: Timestamp) {
         self.0.retain(|cut| cut.used >= limit);
     }

@@ -1,4 +1,4 @@
-//! The replica of a node with the lock around it, shared by callers and driver.
+//! The replicated backend and its locked replica, shared by callers and the driver.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,7 +26,7 @@ use crate::registry::tables::{Hidden, Readers, Revealing, Table};
 use crate::runtime::{AnyRuntime, Clock, Network, NodeId, Runtime, Timestamp};
 use crate::supervision::ChildSpec;
 
-/// What only the driver can do, since it needs the network or its own process.
+/// Effects left to the driver, because they need the network or its process.
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
     pub(super) sends: Vec<(Vec<NodeId>, Vec<u8>)>,
@@ -46,10 +46,10 @@ pub(super) struct Arriving {
     entries: BTreeMap<u64, Entry>,
 }
 
-/// What is to be dropped or done once the lock is released.
+/// Values to drop and actions to run after the lock is released.
 #[derive(Default)]
 struct Spent<'a> {
-    /// Readers wait until it is dropped.
+    /// Blocks readers until dropped.
     revealing: Option<Revealing<'a>>,
     batch: Vec<Change>,
     changes: Vec<Change>,
@@ -62,7 +62,7 @@ pub(super) struct State {
     pub(super) table: Table,
     pub(super) outbox: Outbox,
     pub(super) dropped: Dropped,
-    /// When the driver last did something.
+    /// Time of the driver's last activity.
     pub(super) now: Timestamp,
     pub(super) driven: bool,
     arriving: Option<Arriving>,
@@ -75,66 +75,65 @@ pub(super) struct Shared {
     pub(super) readers: Readers,
     pub(super) seal: Seal,
     state: Mutex<State>,
-    /// How many callers wait for the state.
+    /// Number of callers waiting for the lock.
     waiting: AtomicUsize,
 }
 
-/// A backend that is replicated between the nodes of a cluster, and available on every side
-/// of a network partition (AP). Cheap to clone; all clones are one backend.
+/// A backend that is replicated across the nodes of a cluster and available on every side
+/// of a network partition (AP). Cheap to clone; clones share the same state.
 ///
-/// | | |
+/// | situation | behavior |
 /// |---|---|
-/// | a name is registered | at once, if nobody holds it as far as this node knows |
-/// | other nodes see it | as soon as they hear of it |
-/// | two nodes gave a name away | one claim wins by rule, on every node the same; the loser's node takes it back and, unless configured otherwise, asks the loser to exit |
-/// | a node is taken for dead | its names go; they come back if that was wrong |
-/// | a scope | exists on every node while some member has it open; closing it on a node hides it there, and removes what that node held in it |
-/// | values of the whole registry | the last write wins, and outlives its writer |
+/// | a name is registered | succeeds immediately if the name is free in this node's view |
+/// | visibility on other nodes | as soon as they receive the change |
+/// | two nodes register the same name | the same claim wins on every node; the loser's node unregisters it and, unless configured otherwise, sends it an exit signal |
+/// | a node is declared dead | its names are removed, and restored if that was a false positive |
+/// | scopes | a scope exists on every node while any member has it open; closing it on a node hides it there and removes that node's registrations in it |
+/// | registry-wide values | the last write wins, and outlives its writer |
 ///
-/// The order of conflicts is [`Resolver`](super::Resolver) if there is one, then higher
-/// priority, then earlier [`Stamp`](super::Stamp), then lower process. All of these are
-/// fixed by the first registration: registering again does not change the priority.
+/// Conflicts are decided by the [`Resolver`](super::Resolver) if there is one, then by
+/// higher priority, earlier [`Stamp`](super::Stamp) and lower process ID. All of these are
+/// fixed by the first registration; re-registering does not change the priority.
 ///
-/// Only members of the cluster are believed and answered.
+/// Only messages from cluster members are accepted and responded to.
 ///
-/// What a node sees on the way to agreement is what it knows so far, of a unique name
-/// never more than one holder:
+/// Before convergence, a node's view reflects the changes received so far, and never has
+/// more than one holder of a unique name:
 ///
-/// - Changes of a peer come in batches. A name of this node whose conflict is won and
-///   whose winner ends within one batch is seen lost, with
-///   [`Cause::Conflict`](crate::registry::Cause::Conflict), and registered again. Its
-///   holder kept it throughout and is told nothing: a name is given up only where
-///   [`ConflictLost`](crate::event::RegistryEvent::ConflictLost) says so. To give it up
-///   at once would leave nobody with it.
-/// - All names of a node that comes in are seen at once. If there are many, that takes a
-///   while, in which local callers go on; a name that is among them can be refused to
-///   others before it is seen. The names of a node that has gone go one after the other.
-/// - A third node hears of the end of a winner from the one node and that the loser has
-///   yielded from the other. If it hears of the end first, it sees the loser until it
-///   hears of the rest. It cannot know better: the loser may just as well have kept the
-///   name.
+/// - A peer's changes arrive in batches. If a remote claim beats a local name and its
+///   process exits within the same batch, watchers see the name removed with
+///   [`Cause::Conflict`](crate::registry::Cause::Conflict) and registered again. The holder
+///   keeps the name throughout and is not notified; a name is released only with a
+///   [`ConflictLost`](crate::event::RegistryEvent::ConflictLost) event. Releasing it
+///   immediately would leave it without any holder.
+/// - All names of a joining node become visible at once. Applying many names takes time,
+///   during which local callers continue; registering one of those names can fail before it
+///   is visible. The names of a departed node are removed incrementally.
+/// - A third node receives the winner's exit from one node and the loser's release from
+///   another. If the exit arrives first, the loser is visible until the release arrives.
+///   This is unavoidable, because the loser might equally have kept the name.
 ///
-/// It needs its [driver](Self::child_spec) to hear and to be heard. Without it, it is a
-/// local registry that says that it is not healthy. Everything is kept here and nothing
-/// in the driver, so that a driver that is restarted goes on where it was.
+/// Replication requires the [driver](Self::child_spec). Without it, the backend acts as a
+/// local registry and reports itself unhealthy. All state is in the backend, so a restarted
+/// driver resumes where it stopped.
 #[derive(Clone)]
 pub struct Replicated {
     pub(super) shared: Arc<Shared>,
 }
 
-/// Makes a feed for each start of a driver.
+/// Creates a feed for each start of the driver.
 type Feeds = Arc<dyn Fn() -> Box<dyn MemberFeed> + Send + Sync>;
 
 impl Replicated {
-    /// The longest message that is sent unless one registration is longer, in bytes.
+    /// Maximum message size in bytes, unless a single registration is larger.
     const MESSAGE_LEN: usize = 60_000;
 
-    /// Makes the backend of one registry of a node. Nothing is replicated until its driver
-    /// runs.
+    /// Creates the backend for one registry of a node. Nothing is replicated until its
+    /// driver is running.
     ///
     /// # Errors
     ///
-    /// See [`ReplicatedConfigError`].
+    /// Returns [`ReplicatedConfigError`] if `config` is invalid.
     pub fn new<R: Runtime>(
         host: SharedHost,
         runtime: &R,
@@ -144,13 +143,13 @@ impl Replicated {
         Ok(Self::valid(host, &AnyRuntime::new(runtime.clone()), config))
     }
 
-    /// As [`new`](Self::new), with a configuration that was validated.
+    /// Like [`new`](Self::new), for a validated configuration.
     pub(super) fn valid(host: SharedHost, runtime: &AnyRuntime, config: ReplicatedConfig) -> Self {
         let config = Arc::new(config);
         let me = Origin {
             node: host.node(),
             incarnation: host.incarnation(),
-            // Never the same twice in one incarnation: its clock does not go back.
+            // Unique within an incarnation, because the clock is monotonic.
             life: runtime.now().0,
         };
         let registry = host.registry().clone();
@@ -181,12 +180,12 @@ impl Replicated {
         Self { shared }
     }
 
-    /// The driver, to be put under a supervisor before the processes that are to be
-    /// registered: permanent, started once its port is open. `feed` is asked for a fresh
-    /// feed at each start, such as
+    /// Returns the child spec of the driver. Place it under a supervisor before the
+    /// processes to be registered. It is permanent, and acknowledges its start once its
+    /// port is bound. `feed` is called at each start to create a new feed, for example with
     /// [`Membership::subscribe`](crate::membership::Membership::subscribe).
     ///
-    /// When it is asked to shut down it sends what was not sent yet, and ends.
+    /// On shutdown, the driver flushes unsent changes and exits.
     #[must_use]
     pub fn child_spec<R, M, F>(&self, id: impl Into<Label>, feed: F) -> ChildSpec<R>
     where
@@ -207,14 +206,15 @@ impl Replicated {
             .acknowledged(driver::START_LIMIT)
     }
 
-    /// A spec of this backend, for [`Registry::new_on`](crate::registry::Registry::new_on)
-    /// and [`Registry::switch_to`](crate::registry::Registry::switch_to); `feed` as for
-    /// [`child_spec`](Self::child_spec). It works as `config` says and as nothing else:
-    /// neither `owner_only` nor the indexes of the registry's own configuration reach it.
+    /// Returns a spec of this backend, for
+    /// [`Registry::new_on`](crate::registry::Registry::new_on) and
+    /// [`Registry::switch_to`](crate::registry::Registry::switch_to). See
+    /// [`child_spec`](Self::child_spec) for `feed`. Only `config` applies: `owner_only` and
+    /// the indexes of the registry's own configuration are ignored.
     ///
     /// # Errors
     ///
-    /// See [`ReplicatedConfigError`].
+    /// Returns [`ReplicatedConfigError`] if `config` is invalid.
     pub fn spec<R, M, F>(
         config: ReplicatedConfig,
         feed: F,
@@ -237,14 +237,14 @@ impl Replicated {
         })
     }
 
-    /// The state of replication with the other nodes, in their order.
+    /// Returns the replication state of each peer, sorted by node.
     #[must_use]
     pub fn peers(&self) -> Vec<PeerStats> {
         let state = self.shared.lock();
         inspection::peer_stats(&state.replica, state.now)
     }
 
-    /// Counts of dropped messages.
+    /// Returns the counts of dropped messages.
     #[must_use]
     pub fn counts(&self) -> ReplicationCounts {
         self.shared.lock().dropped.counts
@@ -262,7 +262,7 @@ impl fmt::Debug for Replicated {
 }
 
 impl Spent<'_> {
-    /// Notes a change for subscriptions, unless it is still hidden.
+    /// Queues a change for subscriptions, unless it is still hidden.
     fn note(&mut self, change: Change, arriving: &mut Option<Arriving>) {
         if let Some(Arriving { node, entries }) = arriving {
             match &change {
@@ -289,30 +289,32 @@ impl Shared {
             return state;
         }
         self.waiting.fetch_add(1, Ordering::Relaxed);
-        // A panic under this lock is a bug; what can be read still can.
+        // A panic under this lock is a bug. Ignore poisoning so that reads keep working.
         let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         self.waiting.fetch_sub(1, Ordering::Relaxed);
         state
     }
 
-    /// Whether somebody waits for the lock. Whoever takes it again and again gets it before
-    /// them, unless it leaves them time to wake up.
+    /// Returns `true` if a thread is waiting for the lock. The mutex is unfair: a thread
+    /// that keeps reacquiring it starves waiters unless it pauses.
     pub(super) fn is_awaited(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 
-    /// Lets the replica do something, and all that follows from it but messages.
+    /// Runs `act` on the replica and applies its effects. Messages are queued for the
+    /// driver.
     pub(super) fn step<T>(&self, act: impl FnOnce(&mut Replica) -> T) -> T {
         self.settle(act, true)
     }
 
-    /// As [`step`](Self::step), without notifying subscriptions.
+    /// Like [`step`](Self::step), but does not notify subscriptions.
     pub(super) fn step_unheard<T>(&self, act: impl FnOnce(&mut Replica) -> T) -> T {
         self.settle(act, false)
     }
 
     fn settle<T>(&self, act: impl FnOnce(&mut Replica) -> T, heard: bool) -> T {
-        // What users gave is dropped after the lock: it may do anything when it goes.
+        // User-supplied values are dropped after the lock is released, because their
+        // destructors can run arbitrary code.
         let mut spent = Spent::default();
         let (answer, driver) = {
             let mut state = self.lock();
@@ -342,7 +344,7 @@ impl Shared {
         heard: bool,
         spent: &mut Spent<'a>,
     ) {
-        // Changes that follow each other are told as one.
+        // Consecutive changes are delivered as one batch.
         if !matches!(effect, Effect::Change(_)) {
             spent.revealing = None;
             self.tell(heard, spent);
@@ -383,7 +385,7 @@ impl Shared {
         }
     }
 
-    /// Changes what readers see, if the effect does.
+    /// Applies an effect to the readers' table, if it affects it.
     fn show(&self, table: &mut Table, effect: &Effect) {
         match effect {
             Effect::OpenScope(scope, keys) => self.readers.open(table, scope, *keys),
@@ -426,7 +428,7 @@ impl Shared {
         state.outbox.sends.push((to, bytes));
     }
 
-    /// Whether there is something to send, or the waker is woken once there is.
+    /// Polls until there is something to send.
     pub(super) fn poll_news(&self, waker: &Waker) -> Poll<()> {
         let mut state = self.lock();
         if state.replica.has_news() || !state.outbox.is_empty() {

@@ -1,5 +1,5 @@
-//! What readers of this node see: for every unique name the best of all known claims,
-//! for every group all of them.
+//! The readers' view on this node: the winning claim of each unique name, and all members
+//! of each group.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,14 +22,14 @@ use crate::runtime::NodeId;
 pub(super) struct Contender {
     pub(super) owner: NodeId,
     pub(super) row: Arc<Row>,
-    /// Asked for only once there is a second one.
+    /// Computed lazily, once there is a second contender.
     rank: Option<Rank>,
-    /// The revision under which readers see it; `None` if they do not.
+    /// The revision visible to readers, or `None` if the row is hidden.
     revision: Option<u64>,
 }
 
 impl Contender {
-    /// As readers see it, if they do.
+    /// Returns the entry if it is visible to readers.
     pub(super) fn entry(&self) -> Option<Entry> {
         let claim = &self.row.claim;
         Some(Entry::from(EntryParts {
@@ -57,15 +57,15 @@ impl Held for &Contender {
     }
 }
 
-/// One scope as readers see it.
+/// The view of one scope.
 #[derive(Debug)]
 pub(super) struct ScopeView {
     pub(super) keys: Keys,
-    /// By name; never empty, and the best first in a unique scope.
+    /// Contenders by name. Each list is non-empty; in a unique scope the winner is first.
     pub(super) names: BTreeMap<Label, Vec<Contender>>,
 }
 
-/// All scopes that readers see.
+/// The view of all visible scopes.
 #[derive(Debug)]
 pub(super) struct View {
     registry: Label,
@@ -73,7 +73,7 @@ pub(super) struct View {
     scopes: BTreeMap<Label, ScopeView>,
     revision: u64,
     shown: usize,
-    /// How many entries readers came to see, and how many went.
+    /// Number of entries that became visible, and number removed.
     pub(super) registered: u64,
     pub(super) removed: u64,
 }
@@ -91,12 +91,12 @@ impl View {
         }
     }
 
-    /// The highest revision so far.
+    /// Returns the highest revision assigned so far.
     pub(super) const fn revision(&self) -> u64 {
         self.revision
     }
 
-    /// Counts on from the revisions of the backend before.
+    /// Continues the revision numbering of the previous backend.
     pub(super) fn count_from(&mut self, revision: u64) {
         self.revision = self.revision.max(revision);
     }
@@ -109,12 +109,12 @@ impl View {
         self.scopes.get(scope).map(|scope| scope.keys)
     }
 
-    /// Entries that readers see.
+    /// Returns the number of visible entries.
     pub(super) const fn shown(&self) -> usize {
         self.shown
     }
 
-    /// All rows that claim a name; the best first in a unique scope.
+    /// Returns all rows that claim a name. In a unique scope the winner is first.
     pub(super) fn contenders(&self, key: &Key) -> &[Contender] {
         let scope = self.scopes.get(&key.scope);
         let found = scope.and_then(|scope| scope.names.get(&key.name));
@@ -127,7 +127,7 @@ impl View {
         out.push(Effect::OpenScope(scope.clone(), keys));
     }
 
-    /// Takes a scope away, its entries first. Answers how many those were.
+    /// Removes a scope's entries, then the scope. Returns the number of removed entries.
     pub(super) fn close(&mut self, scope: &Label, out: &mut Vec<Effect>) -> usize {
         let Some(view) = self.scopes.remove(scope) else {
             return 0;
@@ -145,7 +145,7 @@ impl View {
         count
     }
 
-    /// A row is there. No effect if its scope is not seen.
+    /// Adds a row. Has no effect if its scope is not visible.
     pub(super) fn add(&mut self, owner: NodeId, row: Arc<Row>, out: &mut Vec<Effect>) {
         let key = row.claim.key.clone();
         let Some(scope) = self.scopes.get_mut(&key.scope) else {
@@ -167,7 +167,7 @@ impl View {
         }
     }
 
-    /// A row is another one under its number.
+    /// Replaces the row with the same number.
     pub(super) fn replace(
         &mut self,
         owner: NodeId,
@@ -199,7 +199,7 @@ impl View {
         }));
     }
 
-    /// A row is gone; the next one takes its place in a unique scope.
+    /// Removes a row. In a unique scope, the next contender becomes visible.
     pub(super) fn remove(&mut self, owner: NodeId, row: &Row, cause: Cause, out: &mut Vec<Effect>) {
         let key = &row.claim.key;
         let Some(scope) = self.scopes.get_mut(&key.scope) else {
@@ -226,8 +226,8 @@ impl View {
         }
     }
 
-    /// The winner over one of this owner's rows of a unique name, and why, if the row is
-    /// not the best.
+    /// If a row of `owner` has lost a unique name, returns that row, the winner and the
+    /// deciding rule.
     pub(super) fn beaten(&self, owner: NodeId, key: &Key) -> Option<(Arc<Row>, Arc<Row>, Rule)> {
         let contenders = self.contenders(key);
         let (best, others) = contenders.split_first()?;
@@ -238,7 +238,7 @@ impl View {
         Some((lost.row.clone(), best.row.clone(), order.1))
     }
 
-    /// Ranks all rows of a unique name and shows the best.
+    /// Ranks all rows of a unique name and makes the winner visible.
     fn contend(&mut self, key: &Key, out: &mut Vec<Effect>) {
         let Some(scope) = self.scopes.get_mut(&key.scope) else {
             return;
@@ -280,7 +280,7 @@ impl View {
         self.show(key, 0, out);
     }
 
-    /// Readers see a row from here on, if there is one at this place.
+    /// Makes the contender at index `place` visible, if there is one.
     fn show(&mut self, key: &Key, place: usize, out: &mut Vec<Effect>) {
         let Some(scope) = self.scopes.get_mut(&key.scope) else {
             return;
@@ -307,7 +307,7 @@ impl View {
 fn versus(one: &Contender, other: &Contender) -> (std::cmp::Ordering, Rule) {
     let rank = |it: &Contender| it.rank.unwrap_or_else(|| Rank::of(&it.row.claim, None).0);
     let (order, rule) = decide((&one.row.claim, rank(one)), (&other.row.claim, rank(other)));
-    // One process can hold a name twice only in the view of a node that has not yet
-    // heard that the first row is gone.
+    // A process can hold a name twice only on a node that has not yet received the removal
+    // of the first row.
     (order.then(one.row.number.cmp(&other.row.number)), rule)
 }

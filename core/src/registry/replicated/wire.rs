@@ -1,4 +1,4 @@
-//! What replicas say to each other, and the bytes of it.
+//! The replication messages and their wire format.
 //!
 //! | bytes | meaning |
 //! |---|---|
@@ -7,8 +7,8 @@
 //! | 4 | checksum: the low half of xxh3-64 of the packet, with the registry as seed |
 //! | … | the packet, in postcard's format |
 //!
-//! Numbers are big-endian. The version stands first, so that a later layout can be told
-//! from garbage.
+//! Numbers are big-endian. The version comes first, so that a future layout can be
+//! distinguished from garbage.
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
@@ -21,59 +21,59 @@ use crate::membership::Member;
 
 const VERSION: u8 = 1;
 
-/// The length of what is before the packet, in bytes.
+/// Length of the header before the packet, in bytes.
 const ENVELOPE_LEN: usize = 13;
 
-/// More than a packet takes up beside its steps, records or fields, in bytes.
+/// Upper bound on a packet's size without its steps, records or fields, in bytes.
 pub(super) const PACKET_LEN: usize = ENVELOPE_LEN + 96;
 
 /// One message.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Packet {
-    /// Who says it.
+    /// The sender.
     pub(super) from: Origin,
     /// The logical clock of the sender.
     pub(super) clock: u64,
     pub(super) body: Body,
 }
 
-/// How far somebody has an origin.
+/// The sequence number up to which a node has applied an origin's steps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Head {
     pub(super) origin: Origin,
     pub(super) sequence: u64,
 }
 
-/// What a message says.
+/// The payload of a message.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) enum Body {
-    /// A hash of everything that I have. Whoever has something else answers with a
+    /// A hash of the sender's state. A receiver with a different hash responds with a
     /// digest.
     Summary { hash: u64 },
-    /// What I have. Whoever is asked to answers with its own.
+    /// The sender's heads. If `answer` is set, the receiver responds with its own digest.
     Digest {
         heads: Vec<Head>,
         meta: u64,
         answer: bool,
     },
-    /// Give me what `of` has changed: after this step of this life, or all it holds.
+    /// Requests the changes of `of` after the given life and step, or its full state.
     Pull {
         of: Member,
         from: Option<(u64, u64)>,
     },
-    /// Give me these parts of this snapshot.
+    /// Requests parts of a snapshot.
     PullParts {
         origin: Origin,
         sequence: u64,
         parts: Vec<u32>,
     },
-    /// The steps of an origin after this one.
+    /// The steps of an origin that follow step `after`.
     Delta {
         origin: Origin,
         after: u64,
         steps: Vec<Step>,
     },
-    /// A part of all that an origin holds after this step.
+    /// One part of an origin's snapshot at step `sequence`.
     Part {
         origin: Origin,
         sequence: u64,
@@ -81,24 +81,24 @@ pub(super) enum Body {
         parts: u32,
         records: Vec<Record>,
     },
-    /// Values of the whole registry.
+    /// Registry-wide values.
     Meta { fields: Vec<(Label, Written)> },
-    /// I hold nothing any more and never will again.
+    /// The sender has terminated permanently and has no registrations.
     Ended,
 }
 
-/// Why bytes are no packet.
+/// The reason a message cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Refusal {
-    /// They are not ours, or were damaged.
+    /// The message is corrupt or belongs to another protocol.
     Garbage,
-    /// They have another version than ours.
+    /// The message has another protocol version.
     OtherVersion(u8),
-    /// They are of another registry.
+    /// The message belongs to another registry.
     OtherRegistry,
 }
 
-/// Which registry a packet is of.
+/// The hash that identifies a packet's registry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Seal(u64);
 
@@ -107,7 +107,7 @@ impl Seal {
         Self(xxh3_64(registry.as_bytes()))
     }
 
-    /// The bytes of a packet.
+    /// Encodes a packet.
     pub(super) fn encode(self, packet: &Packet) -> Vec<u8> {
         let mut message = Vec::with_capacity(ENVELOPE_LEN);
         message.push(VERSION);
@@ -119,11 +119,11 @@ impl Seal {
         message
     }
 
-    /// The packet in a message.
+    /// Decodes a packet.
     ///
     /// # Errors
     ///
-    /// See [`Refusal`].
+    /// Returns [`Refusal`] if the message is corrupt, or has another version or registry.
     pub(super) fn decode(self, message: &[u8]) -> Result<Packet, Refusal> {
         let (header, packet) = message
             .split_first_chunk::<ENVELOPE_LEN>()
@@ -133,7 +133,8 @@ impl Seal {
             return Err(Refusal::OtherVersion(version));
         }
         let registry = Self(u64::from_be_bytes([r0, r1, r2, r3, r4, r5, r6, r7]));
-        // Whether it was damaged is asked first: a damaged name is not another registry.
+        // Verify the checksum first, so that a corrupt hash is not reported as another
+        // registry.
         if registry.checksum(packet) != u32::from_be_bytes(checksum) {
             return Err(Refusal::Garbage);
         }
@@ -152,7 +153,7 @@ impl Seal {
     }
 }
 
-/// How long something is on the wire, in bytes.
+/// Returns the encoded length of a value, in bytes.
 pub(super) fn len(value: &impl Serialize) -> usize {
     postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default())
         .expect("counting takes anything")
@@ -239,7 +240,7 @@ mod tests {
             message.extend(seal.0.to_be_bytes());
             message.extend(seal.checksum(&garbage).to_be_bytes());
             message.extend(&garbage);
-            // It may happen to be a packet, but it is never a panic.
+            // The bytes may happen to be a valid packet, but decoding must not panic.
             if let Ok(packet) = seal.decode(&message) {
                 prop_assert!(seal.decode(&seal.encode(&packet)).is_ok());
             }

@@ -1,4 +1,4 @@
-//! Compares what a table stores twice.
+//! Consistency checks of a table's redundant data.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::registry::entry::Entry;
 use crate::registry::key::Key;
 
 impl Table {
-    /// Whether the counts agree, which costs next to nothing; says which do not.
+    /// Checks cheaply that the counters agree. The error describes the mismatch.
     pub(crate) fn counts_agree(&self) -> Result<(), Label> {
         let scopes = self.scopes.values();
         let names: usize = scopes.clone().map(|scope| scope.names).sum();
@@ -31,8 +31,8 @@ impl Table {
         .into())
     }
 
-    /// Everything that does not agree, in words. `lives` says whether a process may
-    /// hold something.
+    /// Returns a description of every inconsistency. `lives` returns whether a process may
+    /// still hold registrations.
     pub(crate) fn audit(&self, lives: &dyn Fn(ProcessId) -> bool) -> Vec<Label> {
         let mut problems: Vec<Label> = self.counts_agree().err().into_iter().collect();
         let mut forward = BTreeSet::new();
@@ -111,7 +111,7 @@ impl Table {
     }
 }
 
-/// What tells a registration from all others.
+/// The unique identity of a registration.
 type Id<'a> = (&'a Key, ProcessId, u64);
 
 fn id(entry: &Entry) -> Id<'_> {

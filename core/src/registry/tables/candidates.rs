@@ -1,4 +1,4 @@
-//! The registrations that a query looks through.
+//! The candidate set that a query scans.
 
 use super::rows::{Placed, Rows};
 use super::visibility::Hidden;
@@ -6,10 +6,10 @@ use crate::registry::Query;
 use crate::registry::entry::Entry;
 use crate::registry::key::Key;
 
-/// All registrations that may match a query, as they were at one time. Copied at once under
-/// the lock of the tables, and searched without it.
+/// A snapshot of the registrations that may match a query. It is cloned cheaply under the
+/// table locks and scanned without them.
 pub(crate) struct Candidates {
-    /// Those of each table.
+    /// The candidates of each table.
     parts: Vec<Rows>,
     hidden: Option<Hidden>,
 }
@@ -22,7 +22,7 @@ impl Candidates {
 }
 
 impl FromIterator<Rows> for Candidates {
-    /// Those of one table each.
+    /// Collects the candidates of several tables.
     fn from_iter<T: IntoIterator<Item = Rows>>(tables: T) -> Self {
         Self {
             parts: tables.into_iter().collect(),
@@ -32,8 +32,8 @@ impl FromIterator<Rows> for Candidates {
 }
 
 impl Candidates {
-    /// What the query means in a scope, in the order of name, process and revision,
-    /// cut to its limit.
+    /// Returns the matches in a scope, sorted by name, process and revision, and truncated
+    /// to the query's limit.
     pub(crate) fn select(&self, scope: &str, query: &Query) -> Vec<Entry> {
         let most = query.most().unwrap_or(usize::MAX);
         let parts = self.parts.iter();
@@ -41,14 +41,14 @@ impl Candidates {
         if self.parts.len() == 1 {
             return found.collect();
         }
-        // Those of each part are in order already, which this sort makes use of.
+        // Each part is already sorted, which the stable sort exploits.
         let mut found: Vec<Placed> = found.map(Placed::new).collect();
         found.sort();
         found.truncate(most);
         found.into_iter().map(Placed::into_entry).collect()
     }
 
-    /// How many registrations the query means in a scope, cut to its limit.
+    /// Returns the number of matches in a scope, capped at the query's limit.
     pub(crate) fn count(&self, scope: &str, query: &Query) -> usize {
         let most = query.most().unwrap_or(usize::MAX);
         let parts = self.parts.iter();
@@ -56,7 +56,7 @@ impl Candidates {
         found.take(most).count()
     }
 
-    /// Those that a query means in a scope.
+    /// Iterates over the matches in a scope.
     fn meant<'a>(
         &self,
         rows: &'a Rows,
@@ -76,7 +76,7 @@ impl Candidates {
     }
 }
 
-/// The keys of registrations, each once, in order.
+/// Returns the keys of the registrations, sorted and deduplicated.
 pub(crate) fn keys_held<'a>(held: impl Iterator<Item = &'a Entry>) -> Vec<Key> {
     let mut keys: Vec<Key> = held.map(|entry| entry.key.clone()).collect();
     keys.sort_unstable();

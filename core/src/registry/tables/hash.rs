@@ -1,4 +1,4 @@
-//! Hashes of keys.
+//! Key hashing.
 
 use std::hash::Hasher as _;
 
@@ -7,10 +7,10 @@ use foldhash::quality::FoldHasher;
 
 use crate::runtime::Entropy;
 
-/// Hashes keys with a seed of the backend's own: whoever chooses names does not know it,
-/// and so cannot choose names that collide. The same seed gives the same hash on every
-/// machine with 64-bit words, so that partitions are the same in every replay; `ahash` does
-/// not promise that. Who can measure the time of look-ups may still find collisions.
+/// A key hasher with a per-backend seed, so that an attacker cannot precompute colliding
+/// names. The same seed yields the same hashes on every 64-bit machine, which keeps
+/// partitions identical in replays; `ahash` does not guarantee that. A timing attack on
+/// lookups may still find collisions.
 #[derive(Clone)]
 pub(crate) struct KeyHash {
     first: u64,
@@ -18,7 +18,7 @@ pub(crate) struct KeyHash {
 }
 
 impl KeyHash {
-    /// With a seed of the entropy's stream of this label.
+    /// Creates a hasher seeded from the entropy stream `label`.
     pub(crate) fn new<E: Entropy>(entropy: &E, label: &str) -> Self {
         let mut stream = entropy.stream(label);
         Self {
@@ -27,12 +27,13 @@ impl KeyHash {
         }
     }
 
-    /// The hash of a key.
+    /// Returns the hash of a key.
     #[inline(always)]
     pub(crate) fn of(&self, scope: &str, name: &str) -> u64 {
         let mut hasher = FoldHasher::with_seed(self.first, &self.rest);
         hasher.write(scope.as_bytes());
-        // Parts the two texts: the length of one is not the other's to choose.
+        // The length separates scope and name, so that shifting their boundary changes the
+        // hash.
         hasher.write_u64(scope.len() as u64);
         hasher.write(name.as_bytes());
         hasher.finish()

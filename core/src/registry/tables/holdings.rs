@@ -1,4 +1,4 @@
-//! What each process holds: the table read from the other side.
+//! The reverse index from processes to their registrations.
 
 use std::collections::BTreeMap;
 
@@ -6,10 +6,10 @@ use super::rows::Rows;
 use crate::process::ProcessId;
 use crate::registry::entry::Entry;
 
-/// Every registration by its holder.
+/// All registrations, by holder.
 #[derive(Default)]
 pub(crate) struct Holdings {
-    /// Nobody who holds nothing.
+    /// Contains only processes with at least one registration.
     processes: BTreeMap<ProcessId, Rows>,
     len: usize,
 }
@@ -30,34 +30,34 @@ impl Holdings {
         }
     }
 
-    /// Forgets all registrations of a process, and answers them.
+    /// Removes and returns all registrations of a process.
     pub(crate) fn take(&mut self, process: ProcessId) -> Rows {
         let taken = self.processes.remove(&process).unwrap_or_default();
         self.len -= taken.len();
         taken
     }
 
-    /// What a process holds, as it is now.
+    /// Returns a snapshot of a process's registrations.
     pub(crate) fn of(&self, process: ProcessId) -> Rows {
         self.processes.get(&process).cloned().unwrap_or_default()
     }
 
-    /// Whether a process holds something.
+    /// Returns `true` if the process has a registration.
     pub(crate) fn has(&self, process: ProcessId) -> bool {
         self.processes.contains_key(&process)
     }
 
-    /// Everything, by process.
+    /// Iterates over all registrations, by process.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Entry> {
         self.processes.values().flat_map(Rows::iter)
     }
 
-    /// How many registrations there are.
+    /// Returns the number of registrations.
     pub(crate) const fn len(&self) -> usize {
         self.len
     }
 
-    /// How many processes hold something.
+    /// Returns the number of processes with a registration.
     pub(crate) fn processes(&self) -> usize {
         self.processes.len()
     }

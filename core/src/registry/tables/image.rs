@@ -1,18 +1,18 @@
-//! Short keys as one value.
+//! Inline storage for short keys.
 
-/// The text of a key in one piece of memory, if it is short.
+/// The text of a short key, stored inline.
 ///
-/// Whoever looks for a short key then reads nothing that lies elsewhere.
+/// Looking up a short key then needs no pointer dereference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Image([u8; Self::BYTES]);
 
 impl Image {
     const BYTES: usize = 24;
 
-    /// The image of longer keys.
+    /// The placeholder for keys that do not fit.
     const CUT: Self = Self([0; Self::BYTES]);
 
-    /// The image of a key.
+    /// Returns the image of a key.
     pub(crate) fn of(scope: &str, name: &str) -> Self {
         let (scope, name) = (scope.as_bytes(), name.as_bytes());
         let mut bytes = [0; Self::BYTES];
@@ -25,13 +25,13 @@ impl Image {
         };
         left.copy_from_slice(scope);
         right.copy_from_slice(name);
-        // Both are short; the one tells an empty name from none.
+        // Both lengths fit in a byte. Adding 1 distinguishes an empty name from `CUT`.
         lengths[0] = scope.len() as u8;
         lengths[1] = name.len() as u8 + 1;
         Self(bytes)
     }
 
-    /// Scope and name, if it is whole.
+    /// Returns the scope and the name, or `None` if the key did not fit.
     #[inline(always)]
     pub(crate) fn text(&self) -> Option<(&[u8], &[u8])> {
         let (lengths, text) = self.0.split_at(2);

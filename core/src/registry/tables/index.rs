@@ -1,4 +1,4 @@
-//! Which registrations of a scope have a field with a value.
+//! The secondary index on metadata fields.
 
 use std::collections::BTreeMap;
 
@@ -7,15 +7,15 @@ use crate::label::Label;
 use crate::registry::entry::Entry;
 use crate::registry::metadata::Value;
 
-/// The registrations of a scope by the values of some fields. A list is known by
-/// itself and by each of its elements. No value without a registration is kept.
+/// The registrations of a scope, by the values of selected fields. A list is indexed both
+/// as a whole and by each element. Values without registrations are removed.
 pub(crate) struct Index {
     fields: BTreeMap<Label, BTreeMap<Value, Rows>>,
     postings: usize,
 }
 
 impl Index {
-    /// Of these fields.
+    /// Creates an empty index on the given fields.
     pub(crate) fn new(fields: &[Label]) -> Self {
         let fields = fields.iter().map(|field| (field.clone(), BTreeMap::new()));
         Self {
@@ -24,8 +24,8 @@ impl Index {
         }
     }
 
-    /// The registrations that have a field with a value; `None` if it does not know the
-    /// field.
+    /// Returns the registrations whose field has the value, or `None` if the field is not
+    /// indexed.
     pub(crate) fn find(&self, field: &str, value: &Value) -> Option<Option<&Rows>> {
         Some(self.fields.get(field)?.get(value))
     }
@@ -53,17 +53,17 @@ impl Index {
         }
     }
 
-    /// How many pairs of registration and value it knows.
+    /// Returns the number of (registration, value) pairs.
     pub(crate) const fn postings(&self) -> usize {
         self.postings
     }
 
-    /// How many values it knows.
+    /// Returns the number of distinct values.
     pub(crate) fn values(&self) -> usize {
         self.fields.values().map(BTreeMap::len).sum()
     }
 
-    /// Everything: field, value, registrations.
+    /// Iterates over all (field, value, registrations) triples.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&Label, &Value, &Rows)> {
         let fields = self.fields.iter();
         fields.flat_map(|(field, values)| {
@@ -72,13 +72,13 @@ impl Index {
         })
     }
 
-    /// The fields that it knows.
+    /// Returns the indexed fields.
     pub(crate) fn fields(&self) -> impl Iterator<Item = &Label> {
         self.fields.keys()
     }
 }
 
-/// The values under which a field is found.
+/// Returns the terms under which a value is indexed.
 pub(crate) fn terms(value: Option<&Value>) -> impl Iterator<Item = &Value> {
     let elements = match value {
         Some(Value::List(list)) => list.as_slice(),

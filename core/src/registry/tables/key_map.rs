@@ -1,9 +1,8 @@
-//! The map behind reads of one name, from keys to anything, read without a lock. It is a
-//! `papaya` map: its readers write no memory that other readers read, while those of
-//! `dashmap` and of `scc`'s map lock a shard or a bucket. A persistent map behind
-//! `arc-swap` was rejected, since each change copies a path and a look-up takes logarithmic
-//! time. All partitions of a backend share one map, so that only writers need to know the
-//! partition of a name.
+//! The concurrent map that serves single-name reads without a lock. It uses `papaya`, whose
+//! readers write no memory shared with other readers, whereas `dashmap` and `scc` lock a
+//! shard or bucket. A persistent map behind `arc-swap` would copy a path on each change and
+//! take logarithmic time per lookup. All partitions of a backend share one map, so only
+//! writers need to know a name's partition.
 
 use std::hash::{BuildHasherDefault, Hash, Hasher};
 
@@ -14,10 +13,10 @@ use super::image::Image;
 use super::tombstones::{Leaving, Tombstones};
 use crate::registry::key::Key;
 
-/// A key to look for, hashed once.
+/// A lookup key with its precomputed hash.
 #[derive(Clone, Copy)]
 pub(crate) struct Probe<'a> {
-    /// Its hash by the [`KeyHash`] of the map.
+    /// The hash, computed by the map's [`KeyHash`].
     pub(crate) hash: u64,
     /// The scope.
     pub(crate) scope: &'a str,
@@ -44,8 +43,8 @@ impl Equivalent<Text> for Probe<'_> {
     }
 }
 
-/// Whether two short texts are the same: by their ends, which overlap or meet, since a
-/// call that compares texts of any length costs more than that.
+/// Compares two short byte strings by their first and last words, which together cover
+/// them. This is cheaper than a call to a general comparison.
 #[inline(always)]
 fn is_same(one: &[u8], other: &[u8]) -> bool {
     if one.len() != other.len() {
@@ -64,8 +63,8 @@ fn is_same(one: &[u8], other: &[u8]) -> bool {
     }
 }
 
-/// A place, by the hash of its key. Should another key have the same hash, the place of
-/// either may be meant: whoever looks for one that holds nothing checks that.
+/// Identifies a map slot by hash alone. On a collision it may match either key, so a caller
+/// that wants a tombstone must check the value.
 struct Place(u64);
 
 impl Hash for Place {
@@ -80,8 +79,8 @@ impl Equivalent<Text> for Place {
     }
 }
 
-/// A key with its hash. Neither growing the map nor finding a short key reads a text that
-/// lies elsewhere.
+/// A stored key with its hash. Neither resizing the map nor looking up a short key
+/// dereferences a pointer.
 struct Text {
     hash: u64,
     image: Image,
@@ -120,15 +119,15 @@ impl Hash for Text {
     }
 }
 
-/// A value: what most readers want of it, and the rest. papaya keeps it in one piece of
-/// memory with its key, so that a reader of a short key reads nothing that lies elsewhere.
+/// A value split into a frequently read part and the rest. papaya stores it in one
+/// allocation with its key, so reading a short key touches no other allocation.
 #[repr(C)]
 struct Value<H, V> {
     first: H,
     rest: V,
 }
 
-/// Passes on the one number that it is given.
+/// An identity hasher for a precomputed `u64`.
 #[derive(Default)]
 struct Passed(u64);
 
@@ -146,12 +145,11 @@ impl Hasher for Passed {
     }
 }
 
-/// The map. Any number of readers and writers; whoever changes a value holds the one
-/// lock that its key belongs to. A value has two parts: one that most readers want, which
-/// is copied, and the rest.
+/// A concurrent map with any number of readers and writers. A writer must hold the lock
+/// that guards its key. Each value has a frequently read `Copy` part and the rest.
 pub(crate) struct KeyMap<H, V> {
     hash: KeyHash,
-    /// `None` in a place that is kept for a key which may come back.
+    /// `None` is a tombstone that reserves the slot for a key that may return.
     map: HashMap<Text, Option<Value<H, V>>, BuildHasherDefault<Passed>>,
     tombstones: Tombstones,
 }
@@ -165,7 +163,7 @@ impl<H: Copy + Send + Sync, V: Send + Sync> KeyMap<H, V> {
         }
     }
 
-    /// What to look for.
+    /// Returns the hashed lookup key for a name.
     #[inline(always)]
     pub(crate) fn probe<'a>(&self, scope: &'a str, name: &'a str) -> Probe<'a> {
         Probe {
@@ -175,7 +173,7 @@ impl<H: Copy + Send + Sync, V: Send + Sync> KeyMap<H, V> {
         }
     }
 
-    /// The first part of the value, if there is one.
+    /// Returns the first part of the value, if the key is present.
     #[inline(always)]
     pub(crate) fn first(&self, probe: Probe<'_>) -> Option<H> {
         let guard = self.map.guard();
@@ -183,7 +181,7 @@ impl<H: Copy + Send + Sync, V: Send + Sync> KeyMap<H, V> {
         Some(value.first)
     }
 
-    /// What `look` sees of the rest of the value, if there is one.
+    /// Applies `look` to the rest of the value, if the key is present.
     #[inline(always)]
     pub(crate) fn read<T>(&self, probe: Probe<'_>, look: impl FnOnce(&V) -> T) -> Option<T> {
         let guard = self.map.guard();
@@ -191,30 +189,29 @@ impl<H: Copy + Send + Sync, V: Send + Sync> KeyMap<H, V> {
         Some(look(&value.rest))
     }
 
-    /// Puts a value there, in place of the one before. Says whether there was one.
+    /// Inserts a value. Returns `true` if it replaced one.
     pub(crate) fn put(&self, hash: u64, key: &Key, first: H, rest: V) -> bool {
         let value = Some(Value { first, rest });
         self.has_held(self.map.pin().insert(Text::new(hash, key), value))
     }
 
-    /// Makes room for twice as many values as there are, so that the places are half empty
-    /// and most values are found where they are first looked for. The map alone would
-    /// grow only once nine places of ten are taken, when a look-up takes up to half as
-    /// long again.
+    /// Reserves capacity for twice the current length, so that the table stays half empty
+    /// and most lookups succeed on the first probe. By default the map grows only at 90%
+    /// load, where lookups are up to 50% slower.
     ///
-    /// A large map grows by itself, incrementally: here all values are moved at once, and
-    /// once the places outgrow the processor's caches, fewer places are faster.
+    /// Large maps are left to grow incrementally: reserving moves all values at once, and a
+    /// smaller table is faster once it exceeds the CPU caches.
     pub(crate) fn make_room(&self) {
         const MOVED_AT_ONCE: usize = 1 << 14;
         let len = self.map.len();
         if len <= MOVED_AT_ONCE {
-            // The room is rounded up to a power of two after a third is added. Somewhat
-            // less than twice as many, so that a few too many do not double it.
+            // papaya adds a third and rounds up to a power of two. Request slightly less
+            // than double, so that a small excess does not double the table again.
             self.map.pin().reserve(len * 15 / 8);
         }
     }
 
-    /// Takes a value away. Says whether it was there.
+    /// Removes a value. Returns `true` if it was present.
     pub(crate) fn remove(&self, hash: u64, key: &Key) -> bool {
         let map = self.map.pin();
         let before = self.tombstones.leave(hash, |leaving| match leaving {
@@ -235,7 +232,8 @@ impl<H: Copy + Send + Sync, V: Send + Sync> KeyMap<H, V> {
         self.has_held(before)
     }
 
-    /// Whether a place held a value until now. One that held nothing is no longer counted.
+    /// Returns `true` if the overwritten slot held a value. If it was a tombstone,
+    /// decrements the tombstone count.
     fn has_held(&self, place: Option<&Option<Value<H, V>>>) -> bool {
         if let Some(None) = place {
             self.tombstones.remove();
@@ -243,13 +241,13 @@ impl<H: Copy + Send + Sync, V: Send + Sync> KeyMap<H, V> {
         place.is_some_and(Option::is_some)
     }
 
-    /// Takes all values away, while nobody changes it.
+    /// Removes all values. Must not run concurrently with writers.
     pub(crate) fn clear(&self) {
         self.map.pin().clear();
         self.tombstones.clear();
     }
 
-    /// How many values there are, while nobody changes it.
+    /// Returns the number of values. Must not run concurrently with writers.
     pub(crate) fn len(&self) -> usize {
         self.map.len() - self.tombstones.count()
     }
@@ -281,7 +279,7 @@ mod tests {
             let map = KeyMap::new(KeyHash::new(&Seeded(7), "keys"));
             let mut model = BTreeMap::new();
             for (step, (adds, number)) in (0..).zip(steps) {
-                // A few keys come and go far more often than the others.
+                // A few keys are inserted and removed far more often than the others.
                 let number = if step % 3 == 0 { number } else { number % (often + 1) };
                 let name = format!("{number:0>width$}", width = if long { 40 } else { 3 });
                 let key = Key::new("scope", name);

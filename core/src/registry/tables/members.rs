@@ -1,4 +1,4 @@
-//! The members of a group, as readers see them.
+//! The readers' view of a group's members.
 
 use std::cmp::Ordering;
 
@@ -7,7 +7,7 @@ use crate::process::ProcessId;
 use crate::registry::entry::Entry;
 use crate::registry::entry::WeakEntry;
 
-/// Which member: the process, and the revision that tells its joins apart.
+/// A member's identity: the process, and the revision that distinguishes its joins.
 type MemberId = (ProcessId, u64);
 
 /// A member.
@@ -37,18 +37,18 @@ impl PartialEq for Member {
 
 impl Eq for Member {}
 
-/// One version of the members of a group, in the order of process and revision. Readers
-/// keep the version that they found while the next one is made.
+/// A persistent set of group members, sorted by process and revision. Readers keep their
+/// version while a writer builds the next.
 #[derive(Clone, Default)]
 pub(crate) struct Members(Tree<Member>);
 
 impl Members {
-    /// Whether there is none.
+    /// Returns `true` if the group has no members.
     pub(crate) const fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The version with one more.
+    /// Returns a version with `entry` added.
     pub(crate) fn with(mut self, entry: &Entry) -> Self {
         self.0.insert(Member {
             id: (entry.process, entry.revision),
@@ -57,21 +57,21 @@ impl Members {
         self
     }
 
-    /// The version without one.
+    /// Returns a version with `entry` removed.
     pub(crate) fn without(mut self, entry: &Entry) -> Self {
         let id = (entry.process, entry.revision);
         self.0.remove(|member| member.id.cmp(&id));
         self
     }
 
-    /// The first member of a process from a join on.
+    /// Returns the first membership of a process at or after `revision`.
     pub(crate) fn first_of(&self, process: ProcessId, revision: u64) -> Option<&WeakEntry> {
         let id = (process, revision);
         let member = self.0.from(|member| member.id.cmp(&id)).next()?;
         (member.id.0 == process).then_some(&member.entry)
     }
 
-    /// All.
+    /// Iterates over all members.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &WeakEntry> {
         self.0.iter().map(|member| &member.entry)
     }

@@ -1,15 +1,15 @@
-//! What all backends keep their registrations in. Nothing here knows a lock of a backend or
-//! another node.
+//! The data structures in which all backends store registrations. They are independent of
+//! backend locks and of replication.
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
 //! | `table.rs`, `scope.rs`, `rows.rs`, `holdings.rs`, `index.rs`, `tree.rs` | registrations by name, by holder and by value, changed together |
-//! | `rules.rs` | who may change what |
-//! | `candidates.rs` | the registrations that a query looks through |
-//! | `readers.rs`, `names.rs`, `members.rs`, `visibility.rs` | reads of one name without a lock |
-//! | `key_map.rs`, `hash.rs`, `image.rs`, `tombstones.rs` | the map behind them |
+//! | `rules.rs` | access rules |
+//! | `candidates.rs` | the candidate set that a query scans |
+//! | `readers.rs`, `names.rs`, `members.rs`, `visibility.rs` | lock-free single-name reads |
+//! | `key_map.rs`, `hash.rs`, `image.rs`, `tombstones.rs` | the concurrent map that serves them |
 //! | `reads.rs` | the reads of backends with one table |
-//! | `audit.rs`, `size.rs` | whether everything agrees, and how much memory it takes |
+//! | `audit.rs`, `size.rs` | consistency checks and memory estimates |
 
 mod audit;
 mod candidates;

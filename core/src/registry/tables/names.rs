@@ -1,4 +1,4 @@
-//! The names of a backend with their holders, as readers see them.
+//! The readers' map from names to holders.
 
 use std::sync::Arc;
 
@@ -11,29 +11,28 @@ use crate::registry::entry::Entry;
 use crate::registry::entry::WeakEntry;
 use crate::registry::key::Key;
 
-/// What a key leads to. It does not keep the registration alive: papaya frees removed
-/// values at a time of its own, but a mailbox closes with its last address, which must be
-/// when the registration is removed. The table keeps it alive.
+/// The value stored for a key. It references entries weakly, and the table owns them:
+/// papaya defers freeing removed values, but a mailbox closes with its last address, which
+/// must be dropped when the registration is removed.
 pub(crate) enum Slot {
     /// The registration of a unique name.
     One(WeakEntry),
-    /// The members of a group, of which there is at least one.
+    /// The members of a group. Never empty.
     Group(Members),
 }
 
-/// What a reader who wants a unique name found.
+/// The result of looking up a unique name.
 pub(crate) enum Seen<T> {
-    /// Its holder.
+    /// The name is registered.
     One(T),
-    /// A group.
+    /// The name is a group.
     Group,
-    /// Nothing.
+    /// The name is not registered.
     Nothing,
 }
 
-/// The keys of one backend, with the holders of the unique ones, read without a lock: its
-/// tables share them, so that a reader need not know which table a key belongs to. Cheap
-/// to clone.
+/// The lock-free map of a backend's keys and the holders of its unique names. All tables of
+/// the backend share it, so that readers need not know a key's table. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Names(Arc<KeyMap<Option<ProcessId>, Slot>>);
 
@@ -42,25 +41,23 @@ impl Names {
         Self(Arc::new(KeyMap::new(hash)))
     }
 
-    /// The map itself.
+    /// Returns the underlying map.
     pub(crate) fn map(&self) -> &KeyMap<Option<ProcessId>, Slot> {
         &self.0
     }
 
-    /// Puts the registration of a unique name there, in place of the one before. Says
-    /// whether there was one.
+    /// Inserts the registration of a unique name. Returns `true` if it replaced one.
     pub(crate) fn put_one(&self, hash: u64, entry: &Entry) -> bool {
         let slot = Slot::One(entry.downgrade());
         self.0.put(hash, &entry.key, Some(entry.process), slot)
     }
 
-    /// Puts the members of a group there, in place of those before. Says whether there
-    /// were any.
+    /// Sets the members of a group. Returns `true` if the group already existed.
     pub(crate) fn put_group(&self, hash: u64, key: &Key, members: Members) -> bool {
         self.0.put(hash, key, None, Slot::Group(members))
     }
 
-    /// The members of a group, as they are now.
+    /// Returns a snapshot of a group's members.
     pub(crate) fn members(&self, probe: Probe<'_>) -> Members {
         let seen = self.0.read(probe, |slot| match slot {
             Slot::One(_) => Members::default(),
@@ -69,8 +66,7 @@ impl Names {
         seen.unwrap_or_default()
     }
 
-    /// Whether there are as many as the tables say, which costs next to nothing. Under the
-    /// locks of them all.
+    /// Checks cheaply that the map has `held` names. The caller must hold all table locks.
     pub(crate) fn agree(&self, held: usize) -> Result<(), Label> {
         match self.0.len() {
             same if same == held => Ok(()),
@@ -78,7 +74,7 @@ impl Names {
         }
     }
 
-    /// Who holds a unique name.
+    /// Returns the holder of a unique name.
     #[inline(always)]
     pub(crate) fn holder(&self, probe: Probe<'_>) -> Seen<ProcessId> {
         match self.0.first(probe) {
@@ -88,7 +84,7 @@ impl Names {
         }
     }
 
-    /// The registration of a unique name.
+    /// Returns the registration of a unique name.
     #[inline(always)]
     pub(crate) fn entry(&self, probe: Probe<'_>) -> Seen<Entry> {
         loop {
@@ -99,14 +95,14 @@ impl Names {
             match seen {
                 None => return Seen::Nothing,
                 Some(Some(seen)) => return seen,
-                // The registration was removed or replaced after it was found. The map is
-                // changed first, so that the next look finds the new state.
+                // The entry was removed or replaced concurrently. The map is updated before
+                // the entry is dropped, so the retry sees the new state.
                 Some(None) => {}
             }
         }
     }
 
-    /// All registrations of a key, in the order of process and revision.
+    /// Returns all registrations of a key, sorted by process and revision.
     pub(crate) fn entries(&self, probe: Probe<'_>) -> Vec<Entry> {
         loop {
             let seen = self.0.read(probe, |slot| match slot {
@@ -116,7 +112,7 @@ impl Names {
             match seen {
                 None => return Vec::new(),
                 Some(Some(entries)) => return entries,
-                // As above.
+                // Concurrent removal: retry, as in `entry`.
                 Some(None) => {}
             }
         }

@@ -1,4 +1,4 @@
-//! Reads of one name without the lock of the table.
+//! Single-name reads that do not take the table's lock.
 
 use std::sync::Arc;
 
@@ -15,16 +15,16 @@ use crate::registry::error::RegistryError;
 use crate::registry::key::{Key, Keys};
 use crate::runtime::Entropy;
 
-/// What readers of one name see of a table. They wait for nobody.
+/// The lock-free view of a table for single-name reads.
 pub(crate) struct Readers {
     names: Names,
-    /// The kind of keys of each scope, under the scope and an empty name.
+    /// The key kind of each scope, keyed by the scope and an empty name.
     scopes: KeyMap<Keys, ()>,
     visibility: Visibility,
 }
 
 impl Readers {
-    /// An empty table with indexes over these fields, and what readers see of it.
+    /// Creates an empty table with indexes on the given fields, and its readers' view.
     pub(crate) fn new<E: Entropy>(entropy: &E, stream: &str, indexes: &[Label]) -> (Self, Table) {
         let hash = KeyHash::new(entropy, stream);
         let names = Names::new(hash.clone());
@@ -56,7 +56,7 @@ impl Readers {
         }
     }
 
-    /// Who is to be seen as the holder of a name, while some are not.
+    /// Returns the visible holder of a name while some entries are hidden.
     #[cold]
     fn holder_seen(&self, probe: Probe<'_>) -> Seen<ProcessId> {
         let (seen, hidden) = self.visibility.look(|| self.names.entry(probe));
@@ -90,7 +90,7 @@ impl Readers {
         Ok(entries)
     }
 
-    /// The kind of a scope.
+    /// Returns the key kind of a scope.
     pub(crate) fn keys(&self, scope: &str) -> Option<Keys> {
         self.scopes.first(self.scopes.probe(scope, ""))
     }
@@ -104,39 +104,41 @@ impl Readers {
         }
     }
 
-    /// Whether readers see as many names as there are. Under the lock of the table.
+    /// Checks that the readers' map has as many names as the table. Requires the table's
+    /// lock.
     pub(crate) fn agree(&self, table: &Table) -> Result<(), Label> {
         self.names.agree(table.names_held())
     }
 
-    /// Opens a scope. Under the lock of the table.
+    /// Opens a scope. Requires the table's lock.
     pub(crate) fn open(&self, table: &mut Table, scope: &Label, keys: Keys) {
         table.open_scope(scope, keys);
         let hash = self.scopes.probe(scope, "").hash;
         self.scopes.put(hash, &Key::new(scope, ""), keys, ());
     }
 
-    /// Closes a scope. Under the lock of the table.
+    /// Closes a scope. Requires the table's lock.
     pub(crate) fn close(&self, table: &mut Table, scope: &Label) {
         table.close_scope(scope);
         let hash = self.scopes.probe(scope, "").hash;
         self.scopes.remove(hash, &Key::new(scope, ""));
     }
 
-    /// Removes everything. Answers what kept handles alive. Under the lock of the table.
+    /// Removes everything and returns the values that own the handles. Requires the table's
+    /// lock.
     pub(crate) fn clear(&self, table: &mut Table) -> impl Sized + use<> {
         self.scopes.clear();
         table.clear()
     }
 
-    /// Hides what a node registers from here on. Under the lock of the table.
+    /// Hides a node's subsequent registrations. Requires the table's lock.
     pub(crate) fn hide(&self, table: &mut Table, hidden: Hidden) {
         table.hidden = Some(hidden);
         self.visibility.hide(hidden);
     }
 
-    /// Shows it once the answer is dropped; readers wait until then. Under the lock of the
-    /// table.
+    /// Reveals the hidden registrations when the returned guard is dropped, and blocks
+    /// readers until then. Requires the table's lock.
     pub(crate) fn reveal(&self, table: &mut Table) -> Revealing<'_> {
         table.hidden = None;
         self.visibility.reveal()

@@ -1,7 +1,7 @@
-//! The reads of backends whose registrations lie in one table behind a lock.
+//! Read methods for backends that have a single table behind a lock.
 
-/// The methods of [`Backend`](crate::registry::Backend) that read registrations, for a
-/// backend with `self.shared.readers` and a table in `self.shared.lock()`.
+/// Implements the [`Backend`](crate::registry::Backend) methods that read registrations,
+/// for a backend with `self.shared.readers` and a table in `self.shared.lock()`.
 macro_rules! table_reads {
     () => {
         fn whereis(&self, scope: &str, name: &str) -> Result<Option<ProcessId>, RegistryError> {

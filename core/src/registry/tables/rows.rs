@@ -1,4 +1,4 @@
-//! Registrations in their order.
+//! Ordered sets of registrations.
 
 use std::cmp::Ordering;
 use std::mem;
@@ -6,15 +6,15 @@ use std::mem;
 use super::tree::Tree;
 use crate::registry::entry::Entry;
 
-/// A registration, placed by the beginning of its name.
+/// A registration with an inline prefix of its name as the sort key.
 #[derive(Clone)]
 pub(crate) struct Placed {
     start: Start,
     entry: Entry,
 }
 
-/// The first bytes of a text as numbers, and zeros behind a shorter one. Where these
-/// differ, they are in the order of the texts.
+/// The first bytes of a string as zero-padded big-endian integers. Prefixes that differ
+/// sort like their strings.
 type Start = [u64; 3];
 
 fn start_of(text: &str) -> Start {
@@ -38,7 +38,7 @@ impl Placed {
 }
 
 impl Ord for Placed {
-    /// By name, scope, process and revision.
+    /// Compares by name, scope, process and revision.
     fn cmp(&self, other: &Self) -> Ordering {
         self.start.cmp(&other.start).then_with(|| {
             let (one, other) = (&*self.entry, &*other.entry);
@@ -64,24 +64,23 @@ impl PartialEq for Placed {
 
 impl Eq for Placed {}
 
-/// Registrations in the order of answers: name, process and revision; those of several
-/// scopes by name first. A copy costs next to nothing, and stays as it was.
+/// A persistent set of registrations in result order: by name, process and revision, and
+/// across scopes by name first. Clones are cheap and unaffected by later changes.
 ///
-/// To find the place of one, most others are compared by numbers that lie in the tree, and
-/// not by a text that lies elsewhere.
+/// Most comparisons use the prefix stored in the tree and do not dereference the name.
 #[derive(Clone, Default)]
 pub(crate) enum Rows {
-    /// None.
+    /// No registrations.
     #[default]
     Nothing,
-    /// Most processes have one name, which needs no tree.
+    /// A single registration. Most processes have one name, which needs no tree.
     One(Entry),
-    /// At least one.
+    /// A non-empty tree.
     Many(Tree<Placed>),
 }
 
 impl Rows {
-    /// Adds a registration, unless it is there. Says whether it was not.
+    /// Adds a registration. Returns `true` if it was not already present.
     pub(crate) fn add(&mut self, entry: &Entry) -> bool {
         match self {
             Self::Nothing => *self = Self::One(entry.clone()),
@@ -99,7 +98,7 @@ impl Rows {
         true
     }
 
-    /// Takes a registration away. Says whether it was there.
+    /// Removes a registration. Returns `true` if it was present.
     pub(crate) fn remove(&mut self, entry: &Entry) -> bool {
         match self {
             Self::Nothing => return false,
@@ -118,7 +117,7 @@ impl Rows {
         true
     }
 
-    /// How many there are.
+    /// Returns the number of registrations.
     pub(crate) const fn len(&self) -> usize {
         match self {
             Self::Nothing => 0,
@@ -127,17 +126,17 @@ impl Rows {
         }
     }
 
-    /// Whether there is none.
+    /// Returns `true` if the set is empty.
     pub(crate) const fn is_empty(&self) -> bool {
         matches!(self, Self::Nothing)
     }
 
-    /// All.
+    /// Iterates over all registrations.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Entry> {
         self.from("")
     }
 
-    /// Those whose names are not before a text.
+    /// Iterates over the registrations whose names are greater than or equal to `text`.
     pub(crate) fn from(&self, text: &str) -> impl Iterator<Item = &Entry> {
         let (one, many) = match self {
             Self::Nothing => (None, None),

@@ -1,5 +1,5 @@
-//! Who may register, change and remove what: the same for all backends. Each rule is asked
-//! while the lock is held under which the change is made.
+//! The access rules shared by all backends. Each rule is evaluated under the same lock as
+//! the change that it guards.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +13,9 @@ use crate::runtime::{Incarnation, NodeId};
 
 /// A registration as a backend stores it.
 pub(crate) trait Held {
-    /// Who holds it.
+    /// Returns the holder.
     fn holder(&self) -> ProcessId;
-    /// What is known of it.
+    /// Returns the metadata.
     fn metadata(&self) -> &Metadata;
 }
 
@@ -38,13 +38,13 @@ pub(crate) struct Rules {
 }
 
 impl Rules {
-    /// For the processes of a host. In owner-only mode only the holder may change what it
-    /// holds.
+    /// Creates the rules for a host's processes. In owner-only mode, only the holder may
+    /// modify a registration.
     pub(crate) fn new(host: &dyn Host, owner_only: bool) -> Self {
         Self::of((host.node(), host.incarnation()), owner_only)
     }
 
-    /// As [`new`](Self::new), for the processes of one incarnation of a node.
+    /// Like [`new`](Self::new), for the processes of one incarnation of a node.
     pub(crate) const fn of(me: (NodeId, Incarnation), owner_only: bool) -> Self {
         Self {
             owner_only,
@@ -53,7 +53,8 @@ impl Rules {
         }
     }
 
-    /// Whether a process may be registered by whoever asks. `admits` says whether it lives.
+    /// Checks that the caller may register the process. `admits` returns whether it is
+    /// alive.
     pub(crate) fn may_register(
         &self,
         wanted: &Registration,
@@ -64,15 +65,16 @@ impl Rules {
             return Err(RegistryError::NotLocal { process });
         }
         self.may_change(&wanted.key, process, wanted.by)?;
-        // A process of an earlier incarnation has ended with it.
+        // A process of an earlier incarnation is dead.
         if process.incarnation != self.incarnation || !admits(process) {
             return Err(RegistryError::NoProcess { process });
         }
         Ok(())
     }
 
-    /// The registration that a removal means, if whoever asks may remove it. `named` finds
-    /// that of a unique name, `joined` the oldest membership of a process in a group.
+    /// Returns the registration that a removal targets, if the caller may remove it.
+    /// `named` looks up a unique name, and `joined` a process's oldest membership in a
+    /// group.
     pub(crate) fn removed<T: Held>(
         &self,
         keys: Keys,
@@ -99,8 +101,8 @@ impl Rules {
         }
     }
 
-    /// The registration that an update means, if whoever asks may change it. `named` finds
-    /// that of a unique name.
+    /// Returns the registration that an update targets, if the caller may modify it.
+    /// `named` looks up a unique name.
     pub(crate) fn updated<T: Held>(
         &self,
         keys: Keys,
@@ -116,8 +118,8 @@ impl Rules {
         }
     }
 
-    /// The registration of a unique name, if whoever asks may change it and it is held by
-    /// the process that they expect.
+    /// Returns the registration of a unique name if the caller may modify it and its holder
+    /// is the expected one.
     fn owned<T: Held>(
         &self,
         key: &Key,
@@ -138,7 +140,7 @@ impl Rules {
         Ok(held)
     }
 
-    /// Whether whoever asks may change what `holder` holds.
+    /// Checks that the caller may modify a registration of `holder`.
     fn may_change(
         &self,
         key: &Key,
@@ -164,21 +166,21 @@ impl Rules {
     }
 }
 
-/// What a registration does to its name.
+/// The effect of a registration on its name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum NameClaim {
-    /// It adds a registration.
+    /// A new registration is added.
     New,
-    /// The process has the unique name already, or gets it by an earlier row.
+    /// The process already holds the unique name, or gets it from an earlier row.
     Own,
-    /// Another process has the unique name.
+    /// Another process holds the unique name.
     Held(ProcessId),
-    /// An earlier row gives the unique name to another process.
+    /// An earlier row registers the unique name for another process.
     Excluded(ProcessId),
 }
 
 impl NameClaim {
-    /// What a registration alone does. `holder` finds who has its unique name.
+    /// Classifies a single registration. `holder` looks up the holder of its unique name.
     pub(crate) fn of(
         wanted: &Registration,
         keys: Keys,
@@ -195,12 +197,12 @@ impl NameClaim {
     }
 }
 
-/// The unique names that rows of a batch give away, for the rows after them.
+/// The unique names claimed by the earlier rows of a batch.
 #[derive(Debug, Default)]
 pub(crate) struct Batch<'a>(BTreeMap<&'a Key, ProcessId>);
 
 impl<'a> Batch<'a> {
-    /// What the next row does; see [`NameClaim::of`].
+    /// Classifies the next row. See [`NameClaim::of`].
     pub(crate) fn claim(
         &mut self,
         wanted: &'a Registration,
@@ -218,7 +220,7 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// The kind of keys of a scope.
+/// Returns the key kind of a scope.
 pub(crate) fn keys(table: &Table, scope: &str) -> Result<Keys, RegistryError> {
     match table.scope(scope) {
         Some(scope) => Ok(scope.keys),
@@ -226,7 +228,7 @@ pub(crate) fn keys(table: &Table, scope: &str) -> Result<Keys, RegistryError> {
     }
 }
 
-/// The name is held by another process.
+/// Returns the error for a name held by another process.
 pub(crate) fn already_registered(key: &Key, holder: ProcessId) -> RegistryError {
     RegistryError::AlreadyRegistered {
         key: key.clone(),
@@ -234,14 +236,14 @@ pub(crate) fn already_registered(key: &Key, holder: ProcessId) -> RegistryError 
     }
 }
 
-/// There is no such scope.
+/// Returns the error for an unknown scope.
 pub(crate) fn unknown_scope(scope: &str) -> RegistryError {
     RegistryError::UnknownScope {
         scope: scope.into(),
     }
 }
 
-/// A name was asked for, and it is a group.
+/// Returns the error for a unique-name operation on a group.
 pub(crate) fn is_a_group(operation: &str) -> RegistryError {
     RegistryError::Unsupported {
         operation: operation.into(),

@@ -7,13 +7,13 @@ use crate::registry::Keys;
 
 /// One scope of a table: its registrations in order, and its index.
 pub(crate) struct Scope {
-    /// Its name, which all keys of it share.
+    /// The scope's name, shared by all its keys.
     pub(crate) label: Label,
-    /// What its keys are.
+    /// The key kind.
     pub(crate) keys: Keys,
     /// All registrations.
     pub(crate) rows: Rows,
-    /// How many names are held.
+    /// Number of registered names.
     pub(crate) names: usize,
     /// Registrations by the values of their fields.
     pub(crate) index: Index,

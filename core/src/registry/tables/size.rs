@@ -1,4 +1,4 @@
-//! What a table takes up.
+//! Estimation of a table's memory use.
 
 use std::collections::BTreeMap;
 
@@ -12,29 +12,28 @@ use crate::registry::key::Key;
 use crate::registry::metadata::Value;
 use crate::registry::{EntryParts, Keys, Metadata};
 
-/// What a table takes up beside its index, kept up to date with every change.
+/// The size of a table excluding its index, updated on every change.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Size {
-    /// Names that are held.
+    /// Number of registered names.
     pub(crate) names: usize,
-    /// Registrations.
+    /// Number of registrations.
     pub(crate) rows: usize,
-    /// Those of them that are in groups.
+    /// Number of registrations in groups.
     pub(crate) members: usize,
-    /// Bytes of the texts of names.
+    /// Total length of the names, in bytes.
     pub(crate) text: usize,
     /// Bytes of metadata.
     pub(crate) metadata: usize,
 }
 
-/// The counts before a shared text or value.
+/// Size of the reference counts of a shared string or value.
 const COUNTS: usize = 16;
 
-/// What a table slot of the map takes up, at the load that it has on average.
+/// Size of a map slot at average load.
 const SLOT: usize = 16;
 
-/// A name: its node in the map and the slot that leads there, and the counts before its
-/// text.
+/// Size of a name: its map node, its slot, and the reference counts of its string.
 const NAME: usize = size_of::<Image>()
     + 2 * size_of::<u64>()
     + size_of::<Option<ProcessId>>()
@@ -42,29 +41,30 @@ const NAME: usize = size_of::<Image>()
     + SLOT
     + COUNTS;
 
-/// A registration: the piece of memory that all lead to, its place among those of its
-/// scope, and its holder.
+/// Size of a registration: its shared allocation, and its entries in the scope's tree and
+/// the holder index.
 const ROW: usize =
     COUNTS + size_of::<EntryParts>() + size_of::<Placed>() * 3 / 2 + in_tree::<(ProcessId, Rows)>();
 
-/// A member of a group, as readers see it.
+/// Size of a group member in the readers' view.
 const MEMBER: usize = size_of::<Member>() * 3 / 2;
 
-/// A registration under a value of an index, if there are several.
+/// Size of an index posting, for a value with several registrations.
 const POSTING: usize = size_of::<Placed>() * 3 / 2;
 
-/// A value of an index: its place among the values.
+/// Size of an indexed value's tree entry.
 const VALUE: usize = in_tree::<(Value, Rows)>();
 
-/// The room for elements in a node of the trees of the standard library.
+/// Capacity of a node in the standard library's B-tree.
 const LEAF: usize = 11;
 
-/// What one node of a tree takes up.
+/// Returns the size of one B-tree node.
 const fn leaf<T>() -> usize {
     LEAF * size_of::<T>() + COUNTS
 }
 
-/// What an element of a large tree takes up, in nodes that are two thirds full.
+/// Returns the amortized size of an element in a large B-tree whose nodes are two-thirds
+/// full.
 const fn in_tree<T>() -> usize {
     leaf::<T>() * 3 / (2 * LEAF)
 }
@@ -92,9 +92,8 @@ impl Size {
         self.metadata -= metadata_bytes(metadata);
     }
 
-    /// The bytes of it all, within a quarter of what is allocated: so much a name, a
-    /// registration, a member of a group and a value of an index with its
-    /// registrations, and the texts and metadata themselves.
+    /// Estimates the allocated bytes, to within 25%: a fixed cost per name, registration,
+    /// group member, indexed value and posting, plus the strings and metadata.
     pub(crate) const fn bytes(&self, values: usize, postings: usize) -> usize {
         self.names * NAME
             + self.rows * ROW

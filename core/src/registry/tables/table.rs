@@ -1,9 +1,8 @@
-//! The registrations of one partition: pure, without locks and rules.
+//! The registrations of one partition, without locking or access rules.
 //!
-//! Everything that is stored twice (the map that readers see, rows in order, rows by
-//! holder, indexes, counts) is changed here, together, and nowhere else. Whether a
-//! process lives, and who may change what, is not known here; processes of other
-//! nodes are as welcome as those of this one.
+//! All redundant data (the readers' map, ordered rows, rows by holder, indexes and
+//! counters) is updated together, and only here. The table does not check liveness or
+//! permissions, and treats local and remote processes alike.
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -32,13 +31,14 @@ pub(crate) struct Table {
     pub(crate) scopes: BTreeMap<Label, Scope>,
     pub(crate) holdings: Holdings,
     pub(super) size: Size,
-    /// What queries do not see yet. Readers of one name have to know of it, too.
+    /// Registrations not yet visible to queries. Single-name readers must hide them too.
     pub(crate) hidden: Option<Hidden>,
     indexed: Arc<[Label]>,
 }
 
 impl Table {
-    /// An empty one, with indexes over these fields. Readers see it among these names.
+    /// Creates an empty table with indexes on the given fields. It publishes to readers
+    /// through `names`.
     pub(crate) fn new(names: Names, indexed: Arc<[Label]>) -> Self {
         Self {
             names,
@@ -50,7 +50,7 @@ impl Table {
         }
     }
 
-    /// A key to look for.
+    /// Returns the hashed lookup key.
     pub(crate) fn probe<'a>(&self, key: &'a Key) -> Probe<'a> {
         self.names.map().probe(&key.scope, &key.name)
     }
@@ -63,7 +63,7 @@ impl Table {
             .or_insert_with_key(|label| Scope::new(label.clone(), keys, indexed));
     }
 
-    /// Closes a scope. Answers what was registered in it, in order.
+    /// Closes a scope and returns its registrations in order.
     pub(crate) fn close_scope(&mut self, label: &str) -> Vec<Entry> {
         let gone = self.entries_of(label);
         for entry in &gone {
@@ -73,8 +73,8 @@ impl Table {
         gone
     }
 
-    /// Removes everything, scopes too, and what readers see of all tables that share its
-    /// names. Answers what kept handles alive.
+    /// Removes all registrations and scopes, and clears the readers' map, which other
+    /// tables may share. Returns the values that own the handles.
     pub(crate) fn clear(&mut self) -> impl Sized + use<> {
         self.names.map().clear();
         self.size = Size::default();
@@ -83,24 +83,24 @@ impl Table {
         (mem::take(&mut self.scopes), holdings)
     }
 
-    /// A scope.
+    /// Returns a scope by name.
     pub(crate) fn scope(&self, label: &str) -> Option<&Scope> {
         self.scopes.get(label)
     }
 
-    /// All scopes, in the order of their names.
+    /// Returns all scopes, sorted by name.
     pub(crate) fn scopes(&self) -> impl Iterator<Item = (Label, Keys)> {
         let scopes = self.scopes.values();
         scopes.map(|scope| (scope.label.clone(), scope.keys))
     }
 
-    /// How many names a scope has, and how many registrations.
+    /// Returns the numbers of names and registrations in a scope.
     pub(crate) fn scope_counts(&self, label: &str) -> (usize, usize) {
         let scope = self.scopes.get(label);
         scope.map_or((0, 0), |scope| (scope.names, scope.rows.len()))
     }
 
-    /// Who holds a unique name.
+    /// Returns the holder of a unique name.
     pub(crate) fn holder(&self, probe: Probe<'_>) -> Option<ProcessId> {
         match self.names.holder(probe) {
             Seen::One(process) => Some(process),
@@ -108,7 +108,7 @@ impl Table {
         }
     }
 
-    /// The registration of a unique name.
+    /// Returns the registration of a unique name.
     pub(crate) fn entry(&self, probe: Probe<'_>) -> Option<Entry> {
         match self.names.entry(probe) {
             Seen::One(entry) => Some(entry),
@@ -116,17 +116,17 @@ impl Table {
         }
     }
 
-    /// The oldest membership of a process in a group.
+    /// Returns the oldest membership of a process in a group.
     pub(crate) fn membership(&self, probe: Probe<'_>, process: ProcessId) -> Option<Entry> {
         let members = self.names.members(probe);
         members.first_of(process, 0).and_then(WeakEntry::upgrade)
     }
 
-    /// Adds a registration: of a unique name that is free, or to a group.
+    /// Adds a registration of a free unique name, or a group membership.
     ///
     /// # Panics
     ///
-    /// If the scope does not exist or the unique name is not free.
+    /// Panics if the scope does not exist or the unique name is not free.
     pub(crate) fn add(&mut self, entry: &Entry) {
         let key = &entry.key;
         let scope = self.scopes.get_mut(&key.scope);
@@ -154,11 +154,11 @@ impl Table {
         self.holdings.add(entry);
     }
 
-    /// Replaces the registration of a unique name by another one of the same holder.
+    /// Replaces the registration of a unique name with another of the same holder.
     ///
     /// # Panics
     ///
-    /// If the first is not there, or not of that holder.
+    /// Panics if `before` is not in the table or has another holder.
     pub(crate) fn replace(&mut self, before: &Entry, entry: &Entry) {
         let key = &before.key;
         assert_eq!(before.process, entry.process, "the holder of {key} stays");
@@ -177,7 +177,7 @@ impl Table {
         self.holdings.add(entry);
     }
 
-    /// Removes a registration. Answers it as it was; `None` if there is none such.
+    /// Removes and returns a registration, or returns `None` if it does not exist.
     pub(crate) fn remove(&mut self, key: &Key, process: ProcessId, revision: u64) -> Option<Entry> {
         let seen = self.names.map().read(self.probe(key), |slot| match slot {
             Slot::One(entry) => entry.upgrade(),
@@ -195,13 +195,13 @@ impl Table {
     ///
     /// # Panics
     ///
-    /// If it is not there.
+    /// Panics if the registration is not in the table.
     pub(crate) fn remove_found(&mut self, entry: &Entry) {
         self.withdraw(entry);
         self.holdings.remove(entry);
     }
 
-    /// Removes all registrations of a process. Answers them in the order of keys.
+    /// Removes all registrations of a process and returns them, sorted by key.
     pub(crate) fn remove_process(&mut self, process: ProcessId) -> Vec<Entry> {
         let held = self.holdings.take(process);
         let mut gone: Vec<Entry> = held.iter().cloned().collect();
@@ -212,7 +212,7 @@ impl Table {
         gone
     }
 
-    /// Removes a registration from everywhere but from the rows of its holder.
+    /// Removes a registration from all structures except the holder index.
     fn withdraw(&mut self, entry: &Entry) {
         let key = &entry.key;
         let scope = self.scopes.get_mut(&key.scope);
@@ -236,13 +236,13 @@ impl Table {
         self.size.remove_row(scope.keys, &entry.metadata);
     }
 
-    /// The registrations of a scope, in the order of name, process and revision.
+    /// Returns the registrations of a scope, sorted by name, process and revision.
     pub(crate) fn entries_of(&self, scope: &str) -> Vec<Entry> {
         let rows = self.scopes.get(scope).map(|scope| scope.rows.iter());
         rows.into_iter().flatten().cloned().collect()
     }
 
-    /// The registrations that may match a query, by the index that leaves the fewest.
+    /// Returns the registrations that may match a query, using the most selective index.
     pub(crate) fn candidates(&self, scope: &str, query: &Query) -> Rows {
         let Some(scope) = self.scope(scope) else {
             return Rows::default();
@@ -262,8 +262,8 @@ impl Table {
         }
     }
 
-    /// As [`candidates`](Self::candidates) if this is the only table, with `act` called
-    /// first.
+    /// Calls `act`, then returns the [`candidates`](Self::candidates). For backends with a
+    /// single table.
     pub(crate) fn frozen(
         &self,
         scope: &str,
@@ -278,22 +278,22 @@ impl Table {
         ))
     }
 
-    /// How many names are held.
+    /// Returns the number of registered names.
     pub(crate) fn names_held(&self) -> usize {
         self.scopes.values().map(|scope| scope.names).sum()
     }
 
-    /// How many registrations there are, and how many processes hold them.
+    /// Returns the numbers of registrations and of distinct holders.
     pub(crate) fn counts(&self) -> (usize, usize) {
         (self.holdings.len(), self.holdings.processes())
     }
 
-    /// What a process holds, as it is now.
+    /// Returns a snapshot of a process's registrations.
     pub(crate) fn held_by(&self, process: ProcessId) -> Rows {
         self.holdings.of(process)
     }
 
-    /// What it takes up, in bytes, roughly.
+    /// Returns the approximate memory use, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         let scopes = self.scopes.values();
         let values = scopes.clone().map(|scope| scope.index.values()).sum();

@@ -1,33 +1,33 @@
-//! Places in a map that are kept for keys that were removed.
+//! Tombstones that reserve map slots for removed keys.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-/// The hashes of some of the keys that were removed last.
+/// The hashes of recently removed keys.
 ///
-/// `papaya` never reuses the place of a removed key. If one key is removed and put back
-/// some hundred times, as the name of a process that keeps being restarted, no place is
-/// left for it, and the whole map is rebuilt. So a key that is removed for the second time
-/// keeps its place, empty, until another key with the same slot here is removed.
+/// `papaya` never reuses the slot of a removed key. A key that is removed and reinserted a
+/// few hundred times, such as the name of a process in a restart loop, exhausts its slots
+/// and forces a rebuild of the whole map. A key removed for the second time therefore keeps
+/// its slot as a tombstone, until another key in the same bucket here is removed.
 pub(crate) struct Tombstones {
     last: Box<[Mutex<Last>]>,
     count: AtomicUsize,
 }
 
-/// The key that was removed last of those that share a turn.
+/// The most recently removed key of a bucket.
 #[derive(Default)]
 struct Last {
     hash: Option<u64>,
-    /// Whether its place was kept. The key may have come back since.
+    /// Whether a tombstone was left. The key may have been reinserted since.
     kept: bool,
 }
 
-/// What to do with the place of a key that is removed.
+/// The action for the slot of a removed key.
 pub(crate) enum Leaving {
-    /// It is kept, with nothing in it.
+    /// Leave a tombstone.
     Keep,
-    /// It is given up, and so is the one that was kept for the key of this hash, if there
-    /// is nothing in it.
+    /// Free the slot, and also the slot of the key with this hash if it is still a
+    /// tombstone.
     GiveUp(Option<u64>),
 }
 
@@ -41,8 +41,8 @@ impl Tombstones {
         }
     }
 
-    /// Decides about a key that is removed, and lets `act` do so before another key has the
-    /// same turn.
+    /// Chooses the action for a removed key, and runs `act` with it under the bucket's
+    /// lock.
     pub(crate) fn leave<T>(&self, hash: u64, act: impl FnOnce(Leaving) -> T) -> T {
         let turn = &self.last[(hash % Self::TURNS) as usize];
         let mut last = turn.lock().unwrap_or_else(PoisonError::into_inner);
@@ -60,22 +60,22 @@ impl Tombstones {
         act(Leaving::GiveUp(before.hash.filter(|_| before.kept)))
     }
 
-    /// A place holds nothing from here on.
+    /// Counts a new tombstone.
     pub(crate) fn add(&self) {
         self.count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// A place that held nothing is taken again, or given up.
+    /// Counts a tombstone as reused or freed.
     pub(crate) fn remove(&self) {
         self.count.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// All places are given up.
+    /// Resets the tombstone count.
     pub(crate) fn clear(&self) {
         self.count.store(0, Ordering::Relaxed);
     }
 
-    /// How many places hold nothing.
+    /// Returns the number of tombstones.
     pub(crate) fn count(&self) -> usize {
         self.count.load(Ordering::Relaxed)
     }

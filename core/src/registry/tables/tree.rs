@@ -1,25 +1,24 @@
-//! Persistent ordered sets: a copy costs nothing and never changes.
+//! A persistent ordered set with constant-time clones.
 
 use std::cmp::Ordering;
 use std::mem;
 use std::sync::Arc;
 
-/// The most items of a node.
+/// Maximum number of items in a node.
 const MOST: usize = 24;
 
-/// A node with fewer joins a neighbour, or gets half of what both have.
+/// A node with fewer items is merged or rebalanced with a sibling.
 const LEAST: usize = MOST / 3;
 
-/// An ordered set that is copied at once, whatever its size: copies share all nodes until
-/// one of them changes, which then copies the path to what changed and nothing else. A set
-/// without copies is changed in place.
+/// A copy-on-write ordered set with constant-time clones. Clones share all nodes, and a
+/// modification copies only the path to the changed item. An unshared set is modified in
+/// place.
 ///
-/// It is a B-tree (Bayer and McCreight, 1972) with reference-counted nodes. A query copies
-/// the root under the lock of the table and searches without it, so that queries and
-/// changes do not wait for each other. Every item lies in one place only: a removed item is
-/// kept alive by copies alone, while inner nodes of `imbl` go on keeping keys that were
-/// removed. Trees that are published after every change, for readers without any lock, were
-/// rejected: each change would copy its path.
+/// It is a B-tree (Bayer and McCreight, 1972) with reference-counted nodes. A query clones
+/// the root under the table's lock and scans without it, so queries and changes do not
+/// block each other. Each item is stored once, so only clones keep a removed item alive,
+/// whereas the inner nodes of `imbl` retain removed keys. Publishing the tree after every
+/// change for fully lock-free reads would make each change copy its path.
 #[derive(Clone)]
 pub(crate) struct Tree<T> {
     root: Option<Arc<Node<T>>>,
@@ -28,13 +27,13 @@ pub(crate) struct Tree<T> {
 
 #[derive(Clone)]
 struct Node<T> {
-    /// In order; never empty.
+    /// Sorted and never empty.
     items: Vec<T>,
-    /// One more than items, with what lies between them; none in a leaf.
+    /// The subtrees around the items, one more than there are items. Empty in a leaf.
     children: Vec<Arc<Self>>,
 }
 
-/// What becomes of a node that has too many items: the middle one, and those behind it.
+/// The result of splitting an overfull node: the separator and the right sibling.
 type Split<T> = Option<(T, Arc<Node<T>>)>;
 
 impl<T> Default for Tree<T> {
@@ -44,17 +43,17 @@ impl<T> Default for Tree<T> {
 }
 
 impl<T: Ord + Clone> Tree<T> {
-    /// How many items there are.
+    /// Returns the number of items.
     pub(crate) const fn len(&self) -> usize {
         self.len
     }
 
-    /// Whether there is none.
+    /// Returns `true` if the set is empty.
     pub(crate) const fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Adds an item, in place of an equal one, which is answered.
+    /// Inserts an item. Returns the equal item that it replaced, if any.
     pub(crate) fn insert(&mut self, item: T) -> Option<T> {
         let Some(root) = &mut self.root else {
             self.root = Some(Arc::new(Node::leaf(vec![item])));
@@ -73,7 +72,7 @@ impl<T: Ord + Clone> Tree<T> {
         before
     }
 
-    /// Takes an item away. `order` says how an item compares with the one that is meant.
+    /// Removes and returns an item. `order` compares a stored item with the target.
     pub(crate) fn remove(&mut self, order: impl Fn(&T) -> Ordering) -> Option<T> {
         let root = Arc::make_mut(self.root.as_mut()?);
         let gone = root.remove(&order)?;
@@ -84,12 +83,12 @@ impl<T: Ord + Clone> Tree<T> {
         Some(gone)
     }
 
-    /// All items, in order.
+    /// Iterates over all items in order.
     pub(crate) fn iter(&self) -> Iter<'_, T> {
         self.from(|_| Ordering::Greater)
     }
 
-    /// The items that are not less than what `order` compares them with, in order.
+    /// Iterates in order over the items that are not less than the target of `order`.
     pub(crate) fn from(&self, order: impl Fn(&T) -> Ordering) -> Iter<'_, T> {
         let mut path = Vec::new();
         let mut next = self.root.as_deref();
@@ -123,12 +122,12 @@ impl<T: Ord + Clone> Node<T> {
         } else {
             self.items.insert(at, item);
         }
-        // Whoever adds items in their order leaves full nodes behind.
+        // On an append, split unevenly so that sequential inserts leave full nodes.
         let is_last = at + 1 == self.items.len();
         (None, self.split(if is_last { MOST - 1 } else { MOST / 2 }))
     }
 
-    /// Gives the items behind the one at `middle` away, if there are too many.
+    /// Splits the node at `middle` if it is overfull.
     fn split(&mut self, middle: usize) -> Split<T> {
         if self.items.len() <= MOST {
             return None;
@@ -160,7 +159,7 @@ impl<T: Ord + Clone> Node<T> {
         }
     }
 
-    /// Takes the last item away.
+    /// Removes and returns the last item.
     fn pop(&mut self) -> Option<T> {
         let Some(last) = self.children.last_mut() else {
             return self.items.pop();
@@ -170,8 +169,7 @@ impl<T: Ord + Clone> Node<T> {
         gone
     }
 
-    /// Joins a child that has few items with a neighbour, and divides them anew if they
-    /// are too many for one.
+    /// Merges an underfull child with a sibling, and splits the result if it is overfull.
     fn mend(&mut self, child: usize) {
         if self.children[child].items.len() >= LEAST {
             return;
@@ -190,9 +188,9 @@ impl<T: Ord + Clone> Node<T> {
     }
 }
 
-/// Walks a set in order.
+/// An in-order iterator over a set.
 pub(crate) struct Iter<'a, T> {
-    /// The nodes above the next item, each with the place of its next own item.
+    /// The path to the next item, with the index of each node's next item.
     path: Vec<(&'a Node<T>, usize)>,
 }
 
@@ -226,7 +224,7 @@ mod tests {
 
     use super::*;
 
-    /// What is wrong with a node or below it; otherwise its height.
+    /// Asserts the invariants of a subtree and returns its height.
     fn height(node: &Node<u16>, is_root: bool) -> usize {
         assert!(!node.items.is_empty() && node.items.len() <= MOST);
         assert!(is_root || node.children.is_empty() || !node.items.is_empty());

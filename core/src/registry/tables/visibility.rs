@@ -1,4 +1,4 @@
-//! Hides the registrations of a node from readers until all of them are there.
+//! Hides a node's registrations from readers until all of them are inserted.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{PoisonError, RwLock, RwLockWriteGuard};
@@ -6,8 +6,8 @@ use std::sync::{PoisonError, RwLock, RwLockWriteGuard};
 use crate::registry::entry::Entry;
 use crate::runtime::NodeId;
 
-/// Registrations that lie in a table and are not to be seen yet: those of one node that
-/// were made after a revision.
+/// The registrations in a table that are not yet visible: those of one node after a
+/// revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Hidden {
     pub(crate) node: NodeId,
@@ -15,26 +15,26 @@ pub(crate) struct Hidden {
 }
 
 impl Hidden {
-    /// Whether this is one of them.
+    /// Returns `true` if the entry is hidden.
     pub(crate) fn has(self, entry: &Entry) -> bool {
         entry.process.node == self.node && entry.revision > self.since
     }
 }
 
-/// What readers without a lock must not see. While nothing is hidden, that costs them one
-/// read of a number that hardly ever changes.
+/// The visibility filter for lock-free readers. While nothing is hidden, it costs one load
+/// of a rarely written atomic.
 pub(crate) struct Visibility {
-    /// Whose registrations are hidden, or one of the two numbers below.
+    /// The node whose registrations are hidden, `NOTHING` or `REVEALING`.
     node: AtomicU64,
     since: AtomicU64,
-    /// Held for writing while readers are to wait.
+    /// Write-locked to block readers.
     revealing: RwLock<()>,
 }
 
 /// Nothing is hidden.
 const NOTHING: u64 = u64::MAX;
-/// Everything is about to be shown, and other registrations change at the same time: readers
-/// wait, so that they see the state before or the state after.
+/// Hidden entries are being revealed together with other changes. Readers wait, so that
+/// they see the state either before or after.
 const REVEALING: u64 = u64::MAX - 1;
 
 impl Visibility {
@@ -46,15 +46,15 @@ impl Visibility {
         }
     }
 
-    /// Hides what a node registers from here on, before any of it is in the map.
+    /// Hides a node's subsequent registrations. Must be called before any is inserted.
     pub(crate) fn hide(&self, hidden: Hidden) {
-        // It never falls: what was hidden before stays visible to whoever reads both
-        // numbers at different times.
+        // `since` never decreases, so previously revealed entries stay visible to a reader
+        // that loads the two values at different times.
         self.since.store(hidden.since, Ordering::Release);
         self.node.store(hidden.node.0.into(), Ordering::Release);
     }
 
-    /// Makes readers wait until the answer is dropped, and see everything then.
+    /// Blocks readers until the returned guard is dropped, then reveals all entries.
     pub(crate) fn reveal(&self) -> Revealing<'_> {
         // Nothing that can panic runs under this lock.
         let waits = self
@@ -68,13 +68,13 @@ impl Visibility {
         }
     }
 
-    /// What `look` sees in the map, and what of it is hidden.
+    /// Returns the result of `look` and the filter to apply to it.
     #[inline(always)]
     pub(crate) fn look<T>(&self, look: impl Fn() -> T) -> (T, Option<Hidden>) {
         loop {
             let seen = look();
-            // After the look: what was hidden when it was put into the map still is, or is
-            // to be seen.
+            // Load after the lookup: an entry that was hidden when inserted is either still
+            // hidden or has been revealed.
             match self.node.load(Ordering::Acquire) {
                 NOTHING => return (seen, None),
                 REVEALING => self.wait(),
@@ -95,14 +95,14 @@ impl Visibility {
     #[cold]
     fn hidden(&self, node: u64) -> Hidden {
         Hidden {
-            // It was made of one.
+            // The value was converted from a `u32`.
             node: NodeId(node as u32),
             since: self.since.load(Ordering::Acquire),
         }
     }
 }
 
-/// Readers wait while this exists.
+/// A guard that blocks readers.
 pub(crate) struct Revealing<'a> {
     visibility: &'a Visibility,
     _waits: RwLockWriteGuard<'a, ()>,

@@ -1,4 +1,4 @@
-//! Whether a change concerns a filter. Pure.
+//! Matching of changes against subscription filters.
 
 use crate::label::Label;
 use crate::registry::change::Change;
@@ -6,8 +6,7 @@ use crate::registry::error::RegistryError;
 use crate::registry::key::check_scope;
 use crate::registry::query::Query;
 
-/// The changes of a scope that a subscriber wants. Two filters are the same if they are
-/// equal.
+/// A scope and a query that select changes. Equal filters are treated as the same filter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Filter {
     pub(super) scope: Label,
@@ -15,7 +14,7 @@ pub(super) struct Filter {
 }
 
 impl Filter {
-    /// A filter that makes sense.
+    /// Creates a validated filter.
     pub(super) fn new(scope: Label, query: Query) -> Result<Self, RegistryError> {
         check_scope(&scope)?;
         query.check()?;
@@ -27,7 +26,7 @@ impl Filter {
         Ok(Self { scope, query })
     }
 
-    /// Whether a change matches: its entry matches the query, or did until this change.
+    /// Returns `true` if the entry matches the query, or matched it before this change.
     pub(super) fn concerns(&self, change: &Change) -> bool {
         let entry = change.entry();
         if self.scope != entry.key.scope {

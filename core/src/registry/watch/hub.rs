@@ -10,12 +10,12 @@ use super::routes::Routes;
 use crate::process::ProcessId;
 use crate::registry::change::Change;
 
-/// The subscribers of one registry, whatever its backend.
+/// The subscribers of one registry, independent of its backend.
 ///
-/// Its lock is taken while a backend holds its own, and never the other way round.
+/// Lock order: the backend's lock is acquired before the hub's, never the reverse.
 #[derive(Default)]
 pub(in crate::registry) struct Hub {
-    /// Without filters a change costs this one look.
+    /// Number of filters. If it is zero, a change costs only this load.
     filters: AtomicUsize,
     subscriptions: AtomicU64,
     routes: RwLock<Routes>,
@@ -27,7 +27,7 @@ impl Hub {
         Arc::new(Queue::new(id, capacity))
     }
 
-    /// Hands changes to those whom they concern. Called with the backend's lock held.
+    /// Delivers changes to the matching subscribers. Called with the backend's lock held.
     pub(in crate::registry) fn changed(&self, changes: &[Change]) {
         if self.filters.load(Ordering::Acquire) == 0 {
             return;
@@ -41,7 +41,7 @@ impl Hub {
         wakers.into_iter().for_each(Waker::wake);
     }
 
-    /// Feeds a queue from a filter.
+    /// Routes changes that match a filter to a queue.
     pub(super) fn connect(&self, filter: &Filter, queue: &Arc<Queue>) {
         self.write().connect(filter, queue);
         self.filters.fetch_add(1, Ordering::Release);
@@ -54,7 +54,7 @@ impl Hub {
         }
     }
 
-    /// Ends a subscription when a process ends.
+    /// Ties a subscription to the lifetime of a process.
     pub(super) fn tie(&self, process: ProcessId, queue: &Arc<Queue>) {
         self.write().tie(process, queue);
     }
@@ -64,9 +64,9 @@ impl Hub {
         self.write().untie(process, queue);
     }
 
-    /// A process has ended, and with it its subscriptions.
+    /// Closes the subscriptions tied to an exited process.
     pub(in crate::registry) fn process_exited(&self, process: ProcessId) {
-        // Most processes watch nothing: they should not stop each other here.
+        // Most processes have no subscriptions, so avoid contending for the write lock.
         if !self.read().has_tied(process) {
             return;
         }
@@ -81,7 +81,7 @@ impl Hub {
         }
     }
 
-    /// How many filters there are.
+    /// Returns the number of filters.
     pub(in crate::registry) fn filters(&self) -> usize {
         self.filters.load(Ordering::Acquire)
     }

@@ -1,13 +1,13 @@
 //! Subscriptions to the changes of a registry.
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
-//! | `filter.rs` | whether a change concerns a filter |
-//! | `notice.rs` | what a subscriber is told |
-//! | `queue.rs` | what is queued for one subscriber, and what happens when it is full |
-//! | `routes.rs` | which subscribers a change may concern |
+//! | `filter.rs` | matching of changes against filters |
+//! | `notice.rs` | the messages to a subscriber |
+//! | `queue.rs` | a subscriber's queue and its overflow handling |
+//! | `routes.rs` | routing of changes to candidate subscribers |
 //! | `hub.rs` | all subscribers of a registry |
-//! | `subscription.rs` | the subscriber's side |
+//! | `subscription.rs` | the subscriber's handle |
 
 mod filter;
 mod hub;

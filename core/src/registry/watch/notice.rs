@@ -12,7 +12,7 @@ pub struct Snapshot {
     pub scope: Label,
     /// The query of the filter.
     pub query: Query,
-    /// The registrations, in the order of name, process and revision.
+    /// The registrations, sorted by name, process and revision.
     pub entries: Vec<Entry>,
 }
 
@@ -20,22 +20,21 @@ pub struct Snapshot {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Notice {
     /// The registrations that match a filter when it is added. Every later change follows,
-    /// and none that the snapshot contains already is repeated.
+    /// and none already reflected in the snapshot is repeated.
     Snapshot(Snapshot),
-    /// Changes that happened together, in their order. Never empty, and each comes once
-    /// however many filters it matches.
+    /// A non-empty, ordered batch of changes. Each change is delivered once, even if it
+    /// matches several filters.
     ///
-    /// An update comes if the entry matches a filter, or did so before the update: treat
-    /// one whose entry no longer matches as a removal.
+    /// An update is delivered if the entry matches a filter before or after it. Treat an
+    /// update whose entry stops matching as a removal.
     Changes(Vec<Change>),
-    /// The subscriber was too slow, and the queue was dropped: for the filter of the
-    /// snapshot, this replaces everything that came before. Every filter of the
-    /// subscription gets one.
+    /// The subscriber lagged and its queue was dropped. The snapshot supersedes all earlier
+    /// notices for its filter. One is delivered for each filter of the subscription.
     Resync {
-        /// What the filter finds now.
+        /// The current matches of the filter.
         snapshot: Snapshot,
-        /// How many batches the subscription did not get. Given with the first snapshot; 0
-        /// with those of the other filters.
+        /// Number of missed batches. Reported with the first snapshot, and 0 for the other
+        /// filters.
         missed: u64,
     },
 }

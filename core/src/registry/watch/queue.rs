@@ -1,4 +1,4 @@
-//! What is queued for one subscriber, and what happens when it is full.
+//! A subscriber's bounded queue and its overflow handling.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -9,13 +9,13 @@ use super::notice::{Notice, Snapshot};
 use crate::registry::change::Change;
 use crate::registry::entry::Entry;
 
-/// Names a filter of one subscription: a bit of [`Concerned`].
+/// The index of a filter within a subscription: a bit position in [`Concerned`].
 pub(super) type Slot = u32;
 
-/// The filters that a change concerns, a bit each.
+/// A bitmask of the filters that a change matches.
 type Concerned = u64;
 
-/// How many filters a subscription may have.
+/// Maximum number of filters per subscription.
 pub(super) const FILTERS_MAX: usize = Concerned::BITS as usize;
 
 enum Item {
@@ -29,16 +29,16 @@ enum Item {
 
 struct Slotted {
     filter: Filter,
-    /// False between an overflow and the snapshot that makes up for it.
+    /// False from an overflow until the resync snapshot.
     live: bool,
 }
 
 struct State {
     filters: BTreeMap<Slot, Slotted>,
     items: VecDeque<Item>,
-    /// Changes in `items`.
+    /// Number of changes in `items`.
     queued: usize,
-    /// Batches thrown away since the last snapshot that made up for some.
+    /// Number of batches dropped since the last resync.
     missed: u64,
     waker: Option<Waker>,
     closed: bool,
@@ -46,20 +46,20 @@ struct State {
 
 /// The queue of one subscription.
 pub(super) struct Queue {
-    /// In the order in which subscriptions began.
+    /// Increases in the order in which subscriptions were created.
     pub(super) id: u64,
     capacity: usize,
     state: Mutex<State>,
 }
 
-/// What there is for a subscriber.
+/// The result of polling a queue.
 pub(super) enum Taken {
     Notice(Notice),
-    /// This filter has to be asked for again.
+    /// This filter needs a new snapshot.
     Stale(Slot, Filter),
-    /// Nothing yet; the waker is kept.
+    /// The queue is empty, and the waker was registered.
     Nothing,
-    /// Nothing, and nothing can come.
+    /// The queue is empty and closed.
     End,
 }
 
@@ -79,7 +79,7 @@ impl Queue {
         }
     }
 
-    /// The slot of a filter: its own if it is there already, or a free one.
+    /// Returns a free slot for a filter, unless the filter is already present.
     pub(super) fn slot_for(&self, filter: &Filter) -> SlotFor {
         let state = self.lock();
         let mut known = state.filters.iter();
@@ -90,9 +90,9 @@ impl Queue {
         free.map_or(SlotFor::None, SlotFor::Free)
     }
 
-    /// Adds a filter, or a stale one anew, whose snapshot comes before all changes from
-    /// here on. Called while nothing that the filter could concern can change. Answers how
-    /// many changes the snapshot makes up for, if some were missed.
+    /// Adds a filter or reactivates a stale one, and queues a placeholder snapshot ahead of
+    /// all later changes. Must be called while matching entries cannot change. For a stale
+    /// filter, returns the number of missed batches.
     pub(super) fn begin(&self, slot: Slot, filter: &Filter) -> Option<u64> {
         let mut state = self.lock();
         let snapshot = Snapshot {
@@ -116,9 +116,9 @@ impl Queue {
         missed
     }
 
-    /// Puts what a filter found when it [began](Self::begin) into its snapshot, which
-    /// nobody can have taken: the subscriber is who asks. An overflow since then has thrown
-    /// it away, and the filter is asked for again.
+    /// Fills in the snapshot queued by [`begin`](Self::begin). It cannot have been
+    /// consumed, because the subscriber is the caller. If an overflow has dropped it, the
+    /// filter is resynchronized later.
     pub(super) fn found(&self, slot: Slot, entries: Vec<Entry>) {
         let mut state = self.lock();
         let began = state.items.iter_mut().rev().find_map(|item| match item {
@@ -132,7 +132,7 @@ impl Queue {
         }
     }
 
-    /// Takes a filter away, with everything that is queued for it alone.
+    /// Removes a filter and the queued items that match only it.
     pub(super) fn remove(&self, filter: &Filter) -> bool {
         let mut state = self.lock();
         let state = &mut *state;
@@ -164,7 +164,7 @@ impl Queue {
         slotted.map(|slotted| slotted.filter.clone()).collect()
     }
 
-    /// Queues what concerns this subscriber. Never waits.
+    /// Queues the changes that match this subscriber's filters. Never waits.
     pub(super) fn push(&self, changes: &[Change]) -> Option<Waker> {
         let mut state = self.lock();
         let mut missed = false;
@@ -197,11 +197,11 @@ impl Queue {
         state.waker.take()
     }
 
-    /// What there is next; keeps the waker if there is nothing.
+    /// Takes the next item, or registers the waker if there is none.
     pub(super) fn take(&self, waker: &Waker) -> Taken {
         let mut state = self.lock();
-        // Before what is queued: a filter whose changes come without end would keep one
-        // that missed some from ever making up for them.
+        // Resync before delivering queued items, so that a busy filter cannot starve a
+        // stale one.
         let mut filters = state.filters.iter();
         if let Some((slot, slotted)) = filters.find(|(_, slotted)| !slotted.live)
             && !state.closed
@@ -234,7 +234,7 @@ impl Queue {
         Taken::Nothing
     }
 
-    /// Ends the subscription: what is queued can still be taken.
+    /// Closes the queue. Queued items can still be taken.
     pub(super) fn close(&self) -> Option<Waker> {
         let mut state = self.lock();
         state.closed = true;
@@ -247,13 +247,13 @@ impl Queue {
     }
 }
 
-/// Where a filter goes.
+/// The result of finding a slot for a filter.
 pub(super) enum SlotFor {
-    /// It is there already.
+    /// The filter is already present.
     Known,
-    /// Here.
+    /// This slot is free.
     Free(Slot),
-    /// Nowhere: there are [`FILTERS_MAX`].
+    /// All [`FILTERS_MAX`] slots are in use.
     None,
 }
 

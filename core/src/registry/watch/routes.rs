@@ -1,4 +1,4 @@
-//! From a change to the queues that it may concern. Pure.
+//! Routing of changes to the queues that they may match.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Included, Unbounded};
@@ -10,35 +10,35 @@ use crate::label::Label;
 use crate::process::ProcessId;
 use crate::registry::change::Change;
 
-/// Queues by what their filters say of names: one entry a filter.
+/// Queues by the name or prefix of their filters, with one entry per filter.
 type ByText = BTreeMap<Label, Vec<Arc<Queue>>>;
 
-/// The queues that filters of one scope feed.
+/// The routes of one scope.
 #[derive(Default)]
 struct ScopeRoutes {
-    /// By the one name that the filter means.
+    /// Filters with an exact name, by that name.
     named: ByText,
-    /// All others, by how the names begin that the filter means.
+    /// All other filters, by name prefix.
     starts: ByText,
 }
 
-/// The queues that the filters of a registry feed.
+/// The routes of all filters of a registry.
 #[derive(Default)]
 pub(super) struct Routes {
     scopes: BTreeMap<Label, ScopeRoutes>,
-    /// Subscriptions that end with a process.
+    /// Subscriptions tied to the lifetime of a process.
     tied: BTreeMap<ProcessId, Vec<Arc<Queue>>>,
 }
 
 impl Routes {
-    /// Feeds a queue from a filter.
+    /// Routes changes that match a filter to a queue.
     pub(super) fn connect(&mut self, filter: &Filter, queue: &Arc<Queue>) {
         let scope = self.scopes.entry(filter.scope.clone()).or_default();
         let (queues, text) = scope.of(filter);
         queues.entry(text).or_default().push(queue.clone());
     }
 
-    /// Undoes one [`connect`](Self::connect). Says whether there was one.
+    /// Undoes one [`connect`](Self::connect). Returns `true` if the route existed.
     pub(super) fn disconnect(&mut self, filter: &Filter, queue: &Queue) -> bool {
         let Some(scope) = self.scopes.get_mut(&filter.scope) else {
             return false;
@@ -56,7 +56,7 @@ impl Routes {
         gone
     }
 
-    /// The queues that the changes may concern, each once, the oldest first.
+    /// Returns the queues that the changes may match, deduplicated and oldest first.
     pub(super) fn candidates(&self, changes: &[Change]) -> Vec<&Queue> {
         let mut queues = Vec::new();
         for change in changes {
@@ -87,19 +87,19 @@ impl Routes {
         }
     }
 
-    /// Whether queues are tied to a process.
+    /// Returns `true` if any queue is tied to the process.
     pub(super) fn has_tied(&self, process: ProcessId) -> bool {
         self.tied.contains_key(&process)
     }
 
-    /// The queues that are tied to a process, which are so no more.
+    /// Unties and returns the queues tied to a process.
     pub(super) fn take_tied(&mut self, process: ProcessId) -> Vec<Arc<Queue>> {
         self.tied.remove(&process).unwrap_or_default()
     }
 }
 
 impl ScopeRoutes {
-    /// Where a filter belongs.
+    /// Returns the map and the key under which a filter is routed.
     fn of(&mut self, filter: &Filter) -> (&mut ByText, Label) {
         match (filter.query.exact_name(), filter.query.name_prefix()) {
             (Some(name), _) => (&mut self.named, name.clone()),
@@ -109,11 +109,11 @@ impl ScopeRoutes {
     }
 }
 
-/// What lies at the texts with which a name begins, the longest first.
+/// Returns the values whose keys are prefixes of `name`, longest first.
 ///
-/// The last text up to the name is one of them, or shares its beginning with the name: all
-/// that are sought lie up to what both share. So only few others are looked at, however
-/// many there are.
+/// The greatest key not above the name is either such a prefix, or bounds the remaining
+/// matches by its common prefix with the name. Few other keys are therefore visited,
+/// regardless of the map's size.
 fn starts_of<'a, T>(texts: &'a BTreeMap<Label, T>, name: &str) -> impl Iterator<Item = &'a T> {
     let mut rest = Some(name);
     std::iter::from_fn(move || {
@@ -133,7 +133,7 @@ fn starts_of<'a, T>(texts: &'a BTreeMap<Label, T>, name: &str) -> impl Iterator<
     })
 }
 
-/// With what both texts begin.
+/// Returns the longest common prefix of two strings.
 fn shared_start<'a>(one: &str, other: &'a str) -> &'a str {
     let pairs = one.chars().zip(other.chars());
     let same = pairs.take_while(|(one, other)| one == other);

@@ -1,4 +1,4 @@
-//! The subscriber's side.
+//! The subscriber's handle.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,14 +16,13 @@ use crate::registry::query::Query;
 
 /// A subscription to changes of a registry that match its filters.
 ///
-/// The first notice of each filter is a [`Snapshot`](super::Snapshot) of the registrations
-/// that match; then every change follows, exactly once. Notices are queued, up to the watch
-/// capacity of the registry in changes. If the queue overflows it is dropped, and
-/// [`Notice::Resync`] follows, so that a slow subscriber never blocks changes.
+/// The first notice of each filter is a [`Snapshot`](super::Snapshot) of the matching
+/// registrations. Every later change follows exactly once. Changes are queued up to the
+/// registry's watch capacity. On overflow, the queue is dropped and [`Notice::Resync`]
+/// follows, so a slow subscriber never blocks changes.
 ///
-/// It goes on when its scope is closed (after the removal of every entry), when the
-/// scope is opened again, and when the registry switches to another backend. Dropping
-/// it withdraws it.
+/// The subscription stays active when its scope is closed (it receives the removal of every
+/// entry) or reopened, and across backend switches. Dropping it unsubscribes.
 pub struct Subscription {
     registry: Arc<Shared>,
     queue: Arc<Queue>,
@@ -31,7 +30,7 @@ pub struct Subscription {
 }
 
 impl Subscription {
-    /// How many filters one subscription may have.
+    /// Maximum number of filters per subscription.
     pub const FILTERS_MAX: usize = FILTERS_MAX;
 
     pub(in crate::registry) fn new(registry: Arc<Shared>) -> Self {
@@ -43,14 +42,14 @@ impl Subscription {
         }
     }
 
-    /// Adds a filter; its snapshot is queued behind what is queued already. Adding an
-    /// equal one again changes nothing. A change that concerns several filters is
-    /// told once.
+    /// Adds a filter and queues its snapshot after the notices already queued. Adding an
+    /// equal filter again has no effect. A change that matches several filters is delivered
+    /// once.
     ///
     /// # Errors
     ///
-    /// `UnknownScope`; `InvalidKey` and `InvalidQuery` (also for a query with a
-    /// limit); `LimitReached` for more than [`FILTERS_MAX`](Self::FILTERS_MAX).
+    /// Returns `UnknownScope`, `InvalidKey`, `InvalidQuery` (also if the query has a
+    /// limit), or `LimitReached` for more than [`FILTERS_MAX`](Self::FILTERS_MAX) filters.
     pub fn add(&mut self, scope: impl Into<Label>, query: Query) -> Result<(), RegistryError> {
         let filter = Filter::new(scope.into(), query)?;
         match self.queue.slot_for(&filter) {
@@ -73,33 +72,33 @@ impl Subscription {
         }
     }
 
-    /// Removes a filter, and whatever is queued for it alone. Answers whether there was
-    /// one.
+    /// Removes a filter and the queued notices that match only it. Returns `true` if the
+    /// filter was present.
     pub fn remove(&mut self, scope: impl Into<Label>, query: &Query) -> bool {
         let filter = Filter {
             scope: scope.into(),
             query: query.clone(),
         };
-        // Out of the routes first, so that nothing is queued for it afterwards.
+        // Remove the route first, so that nothing is queued for the filter afterwards.
         if self.queue.filters().contains(&filter) {
             self.registry.hub().disconnect(&filter, &self.queue);
         }
         self.queue.remove(&filter)
     }
 
-    /// Ends the subscription with a process: [`next`](Self::next) then answers what is
-    /// queued, and `None`.
+    /// Ties the subscription to a process. After the process exits, [`next`](Self::next)
+    /// returns the queued notices and then `None`.
     ///
     /// # Errors
     ///
-    /// `NoProcess` if the process has ended, or is about to; the subscription is then
-    /// withdrawn.
+    /// Returns `NoProcess`, and drops the subscription, if the process has exited or is
+    /// exiting.
     pub fn tied_to(mut self, process: ProcessId) -> Result<Self, RegistryError> {
         if let Some(before) = self.tied_to.replace(process) {
             self.registry.hub().untie(before, &self.queue);
         }
         self.registry.hub().tie(process, &self.queue);
-        // Asked after it is tied: a process that ends from here on takes it along.
+        // Check after tying, so that a concurrent exit cannot be missed.
         if self.registry.admits(process) {
             Ok(self)
         } else {
@@ -107,18 +106,17 @@ impl Subscription {
         }
     }
 
-    /// Waits for the next notice; `None` once the process that it is tied to has
-    /// ended. Put a limit on the wait with [`timeout`](crate::runtime::timeout) where
-    /// one is needed.
+    /// Waits for the next notice. Returns `None` once the process that the subscription is
+    /// tied to has exited. Use [`timeout`](crate::runtime::timeout) to bound the wait.
     ///
     /// # Cancel safety
     ///
-    /// Cancel-safe: a dropped call takes no notice.
+    /// This method is cancel safe. Dropping the future loses no notice.
     pub async fn next(&mut self) -> Option<Notice> {
         std::future::poll_fn(|context| self.poll_next(context)).await
     }
 
-    /// The next notice if there is one.
+    /// Returns the next notice if one is available, without waiting.
     pub fn try_next(&mut self) -> Option<Notice> {
         match self.poll_next(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(notice) => notice,
@@ -137,19 +135,19 @@ impl Subscription {
         }
     }
 
-    /// Asks anew for what a filter finds.
+    /// Queues a new snapshot for a stale filter.
     fn resync(&self, slot: Slot, filter: &Filter) {
         let mut missed = 0;
         let mut begin = || missed += self.queue.begin(slot, filter).unwrap_or(0);
         let (scope, query) = (&filter.scope, &filter.query);
         let look = |begin: &mut dyn FnMut()| self.registry.frozen(scope, query, begin);
         let found = look(&mut begin).or_else(|_| {
-            // The scope is gone, and may be back at any time. From here on its changes
-            // are heard; those since the first look show in a second one.
+            // The scope is closed but may reopen at any time. Reactivate the filter, then
+            // query again to pick up changes since the first attempt.
             begin();
             look(&mut begin)
         });
-        // Still gone is as well: that was told.
+        // A scope that is still closed yields an empty snapshot.
         self.queue.found(slot, found.unwrap_or_default());
         if missed > 0 {
             self.registry.announce(RegistryEvent::WatcherResynced {
