@@ -1,4 +1,4 @@
-//! The books of failures balance.
+//! Error accounting: every failure is settled exactly once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,18 +11,18 @@ use steadfast::runtime::{Incarnation, NodeId};
 use super::checker::{Checker, Findings};
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
-/// Checks the second promise, "no swallowed errors".
+/// Checks the "no swallowed errors" guarantee.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `every_failure_is_settled` | a failure is dropped, or is open when its node has stopped or the run is over |
-/// | `a_failure_is_delivered_once` | an identity is given to two failures |
-/// | `a_failure_is_settled_once` | a failure is settled although it is closed already |
-/// | `what_is_reported_is_an_incident` | a failure is settled by a report without an incident, or otherwise with one |
-/// | `only_delivered_failures_are_settled` | a failure is settled or dropped that nobody was given |
+/// | `every_failure_is_settled` | a failure is dropped, or is still open when its node stops or the run ends |
+/// | `a_failure_is_delivered_once` | two failures have the same ID |
+/// | `a_failure_is_settled_once` | an already closed failure is settled |
+/// | `what_is_reported_is_an_incident` | a failure is settled as reported without an incident, or in another way with one |
+/// | `only_delivered_failures_are_settled` | a failure that was never delivered is settled or dropped |
 ///
-/// A crash takes the open failures of its incarnation with it: they are written off.
-/// Bounded by the failures that are open.
+/// A crash discards the open failures of its incarnation. Memory is bounded by the number
+/// of open failures.
 #[derive(Default)]
 pub struct Books {
     open: BTreeMap<FailureId, Open>,
@@ -33,11 +33,11 @@ pub struct Books {
 struct Open {
     what: Label,
     holder: Option<ProcessId>,
-    /// Whether an incident names it.
+    /// Whether an incident refers to this failure.
     reported: bool,
 }
 
-/// The ordinals that were given out, as a run from 1 and those above a gap.
+/// The ordinals assigned so far: a contiguous range from 1, plus those above a gap.
 #[derive(Default)]
 struct Ordinals {
     upto: u64,
@@ -45,7 +45,7 @@ struct Ordinals {
 }
 
 impl Books {
-    /// Nothing delivered yet.
+    /// Creates the checker.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -110,7 +110,7 @@ impl Books {
         open
     }
 
-    /// The incarnation is over. Answers its open failures.
+    /// Removes an incarnation's state and returns its open failures.
     fn close_book(&mut self, node: NodeId, incarnation: Incarnation) -> BTreeMap<FailureId, Open> {
         self.delivered.remove(&(node, incarnation));
         let id = |incarnation, ordinal| FailureId {
@@ -154,7 +154,7 @@ impl Checker for Books {
         match (&record.event, record.node) {
             (TraceEvent::Core(Event::Failure(event)), _) => self.failure(event, findings),
             (TraceEvent::Node(NodeEvent::Crashed { incarnation, .. }), Some(node)) => {
-                // What a dead incarnation owed is written off with it.
+                // A crashed incarnation cannot settle its open failures, so discard them.
                 drop(self.close_book(node, *incarnation));
             }
             (TraceEvent::Node(NodeEvent::Stopped { incarnation, .. }), Some(node)) => {
@@ -178,7 +178,7 @@ impl Checker for Books {
     }
 
     fn finish(&mut self, findings: &mut Findings) {
-        // A run that is cut off in the middle leaves work half done.
+        // A run that was cut short may leave failures open.
         if self.stopping {
             Self::report_open(&self.open, "although the run is over", findings);
         }
@@ -190,7 +190,7 @@ impl Ordinals {
         ordinal <= self.upto || self.above.contains(&ordinal)
     }
 
-    /// Whether it is new.
+    /// Adds an ordinal. Returns `true` if it is new.
     fn add(&mut self, ordinal: u64) -> bool {
         if self.contains(ordinal) {
             return false;

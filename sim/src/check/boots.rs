@@ -1,4 +1,4 @@
-//! Services start after what they need, and their boot tells what happens to them.
+//! Checks that services start after their dependencies and that boot events are accurate.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -14,71 +14,71 @@ use super::note::text;
 use crate::trace::subject::subject;
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
-/// What the spec of a service says.
+/// The relevant settings of a service's spec.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceRules {
-    /// Its name.
+    /// The service's name.
     pub service: Label,
     /// The phase in which it starts.
     pub phase: Label,
-    /// The services that it needs.
+    /// The services that it depends on.
     pub depends_on: Vec<Label>,
-    /// Whether it may end normally.
+    /// Whether it may exit normally.
     pub transient: bool,
-    /// How many checks in a row must fail before it is unhealthy.
+    /// Number of consecutive failed checks after which it is unhealthy.
     pub failures_to_unhealthy: u32,
-    /// How many must succeed before it is healthy again.
+    /// Number of consecutive successful checks after which it is healthy again.
     pub successes_to_healthy: u32,
 }
 
-/// The state of a boot, by the names that it has in its status.
+/// The state of a boot, named as in its status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BootStateNote {
-    /// It was not started yet.
+    /// The boot has not started.
     Waiting,
-    /// Its services are being started.
+    /// Services are starting.
     Starting,
-    /// All have started.
+    /// All services have started.
     Running,
-    /// They are being stopped.
+    /// Services are stopping.
     Stopping,
-    /// It has ended.
+    /// The boot has stopped.
     Stopped,
 }
 
-/// The state of a service, by the names that it has in its status.
+/// The state of a service, named as in its status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ServiceStateNote {
-    /// It was not started yet.
+    /// The service has not started.
     Waiting,
-    /// It runs.
+    /// The service is running.
     Running,
-    /// It does not run, and should.
+    /// The service should be running but is not.
     Down,
-    /// It has ended and may have.
+    /// The service exited normally and is allowed to.
     Finished,
-    /// It did not want to run.
+    /// The service declined to start.
     Ignored,
 }
 
-/// What a status says of a service.
+/// A service's entry in a boot status.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceNote {
-    /// Its name.
+    /// The service's name.
     pub name: Label,
-    /// Its phase.
+    /// The service's phase.
     pub phase: Label,
-    /// Its state.
+    /// The service's state.
     pub state: ServiceStateNote,
-    /// Its process.
+    /// The service's process, if it is running.
     pub process: Option<ProcessId>,
-    /// Its health.
+    /// The service's health.
     pub health: HealthStatus,
-    /// How often it has started.
+    /// Number of times the service has started.
     pub starts: u64,
 }
 
-/// The status of a boot. Reads what `BootStatus` of the library writes.
+/// The status of a boot, deserialized from the library's `BootStatus`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatusNote {
     /// The state of the boot.
@@ -87,45 +87,45 @@ pub struct StatusNote {
     pub services: Vec<ServiceNote>,
 }
 
-/// What a workload notes for [`Boots`].
+/// A note that a workload records for [`Boots`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BootNote {
-    /// The boot of the noting node has these services.
+    /// Declares the services of the boot on the recording node.
     Spec {
-        /// The path of the supervisor of the services.
+        /// The path of the services' supervisor.
         path: Label,
         /// The phases, in order.
         phases: Vec<Label>,
-        /// The services, as they were declared.
+        /// The services, in declaration order.
         services: Vec<ServiceRules>,
     },
-    /// A health check runs, and this is what comes of it: healthy, degraded, or a failure.
+    /// A health check is running and will have this result.
     Checked {
         /// The service.
         service: Label,
-        /// Its process.
+        /// The service's process.
         process: ProcessId,
-        /// The result; unhealthy for a check that fails, panics or takes too long.
+        /// The result. A check that fails, panics or times out counts as unhealthy.
         result: HealthStatus,
     },
-    /// What the handle of a boot says, noted at that instant.
+    /// A status returned by a boot handle, recorded at the same instant.
     Status {
         /// The node of the boot.
         node: NodeId,
-        /// The answer.
+        /// The returned status.
         status: StatusNote,
     },
 }
 
 impl BootNote {
-    /// How such a note begins.
+    /// The prefix of these notes.
     pub const PREFIX: &str = "boot: ";
 
-    /// What a note says; `None` for any other note.
+    /// Parses a note. Returns `None` if it lacks the prefix.
     ///
     /// # Errors
     ///
-    /// What is wrong with a note that begins like this and cannot be read.
+    /// Returns the parse error if the note has the prefix but is malformed.
     pub fn parse(note: &str) -> Option<Result<Self, String>> {
         let text = note.strip_prefix(Self::PREFIX)?;
         Some(serde_json::from_str(text).map_err(|error| error.to_string()))
@@ -133,27 +133,27 @@ impl BootNote {
 }
 
 impl fmt::Display for BootNote {
-    /// As a note.
+    /// Formats the value as a note.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = serde_json::to_string(self).map_err(|_| fmt::Error)?;
         write!(f, "{}{text}", Self::PREFIX)
     }
 }
 
-/// Checks boots against the specs, the health checks and the answers that workloads note as
+/// Checks boots against the specs, health checks and statuses that workloads record as
 /// [`BootNote`]s.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `services_start_after_what_they_need` | the order of services breaks a phase or a dependency, or one starts before another one that it needs, or before its phase |
-/// | `a_boot_tells_what_happens` | a service starts, stops or fails to start and the boot does not say so at once, or says so without it |
-/// | `a_boot_is_complete_with_all_services` | a boot is complete, and a service has not been started |
-/// | `dependents_are_named` | a service is said to be restarted because of another one, and was not; or the other way round |
-/// | `health_is_what_checks_say` | the health of a service is not what its last checks, or its end, make it |
-/// | `a_status_is_what_happened` | a status differs from the events |
-/// | `a_note_can_be_read` | a note begins like one for this checker and is none |
+/// | `services_start_after_what_they_need` | the planned order violates a phase or a dependency, or a service starts before a dependency or before its phase |
+/// | `a_boot_tells_what_happens` | a service starts, stops or fails to start and the matching boot event does not follow immediately |
+/// | `a_boot_is_complete_with_all_services` | a boot completes although a service has not been started |
+/// | `dependents_are_named` | a restart is attributed to a dependency that did not cause it, or the attribution is missing |
+/// | `health_is_what_checks_say` | a service's health does not follow from its latest checks or its exit |
+/// | `a_status_is_what_happened` | a status contradicts the events |
+/// | `a_note_can_be_read` | a note has this checker's prefix but is malformed |
 ///
-/// Bounded by the services of the nodes.
+/// Memory is bounded by the number of services on all nodes.
 #[derive(Default)]
 pub struct Boots {
     boots: BTreeMap<NodeId, Boot>,
@@ -169,9 +169,9 @@ struct Boot {
     begun: Vec<Label>,
     phases_begun: usize,
     services: BTreeMap<Label, Service>,
-    /// What the boot must say next.
+    /// The boot event that must be emitted next.
     due: Option<BootEvent>,
-    /// Who was said to be restarted, and because of whom.
+    /// The service reported as restarted, and the dependency that caused it.
     dependent: Option<(Label, Label)>,
 }
 
@@ -180,10 +180,10 @@ struct Service {
     process: Option<ProcessId>,
     state: Option<ServiceStateNote>,
     starts: u64,
-    /// The records of its last start and end.
+    /// Record indices of the last start and stop.
     started: u64,
     stopped: u64,
-    /// What the boot has said, and what is right.
+    /// The reported health and the expected health.
     told: Option<HealthStatus>,
     health: Option<HealthStatus>,
     failures: u32,
@@ -191,7 +191,7 @@ struct Service {
 }
 
 impl Boots {
-    /// No boot yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -291,7 +291,7 @@ impl Boot {
                 let service = self.services.entry(child.clone()).or_default();
                 service.state = Some(ServiceStateNote::Ignored);
                 service.health = Some(HealthStatus::Healthy);
-                // Nothing is said of the health before the first start.
+                // No health change is reported before the first start.
                 service.told = service.told.or(service.health);
                 self.begin(child);
             }
@@ -441,12 +441,12 @@ impl Boot {
         service.starts += 1;
         service.started = record;
         service.health = Some(HealthStatus::Healthy);
-        // Its first start is no change of its health.
+        // The first start is not a health change.
         service.told = service.told.or(service.health);
         (service.failures, service.successes) = (0, 0);
     }
 
-    /// A check runs. What the one before it has made of the health must be told by now.
+    /// Handles a health check. The effect of the previous check must already be reported.
     fn checked(
         &mut self,
         name: &Label,
@@ -501,7 +501,7 @@ impl Boot {
                 let expected = (state, service.process, service.starts);
                 let said = (found.state, found.process, found.starts);
                 let phase = self.rule(&found.name).map(|rule| &rule.phase);
-                // The last check may not have come to its end.
+                // The last check may not have completed yet.
                 let healths = [service.health, service.told];
                 let healths = healths.map(|health| health.unwrap_or(HealthStatus::Unhealthy));
                 if said != expected

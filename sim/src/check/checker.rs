@@ -1,33 +1,31 @@
-//! What a checker is.
+//! The checker trait.
 
 use crate::outcome::Violation;
 use crate::trace::Record;
 
-/// Watches a run and reports what must not be.
+/// Observes a run and reports invariant violations.
 ///
-/// A checker sees every record in order, then the end. It may be shown records that it
-/// does not want. It keeps only what it needs,
-/// bounded by what is alive in the run, and never panics: what it cannot explain it
-/// reports.
+/// A checker receives every record in order, then the end of the run. It may receive
+/// records that it did not request. It must keep its memory bounded by the live state of
+/// the run, and must report unexpected input rather than panic.
 pub trait Checker: Send {
-    /// Its name, as in reports.
+    /// Returns the name used in reports.
     fn name(&self) -> &'static str;
 
-    /// Whether it wants to see messages and files too. They are most of what happens,
-    /// so that a run in which no checker wants them is faster. The answer never
-    /// changes.
+    /// Returns whether the checker needs network and disk records. These make up most of a
+    /// trace, so a run is faster if no checker needs them. The result must not change.
     fn reads_traffic(&self) -> bool {
         true
     }
 
-    /// Takes one record.
+    /// Processes one record.
     fn observe(&mut self, record: &Record, findings: &mut Findings);
 
-    /// The run is over.
+    /// Called when the run has ended.
     fn finish(&mut self, _findings: &mut Findings) {}
 }
 
-/// Where a checker reports.
+/// Collects the violations that checkers report.
 #[derive(Debug)]
 pub struct Findings {
     checker: &'static str,
@@ -37,10 +35,10 @@ pub struct Findings {
 }
 
 impl Findings {
-    /// How many violations are kept; the first one decides the outcome.
+    /// Maximum number of violations kept. The first one determines the outcome.
     pub const KEPT_MAX: usize = 16;
 
-    /// Nothing found yet.
+    /// Creates an empty collection.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -51,7 +49,7 @@ impl Findings {
         }
     }
 
-    /// Says which checker speaks next, and about which record.
+    /// Sets the checker and the record that subsequent violations are attributed to.
     pub const fn about(&mut self, checker: &'static str, record: Option<&Record>) {
         self.checker = checker;
         if let Some(record) = record {
@@ -60,7 +58,7 @@ impl Findings {
         }
     }
 
-    /// Reports that `invariant` does not hold; `detail` says what was seen instead.
+    /// Reports a violation of `invariant`. `detail` describes what was observed.
     pub fn violated(&mut self, invariant: &str, detail: impl Into<String>) {
         if self.violations.len() < Self::KEPT_MAX {
             self.violations.push(Violation {
@@ -73,7 +71,7 @@ impl Findings {
         }
     }
 
-    /// What was reported, oldest first.
+    /// Returns the reported violations, oldest first.
     #[must_use]
     pub fn violations(&self) -> &[Violation] {
         &self.violations

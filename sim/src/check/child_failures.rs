@@ -1,4 +1,4 @@
-//! Supervisors tell of every child that fails.
+//! Checks that supervisors report every child failure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,17 +13,16 @@ use super::ended::remove_ended;
 use crate::trace::subject::subject;
 use crate::trace::{Record, TraceEvent};
 
-/// Checks that the failures of children become failures of their supervisors, which must
-/// settle them.
+/// Checks that each child failure is delivered to its supervisor, which must settle it.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `a_failed_child_is_a_failure` | a supervisor has stopped and was given fewer failures than children of it have failed |
+/// | `a_failed_child_is_a_failure` | a supervisor stops having received fewer failures than its children had |
 /// | `a_restart_is_a_warning` | the restart of a failed child is reported as an error |
-/// | `a_child_given_up_is_an_error` | a child that is not restarted any more, or the end of the supervisor, is reported as a warning |
+/// | `a_child_given_up_is_an_error` | giving up on a child, or the resulting exit of the supervisor, is reported as a warning |
 ///
-/// A child fails when it ends abnormally by itself, does not start, or does not stop as it is
-/// asked to. Bounded by the children of supervisors.
+/// A child fails if it exits abnormally on its own, fails to start, or does not stop as
+/// requested. Memory is bounded by the number of supervised children.
 #[derive(Default)]
 pub struct ChildFailures {
     supervisors: BTreeMap<ProcessId, Supervisor>,
@@ -32,16 +31,16 @@ pub struct ChildFailures {
 
 #[derive(Default)]
 struct Supervisor {
-    /// Whether its children are tasks, which are killed on request and when they are late.
+    /// Whether the children are tasks, which are killed on request and on timeout.
     tasks: bool,
     started: BTreeSet<ProcessId>,
     stops: BTreeMap<ProcessId, Stop>,
-    /// Failures of children that it has seen, and failures that it was given.
+    /// Numbers of child failures observed and of failures delivered.
     seen: u64,
     given: u64,
-    /// How the last one was reported.
+    /// The severity with which the last failure was reported.
     severity: Option<Severity>,
-    /// The last child that failed, and whether its supervisor has done nothing since.
+    /// The last child that failed, cleared by the supervisor's next action.
     failed: Option<Label>,
 }
 
@@ -51,7 +50,7 @@ struct Stop {
 }
 
 impl ChildFailures {
-    /// No supervisor yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -118,7 +117,7 @@ impl Supervisor {
                 ..
             } => {
                 let stop = self.stops.remove(process);
-                // A start that fails is told apart.
+                // Failed starts are counted separately.
                 if self.started.remove(process) && self.is_failure(reason, stop.as_ref()) {
                     self.seen += 1;
                     self.failed = stop.is_none().then(|| child.clone());
@@ -161,7 +160,7 @@ impl Supervisor {
         self.failed = None;
     }
 
-    /// Whether the end of a process that had started is a failure.
+    /// Returns whether the exit of a started process counts as a failure.
     fn is_failure(&self, reason: &ExitReason, stop: Option<&Stop>) -> bool {
         let abnormal = match reason {
             ExitReason::Normal | ExitReason::Shutdown(_) => false,

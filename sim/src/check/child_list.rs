@@ -1,4 +1,4 @@
-//! The children of a supervisor in their order.
+//! A model of a supervisor's ordered child list.
 
 use std::collections::BTreeSet;
 
@@ -6,13 +6,12 @@ use steadfast::Label;
 use steadfast::process::ProcessId;
 use steadfast::supervision::{Restart, Strategy};
 
-/// The children of one static supervisor in their order, and the restart that was
-/// decided last.
+/// The ordered children of a static supervisor, and its latest scheduled restart.
 pub(super) struct ChildList {
     strategy: Strategy,
     /// In start order.
     children: Vec<Child>,
-    /// Whether only first children were added so far.
+    /// Whether only initial children have been added so far.
     beginning: bool,
     stopping: bool,
     restart: Option<Group>,
@@ -21,31 +20,32 @@ pub(super) struct ChildList {
 struct Child {
     id: Label,
     temporary: bool,
-    /// Whether it belongs to those that start first.
+    /// Whether this is one of the initial children.
     first: bool,
-    /// The record at which a start of it last came to its end; 0 for none.
+    /// Record index of the last completed start attempt, or 0 if there is none.
     tried: u64,
     process: Option<ProcessId>,
-    /// The record of its latest start.
+    /// Record index of the latest start.
     started: u64,
-    /// The record at which it was asked to stop since then.
+    /// Record index of the stop request since that start, if any.
     asked: Option<u64>,
-    /// Whether it ended by itself, which has not been dealt with.
+    /// Whether the child exited on its own and the exit is not yet handled.
     failed: bool,
 }
 
-/// A restart that was decided.
+/// A scheduled restart.
 struct Group {
     failed: Label,
-    /// The record of the decision.
+    /// Record index of the decision.
     decided: u64,
-    /// Whether nothing can come between the decision and the stops that follow it.
+    /// Whether the stops must follow the decision with nothing in between.
     stops_follow: bool,
-    /// Whether nothing can come between the decision and the start of the failed child.
+    /// Whether the failed child's start must follow the decision with nothing in between.
     start_follows: bool,
-    /// The child that was asked to stop last.
+    /// The child most recently requested to stop.
     stopped: Option<Label>,
-    /// Set once the failed child has started: who starts after it, and who came last.
+    /// Set once the failed child has started: the children still to start, and the latest
+    /// one started.
     starting: Option<(BTreeSet<Label>, Label)>,
 }
 
@@ -70,7 +70,7 @@ impl ChildList {
         self.restart = None;
     }
 
-    /// What was decided will not come, or may come apart.
+    /// Forgets the scheduled restart, which is cancelled or may be interrupted.
     pub(super) fn no_restart(&mut self) {
         self.restart = None;
     }
@@ -85,7 +85,7 @@ impl ChildList {
     pub(super) fn add(&mut self, id: &Label, index: u32, restart: Restart) {
         let temporary = restart == Restart::Temporary;
         if let Some(known) = self.child(id) {
-            // A new spec for a child that stays where it is.
+            // The spec is replaced and the child keeps its position.
             known.temporary = temporary;
             return;
         }
@@ -108,7 +108,7 @@ impl ChildList {
         self.not_expected(id);
     }
 
-    /// A start has come to its end, well or not.
+    /// Handles a completed start attempt, successful or not.
     pub(super) fn tried(
         &mut self,
         index: u64,
@@ -151,7 +151,7 @@ impl ChildList {
         child.failed = false;
     }
 
-    /// A child did not want to run: for its group that is as good as a start.
+    /// Handles a child that declined to start, which counts as a start within its group.
     pub(super) fn ignored(&mut self, id: &Label, report: &mut impl FnMut(&'static str, String)) {
         if let Some(position) = self.position(id) {
             self.start_in_group(position, report);
@@ -159,7 +159,7 @@ impl ChildList {
         }
     }
 
-    /// Compares a start with the restart that goes on, if there is one.
+    /// Checks a start against the restart in progress, if any.
     fn start_in_group(&mut self, position: usize, report: &mut impl FnMut(&'static str, String)) {
         let Some(mut group) = self.restart.take() else {
             return;
@@ -207,8 +207,9 @@ impl ChildList {
         self.restart = Some(Group {
             failed: id.clone(),
             decided: index,
-            // After a failed start without a delay callers get their turn first. While
-            // a restart waits they may stop those that do not depend on it.
+            // After a failed start without a delay, pending calls are handled first. While
+            // a restart is delayed, callers may stop children that do not depend on the
+            // failed one.
             stops_follow: match self.strategy {
                 Strategy::OneForOne | Strategy::DependentsForOne => own_end && at_once,
                 Strategy::OneForAll | Strategy::RestForOne => own_end || !at_once,
@@ -228,7 +229,7 @@ impl ChildList {
         let Some(position) = self.position(id) else {
             return;
         };
-        // A start that is called off, or takes too long, is no part of any order.
+        // A start that is cancelled or times out is exempt from ordering.
         self.not_expected(id);
         if self.children[position].process.is_none() {
             self.children[position].tried = index;
@@ -253,8 +254,8 @@ impl ChildList {
         self.children.iter_mut().find(|child| child.id == *id)
     }
 
-    /// The failed child of a group starts again: who must be down, and who must have
-    /// been started before it?
+    /// Checks which siblings must be down, and which must already have started, when the
+    /// failed child of a group restarts.
     fn check_group(
         &self,
         position: usize,
@@ -300,7 +301,7 @@ impl ChildList {
         }
     }
 
-    /// Who starts after the failed child, in the same go.
+    /// Returns the children that start after the failed child in the same restart.
     fn followers(&self, position: usize, group: &Group) -> BTreeSet<Label> {
         let later = self.children[position..].iter().skip(1);
         let follows = |child: &&Child| match self.strategy {
@@ -308,7 +309,7 @@ impl ChildList {
             Strategy::OneForAll | Strategy::RestForOne => {
                 !child.temporary && child.process.is_none()
             }
-            // Those that were stopped for it.
+            // The children that were stopped for this restart.
             Strategy::DependentsForOne => {
                 !child.temporary
                     && child.process.is_none()
@@ -327,7 +328,7 @@ impl ChildList {
         let (id, started) = (child.id.clone(), child.started);
         let Some(group) = &self.restart else { return };
         if group.starting.is_some() {
-            // Stops come before starts: the restart is over.
+            // Stops precede starts, so the restart has finished.
             self.restart = None;
             return;
         }

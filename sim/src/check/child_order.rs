@@ -1,4 +1,5 @@
-//! Children start in order and stop in reverse, and only those that must.
+//! Checks that children start in order, stop in reverse order, and restart only if
+//! required.
 
 use std::collections::BTreeMap;
 
@@ -13,27 +14,26 @@ use crate::trace::{Record, TraceEvent};
 
 /// Checks the order in which supervisors start, stop and restart their children.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `children_start_in_order` | a child starts before one that stands earlier in the list, at first or in the restart of a group |
-/// | `children_stop_in_reverse_order` | a child is asked to stop while one that stands later still runs and must go too |
-/// | `a_group_restarts_as_a_whole` | a failed child starts again while a sibling that must be restarted with it runs on |
-/// | `bystanders_are_left_alone` | a sibling that is none of the failed child's business is stopped for its restart |
+/// | `children_start_in_order` | a child starts before an earlier one in the list, initially or in a group restart |
+/// | `children_stop_in_reverse_order` | a child is requested to stop while a later one that must also stop is still running |
+/// | `a_group_restarts_as_a_whole` | a failed child restarts while a sibling that must restart with it keeps running |
+/// | `bystanders_are_left_alone` | an unrelated sibling is stopped for the restart of a failed child |
 ///
-/// Children of a dynamic supervisor have no order. Callers may stop and start single
-/// children between restarts, which leaves no other trace than the stop or the
-/// start; the checker judges only where no call can come in between: the first start,
-/// the stop of the supervisor, and a restart from its decision to its first start.
-/// Which siblings depend on a child is not in the trace: of `dependents_for_one` only
-/// the order and the earlier bystanders are judged. Bounded by the children of static
-/// supervisors.
+/// Children of a dynamic supervisor are unordered. Callers may stop and start individual
+/// children between restarts, and the trace shows only the stop or start. The checker
+/// therefore covers only spans in which no call can intervene: the initial start, the
+/// supervisor's shutdown, and a restart from its decision to its first start. The trace
+/// does not record dependencies, so for `dependents_for_one` only the order and the earlier
+/// siblings are checked. Memory is bounded by the number of children of static supervisors.
 #[derive(Default)]
 pub struct ChildOrder {
     supervisors: BTreeMap<ProcessId, ChildList>,
 }
 
 impl ChildOrder {
-    /// No supervisor yet.
+    /// Creates the checker.
     #[must_use]
     pub fn new() -> Self {
         Self::default()

@@ -1,10 +1,9 @@
-//! What faults do to the time of a node.
+//! Bounds on a node's local time under clock faults.
 //!
-//! Times in a trace are the world's. A limit that a node keeps by its own clock is
-//! exact in world time as long as nothing is wrong with the node's time. Otherwise
-//! the bounds are as wide as the faults allow and no wider: a drifting clock
-//! stretches or shrinks a limit by its rate, a slow node lengthens it by its factor,
-//! and the time that a node stands still is added.
+//! Trace times are world times. Without clock faults, a timeout on a node's clock is exact
+//! in world time. With them, the bounds widen only as far as the faults allow: drift scales
+//! a timeout by the clock rate, a slow node lengthens it by its factor, and time spent
+//! paused is added.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,28 +14,27 @@ use super::real_time::{REAL_DELAY, REAL_SLACK, begins_real_time};
 use crate::fault::{Fault, Target};
 use crate::trace::{FaultEvent, NodeEvent, Record, RunEvent, TraceEvent};
 
-/// How late a simulated node that nothing is wrong with may do what is due: the time that its
-/// tasks need until they have all been polled.
+/// Allowed lateness of a fault-free simulated node: the time needed to poll all its tasks.
 const SLACK: Duration = Duration::from_millis(50);
 
-/// The error of converting between the world's time and a node's, in nanoseconds.
+/// Rounding error of converting between world time and node time, in nanoseconds.
 const ROUNDING: u64 = 1_000;
 
-/// The slowest clock that the world has, as a rate.
+/// The lowest clock rate that the simulator allows.
 const RATE_MIN: f64 = 0.001;
 
-/// Something that changes how fast the time of nodes goes.
+/// A fault that changes the rate at which time passes on some nodes.
 #[derive(Debug)]
 struct Influence {
     episode: u32,
     target: Target,
-    /// How many times later timers fire; 1 for none.
+    /// The factor by which timers fire later; 1 for no slowdown.
     slow: f64,
-    /// What a drift adds to the rate of the clock; 0 for none.
+    /// The drift added to the clock rate; 0 for no drift.
     drift: f64,
     from: u64,
     until: u64,
-    /// Nodes that were healed earlier, and when.
+    /// The time at which some nodes were healed early, and those nodes.
     spared: Option<(u64, Vec<NodeId>)>,
 }
 
@@ -50,27 +48,27 @@ impl Influence {
     }
 }
 
-/// Stretches of time in which a node stood still, the last one perhaps still open.
+/// The intervals during which a node was paused. The last one may still be open.
 #[derive(Debug, Default)]
 struct Pauses {
     since: Option<u64>,
     past: Vec<(u64, u64)>,
 }
 
-/// Knows the faults of time that hold, or have held. Bounded by the episodes of the
+/// Tracks current and past clock faults. Memory is bounded by the number of episodes in the
 /// plan.
 #[derive(Debug)]
 pub(super) struct ClockTolerance {
     influences: Vec<Influence>,
     pauses: BTreeMap<NodeId, Pauses>,
-    /// How late a node that nothing is wrong with may do what is due.
+    /// Allowed lateness of a fault-free node.
     slack: Duration,
-    /// How late after an event its record may be made.
+    /// Maximum delay between an event and its record.
     delay: Duration,
 }
 
 impl ClockTolerance {
-    /// Nothing is wrong.
+    /// Creates a tracker with no faults.
     pub(super) const fn new() -> Self {
         Self {
             influences: Vec::new(),
@@ -80,7 +78,7 @@ impl ClockTolerance {
         }
     }
 
-    /// Takes note of what a record says about time.
+    /// Updates the tracker from a record.
     pub(super) fn observe(&mut self, record: &Record) {
         match &record.event {
             TraceEvent::Fault(event) => self.fault(record.time, event),
@@ -106,17 +104,17 @@ impl ClockTolerance {
         }
     }
 
-    /// The first world time at which `local` may have passed on the node's clock
-    /// since the world time `from`, seen from `now`.
+    /// Returns the earliest world time at which `local` may have elapsed on the node's
+    /// clock since world time `from`, given the faults up to `now`.
     pub(super) fn earliest(&self, node: NodeId, from: u64, now: u64, local: Duration) -> u64 {
         let (_, _, fastest) = self.rates(node, from, now);
         let passed = scaled(local.saturating_sub(self.delay), 1.0 / fastest);
         from.saturating_add(passed).saturating_sub(ROUNDING)
     }
 
-    /// The last world time by which the node must have acted on a timer of `local`
-    /// set at the world time `from`, seen from `now`. Grows while the node stands
-    /// still.
+    /// Returns the latest world time by which the node must have handled a timer of `local`
+    /// set at world time `from`, given the faults up to `now`. Grows while the node is
+    /// paused.
     pub(super) fn latest(&self, node: NodeId, from: u64, now: u64, local: Duration) -> u64 {
         let (slow, slowest, _) = self.rates(node, from, now);
         let passed = scaled(local.saturating_add(self.slack), slow / slowest);
@@ -125,8 +123,8 @@ impl ClockTolerance {
             .saturating_add(ROUNDING)
     }
 
-    /// How much time may have passed on the node's clock between two world times, at
-    /// least and at most.
+    /// Returns the minimum and maximum time elapsed on the node's clock between two world
+    /// times.
     pub(super) fn elapsed(&self, node: NodeId, from: u64, to: u64) -> (Duration, Duration) {
         let (_, slowest, fastest) = self.rates(node, from, to);
         let world = Duration::from_nanos(to.saturating_sub(from));
@@ -139,14 +137,14 @@ impl ClockTolerance {
         (Duration::from_nanos(least), Duration::from_nanos(most))
     }
 
-    /// Whether the node's time was not the world's at any moment between the two.
+    /// Returns whether a clock fault or a pause affected the node between two world times.
     pub(super) fn is_disturbed(&self, node: NodeId, from: u64, to: u64) -> bool {
         let mut influences = self.influences.iter();
         influences.any(|influence| influence.touches(node, from, to))
             || self.stood_still(node, from, to) > 0
     }
 
-    /// Slow factor, slowest rate and fastest rate of the clock.
+    /// Returns the slowdown factor and the lowest and highest clock rates.
     fn rates(&self, node: NodeId, from: u64, to: u64) -> (f64, f64, f64) {
         let (mut slow, mut behind, mut ahead) = (1.0, 0.0, 0.0);
         let touching = self.influences.iter();
@@ -226,14 +224,14 @@ impl ClockTolerance {
     }
 }
 
-/// A duration times a factor, in nanoseconds.
+/// Multiplies a duration by a factor and returns nanoseconds.
 fn scaled(duration: Duration, factor: f64) -> u64 {
     let nanoseconds = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
     if factor == 1.0 {
-        // Exact when nothing is wrong: floats have fewer digits.
+        // Avoid the precision loss of floats when there is no fault.
         return nanoseconds;
     }
-    // A cast saturates, which is what a bound wants.
+    // The cast saturates, which is correct for a bound.
     (nanoseconds as f64 * factor) as u64
 }
 

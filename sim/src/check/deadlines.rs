@@ -1,8 +1,8 @@
-//! What must have happened by a time.
+//! A queue of deadlines.
 
 use std::collections::BTreeSet;
 
-/// Keys with the world time after which they are overdue.
+/// Keys ordered by the world time after which they are overdue.
 pub(super) struct Deadlines<K>(BTreeSet<(u64, K)>);
 
 impl<K: Ord> Deadlines<K> {
@@ -14,9 +14,9 @@ impl<K: Ord> Deadlines<K> {
         self.0.insert((time, key));
     }
 
-    /// Takes out a key whose time is before `now`, the earliest first. Keys are not
-    /// withdrawn when they are settled: whoever takes one out looks whether it
-    /// still matters.
+    /// Removes and returns the earliest key whose deadline is before `now`. Resolved keys
+    /// are not removed in advance, so the caller must check whether the key is still
+    /// relevant.
     pub(super) fn overdue(&mut self, now: u64) -> Option<K> {
         if self.0.first()?.0 >= now {
             return None;

@@ -1,4 +1,4 @@
-//! Which processes a record ends.
+//! Removal of terminated processes from a checker's state.
 
 use std::collections::BTreeMap;
 
@@ -7,8 +7,8 @@ use steadfast::process::ProcessId;
 
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
-/// Removes the processes that a record ends: one that exits, or all of a node that crashed
-/// or has stopped.
+/// Removes the processes that a record terminates: one that exits, or all processes of a
+/// node that crashed or stopped.
 pub(super) fn remove_ended<T>(processes: &mut BTreeMap<ProcessId, T>, record: &Record) {
     match &record.event {
         TraceEvent::Core(Event::Process(ProcessEvent::Exited { process, .. })) => {

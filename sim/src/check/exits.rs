@@ -1,4 +1,4 @@
-//! Every end is seen once, by whom it concerns, and is an end.
+//! Checks that every exit is final and is observed exactly once, by the right supervisor.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,21 +14,21 @@ use super::deadlines::Deadlines;
 use crate::trace::subject::subject;
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
-/// Checks that the end of every supervised process reaches its supervisor.
+/// Checks that the exit of every supervised process reaches its supervisor.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `a_process_starts_once` | a process is spawned under the number of an earlier one |
-/// | `a_process_exits_once` | a process exits again, or without having been spawned |
-/// | `an_exit_is_seen_once` | a supervisor sees an exit again, or does not see it within a second, or stops without having seen it |
-/// | `an_exit_is_not_seen_early` | a supervisor sees the exit of a process that is alive |
-/// | `an_exit_is_seen_by_the_parent` | a supervisor sees the exit of a process that is not below it |
-/// | `an_exit_keeps_its_reason` | a supervisor sees another reason than the process had |
-/// | `the_dead_are_silent` | a process supervises, is given a failure or discards a message after its exit |
+/// | `a_process_starts_once` | a process is spawned with the ID of an earlier one |
+/// | `a_process_exits_once` | a process exits twice, or without having been spawned |
+/// | `an_exit_is_seen_once` | a supervisor observes an exit twice, not within a second, or not before it stops |
+/// | `an_exit_is_not_seen_early` | a supervisor observes the exit of a live process |
+/// | `an_exit_is_seen_by_the_parent` | a supervisor observes the exit of a process that is not its child |
+/// | `an_exit_keeps_its_reason` | a supervisor observes a different reason than the process exited with |
+/// | `the_dead_are_silent` | a process supervises, receives a failure or discards a message after its exit |
 ///
-/// The second is one of the node's own clock: a drifting clock, a slow node and the
-/// time that a node stands still are allowed for. A supervisor that is killed, or
-/// crashes with its node, owes nothing. Bounded by what is alive.
+/// The one-second limit is measured on the node's clock, allowing for drift, slowdown and
+/// pauses. A supervisor that is killed, or whose node crashes, is exempt. Memory is bounded
+/// by the number of live processes.
 pub struct Exits {
     nodes: BTreeMap<(NodeId, Incarnation), NodeContents>,
     unseen: Deadlines<ProcessId>,
@@ -37,11 +37,11 @@ pub struct Exits {
 
 #[derive(Default)]
 struct NodeContents {
-    /// The highest number of any process so far.
+    /// The highest local process ID so far.
     last: u64,
     alive: BTreeMap<u64, Living>,
     supervisors: BTreeSet<u64>,
-    /// Exits that the supervisor above has not seen.
+    /// Exits that the supervisor has not observed yet.
     unseen: BTreeMap<u64, Unseen>,
 }
 
@@ -58,10 +58,10 @@ struct Unseen {
 }
 
 impl Exits {
-    /// How long a supervisor may take to see the exit of a child, on its node's clock.
+    /// Maximum time for a supervisor to observe a child's exit, on its node's clock.
     pub const SEEN_WITHIN: Duration = Duration::from_secs(1);
 
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -221,7 +221,7 @@ impl Checker for Exits {
 }
 
 impl NodeContents {
-    /// Whether a supervisor has to see this exit from here on.
+    /// Handles an exit. Returns whether a supervisor must observe it.
     fn exit(
         &mut self,
         time: u64,
@@ -240,7 +240,7 @@ impl NodeContents {
             return false;
         };
         if self.supervisors.remove(&process.local) {
-            // Nobody is left who could see the exits of its children.
+            // The exits of its children can no longer be observed.
             self.unseen
                 .retain(|_, unseen| unseen.supervisor != process.local);
         }

@@ -1,17 +1,17 @@
-//! A run goes through its phases.
+//! Checks that a run progresses through its phases.
 
 use super::checker::{Checker, Findings};
 use crate::trace::{Phase, Record, RunEvent, TraceEvent};
 
-/// Checks that the phases of a run come in order, each once, and that a run which
-/// came to its end has left the liveness phase: its healed core has converged.
+/// Checks that the phases of a run occur in order and once each, and that a finished run
+/// has left the liveness phase, which means that its healed quorum converged.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `phases_come_in_order` | a phase begins again, or after a later one |
-/// | `the_healed_core_converges` | the run is over and the liveness phase was not followed by the stop |
+/// | `phases_come_in_order` | a phase starts twice, or after a later one |
+/// | `the_healed_core_converges` | the run ends in the liveness phase |
 ///
-/// Whoever drives a run measures the time of the liveness phase; see
+/// The driver of the run enforces the liveness timeout; see
 /// [`Limits::liveness`](crate::Limits::liveness).
 #[derive(Debug, Default)]
 pub struct Liveness {
@@ -19,7 +19,7 @@ pub struct Liveness {
 }
 
 impl Liveness {
-    /// No phase has begun.
+    /// Creates the checker.
     #[must_use]
     pub fn new() -> Self {
         Self::default()

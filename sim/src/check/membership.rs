@@ -1,4 +1,4 @@
-//! What nodes say of each other makes sense.
+//! Checks that each node's membership events are consistent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,23 +10,23 @@ use super::checker::{Checker, Findings};
 use crate::fault::Fault;
 use crate::trace::{FaultEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
-/// Checks what each node announces of the others. A node may take the living for dead;
-/// what is checked is that its story hangs together.
+/// Checks the membership events of each node. A node may wrongly declare a live member
+/// dead; the checker only requires its events to be self-consistent.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `up_and_gone_alternate` | a member comes up that is up, or one goes that is not |
-/// | `a_member_is_no_older_than_before` | a node says that an incarnation is up after it has said so of a later one |
-/// | `only_members_are_suspected` | one is suspected that is not up or is suspected already, or one is cleared that was not suspected |
-/// | `no_member_is_invented` | an incarnation is up that was never started |
-/// | `nobody_is_suspected_for_nothing` | one is suspected or taken for dead although nothing has gone wrong for 3 s; only if [asked for](Self::punctual) |
-/// | `the_dead_are_noticed` | nothing else has gone wrong for 4 s, and a node that is down still counts as a member; only if [asked for](Self::punctual) |
-/// | `the_core_agrees` | after the liveness phase a node of the core does not see the others of the core, as they were started last and unsuspected; only if [asked for](Self::agreeing) |
+/// | `up_and_gone_alternate` | a member that is up comes up again, or one that is not up goes down or leaves |
+/// | `a_member_is_no_older_than_before` | a node reports an incarnation as up after a later one |
+/// | `only_members_are_suspected` | a suspected member is not up or already suspected, or a cleared member was not suspected |
+/// | `no_member_is_invented` | an incarnation that never started is reported as up |
+/// | `nobody_is_suspected_for_nothing` | a member is suspected or declared dead after 3 s without a fault; only if [enabled](Self::punctual) |
+/// | `the_dead_are_noticed` | a node that is down is still a member after 4 s without another fault; only if [enabled](Self::punctual) |
+/// | `the_core_agrees` | after the liveness phase, a node of the healed quorum does not see the latest incarnations of the others as up and unsuspected; only if [enabled](Self::agreeing) |
 #[derive(Debug, Default)]
 pub struct Membership {
     agreeing: bool,
     punctual: bool,
-    /// Faults that hold, and when something last went wrong, or changed on purpose.
+    /// The active faults, and the time of the last fault or deliberate change.
     faults: BTreeSet<u32>,
     disturbed: u64,
     down: BTreeSet<NodeId>,
@@ -35,7 +35,7 @@ pub struct Membership {
     views: BTreeMap<NodeId, View>,
 }
 
-/// What one incarnation of one node has said.
+/// The membership view of one incarnation of a node.
 #[derive(Debug, Default)]
 struct View {
     up: BTreeMap<NodeId, Up>,
@@ -49,13 +49,13 @@ struct Up {
 }
 
 impl Membership {
-    /// Nobody has said anything.
+    /// Creates the checker.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Also checks that the core agrees, for runs in which all nodes are members of one
+    /// Also checks that the healed quorum agrees. For runs in which all nodes are in one
     /// cluster.
     #[must_use]
     pub const fn agreeing(mut self) -> Self {
@@ -63,8 +63,8 @@ impl Membership {
         self
     }
 
-    /// Also checks that nobody is suspected while nothing goes wrong, and that the dead are
-    /// noticed, for members that are configured as by
+    /// Also checks that no member is suspected without a fault and that dead members are
+    /// detected. Assumes the timing of
     /// [`MembershipConfig::fast`](steadfast::membership::MembershipConfig::fast).
     #[must_use]
     pub const fn punctual(mut self) -> Self {
@@ -72,17 +72,17 @@ impl Membership {
         self
     }
 
-    /// Whether nothing has gone wrong for this long.
+    /// Returns whether there has been no disturbance for the given duration.
     fn is_calm(&self, now: u64, since: Duration) -> bool {
         let since = u64::try_from(since.as_nanos()).unwrap_or(u64::MAX);
         self.punctual && self.faults.is_empty() && now > self.disturbed.saturating_add(since)
     }
 
-    /// Takes note of what may keep members from each other.
+    /// Records events that may disrupt communication between members.
     fn disturb(&mut self, record: &Record) {
         match &record.event {
             TraceEvent::Fault(FaultEvent::Fired { episode, fault, .. }) => {
-                // A crash is over at once; that the node is down is known.
+                // A crash is instantaneous; nodes that are down are tracked separately.
                 if !matches!(fault, Fault::Crash { .. }) {
                     self.faults.insert(*episode);
                 }
@@ -149,7 +149,7 @@ impl Membership {
                     findings.violated("up_and_gone_alternate", detail);
                 }
             }
-            // It knows of nobody any more.
+            // A departed node has no members in its view.
             MembershipEvent::Departed { .. } => view.up.clear(),
             MembershipEvent::IdentityRenewed { .. } | MembershipEvent::ForeignCluster { .. } => {}
         }
@@ -253,7 +253,7 @@ impl Checker for Membership {
                 self.hear(observer, event, findings);
             }
             (TraceEvent::Node(NodeEvent::Started { incarnation }), Some(node)) => {
-                // What an incarnation knew has gone with it.
+                // A new incarnation starts with an empty view.
                 self.views.remove(&node);
                 self.started.insert(node, *incarnation);
             }

@@ -1,4 +1,4 @@
-//! Checkers: each states one promise and reads nothing but the trace.
+//! Checkers. Each one verifies one guarantee, using only the trace.
 
 mod books;
 mod boots;

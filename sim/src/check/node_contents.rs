@@ -1,19 +1,19 @@
-//! What lives on a node.
+//! The live processes and tasks of a node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use steadfast::Label;
 use steadfast::runtime::Incarnation;
 
-/// The processes and raw tasks of the present incarnation of a node.
+/// The processes and raw tasks of a node's current incarnation.
 #[derive(Default)]
 pub(super) struct NodeContents {
     pub(super) incarnation: Option<Incarnation>,
-    /// The last incarnation that is over, and how it ended.
+    /// The last terminated incarnation, and how it terminated.
     pub(super) over: Option<(Incarnation, &'static str)>,
     pub(super) processes: BTreeMap<u64, Process>,
     pub(super) tasks: BTreeMap<u64, Task>,
-    /// Processes whose task is still to come.
+    /// Processes whose task has not been spawned yet.
     pub(super) awaited: Vec<(u64, Label)>,
 }
 
@@ -27,12 +27,12 @@ pub(super) struct Process {
 pub(super) struct Task {
     pub(super) name: Label,
     pub(super) place: Label,
-    /// The process whose task it is, while that is alive.
+    /// The process that this task runs, while that process is alive.
     pub(super) process: Option<u64>,
-    /// The raw tasks that it started and that are alive.
+    /// The live raw tasks that this task spawned.
     pub(super) owned: BTreeSet<u64>,
     pub(super) owner: Option<u64>,
-    /// When its owner, or its process, was over.
+    /// The time at which its owner or its process terminated.
     pub(super) since: Option<u64>,
 }
 
@@ -44,7 +44,7 @@ impl NodeContents {
         }
     }
 
-    /// How the incarnation ended, if it is over. Without an incarnation: the node's.
+    /// Returns how the incarnation terminated, if it has. With `None`, applies to the node.
     pub(super) fn is_over(&self, incarnation: Option<Incarnation>) -> Option<&'static str> {
         let (last, how) = self.over?;
         let over = match incarnation {
@@ -54,8 +54,8 @@ impl NodeContents {
         over.then_some(how)
     }
 
-    /// The process that this is the task of. Starts may nest, so the youngest
-    /// process that waits under the name takes it.
+    /// Assigns a task to its process and returns that process. Starts may nest, so the most
+    /// recent process waiting under the name is chosen.
     pub(super) fn claim(&mut self, name: &Label, ordinal: u64) -> Option<u64> {
         let waiting = self.awaited.iter().rposition(|(_, path)| path == name)?;
         let (local, _) = self.awaited.remove(waiting);
@@ -92,7 +92,7 @@ impl NodeContents {
     }
 }
 
-/// At most five names, and how many more there are.
+/// Formats at most five names and the number of remaining ones.
 fn list<T>(items: impl ExactSizeIterator<Item = T>, name: impl Fn(T) -> String) -> String {
     const NAMED_MAX: usize = 5;
     let more = items.len().saturating_sub(NAMED_MAX);

@@ -1,21 +1,21 @@
-//! What the workload says, as checks.
+//! Checkers for the notes that a workload records.
 
 use super::checker::{Checker, Findings};
 use crate::trace::{Record, RunEvent, TraceEvent};
 
-/// Lets a workload fail a run by a note.
+/// Lets a workload fail a run by recording a note.
 ///
-/// A note that begins with `failed: ` is a violation: what follows, up to the next
-/// `: `, is the invariant, the rest says what was seen. `failed: one leader: n1 and
-/// n3` violates `one leader`.
+/// A note that starts with `failed: ` is a violation. The text up to the next `: ` is the
+/// invariant, and the rest is the detail. For example, `failed: one leader: n1 and n3`
+/// violates `one leader`.
 #[derive(Debug, Default)]
 pub struct Claims;
 
 impl Claims {
-    /// How such a note begins.
+    /// The prefix of these notes.
     pub const PREFIX: &str = "failed: ";
 
-    /// The checker.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self
@@ -39,8 +39,8 @@ impl Checker for Claims {
     }
 }
 
-/// A scenario's own checker over the notes of its workload, from two closures: one
-/// takes each note, one speaks when the run is over. Both see the same state.
+/// A custom checker for a workload's notes, built from two closures that share a state. The
+/// first is called for each note, and the second at the end of the run.
 ///
 /// ```
 /// use steadfast_sim::check::{Checker, NoteChecker};
@@ -74,7 +74,7 @@ where
     N: FnMut(&mut S, &str, &mut Findings) + Send,
     F: FnMut(&mut S, &mut Findings) + Send,
 {
-    /// A checker of this name that begins with this state.
+    /// Creates a checker with the given name and initial state.
     pub const fn new(name: &'static str, state: S, note: N, finish: F) -> Self {
         Self {
             name,
@@ -110,7 +110,7 @@ where
     }
 }
 
-/// What a note says; `None` for any other record.
+/// Returns the text of a note, or `None` for any other record.
 pub(super) fn text(record: &Record) -> Option<&str> {
     match &record.event {
         TraceEvent::Run(RunEvent::Note { text }) => Some(text),

@@ -1,4 +1,4 @@
-//! No orphans: whatever has a parent or an owner does not outlive it.
+//! Checks that no process or task outlives its parent or owner.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,26 +15,26 @@ use super::node_contents::{NodeContents, Process, Task};
 use crate::trace::subject::subject;
 use crate::trace::{NodeEvent, Record, TaskEvent, TaskId, TraceEvent};
 
-/// Checks the first promise, "no orphans".
+/// Checks the "no orphans" guarantee.
 ///
-/// A process belongs to the parent that its `Spawned` names, whichever task happened
-/// to start it: a task supervisor starts tasks on behalf of its callers. A raw task
-/// that is not the task of a process belongs to the task that started it. The task of
-/// a process is the one that is spawned next under the process's path.
+/// A process belongs to the parent named in its `Spawned` event, regardless of which task
+/// started it, because a task supervisor starts tasks on behalf of its callers. A raw task
+/// that does not run a process belongs to the task that spawned it. A process's task is the
+/// next one spawned under the process's path.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
 /// | `born_under_the_living` | a process starts under a parent that is not alive |
-/// | `no_child_outlives_its_parent` | a process exits while a child of it is alive |
+/// | `no_child_outlives_its_parent` | a process exits while one of its children is alive |
 /// | `a_process_has_its_task` | the task of a process ends before the process exits |
-/// | `no_task_outlives_its_owner` | a raw task is alive after its owner, and the time it needs to be aborted, are over |
-/// | `nothing_is_seen_after_the_end` | an incarnation is seen after it crashed or stopped |
+/// | `no_task_outlives_its_owner` | a raw task outlives its owner by more than the grace period |
+/// | `nothing_is_seen_after_the_end` | an incarnation emits an event after it crashed or stopped |
 /// | `nothing_lives_after_a_stop` | a process or a raw task is alive when its node has stopped |
-/// | `every_task_is_the_runtimes` | a node has tasks that were not started through the runtime |
+/// | `every_task_is_the_runtimes` | a node has tasks that were not spawned through the runtime |
 ///
-/// A raw task is aborted by dropping its handle and ends when it is polled next, so
-/// it gets a grace of 50 ms of simulated time (longer on a node that is slow or
-/// stands still). Bounded by what is alive.
+/// A raw task is aborted when its handle is dropped, but terminates only at its next poll.
+/// It therefore has a grace period of 50 ms of simulated time, extended on a slow or paused
+/// node. Memory is bounded by the number of live processes and tasks.
 pub struct Orphans {
     nodes: BTreeMap<NodeId, NodeContents>,
     grace: Deadlines<TaskId>,
@@ -42,7 +42,7 @@ pub struct Orphans {
 }
 
 impl Orphans {
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -178,7 +178,7 @@ impl Orphans {
     ) {
         let node_contents = self.node_contents(task.node);
         let process = node_contents.claim(name, task.ordinal);
-        // A process has a parent, which is not the task that happened to start it.
+        // A process is owned by its parent, not by the task that spawned it.
         let owner = owner.filter(|_| process.is_none());
         let owner_lives = match owner {
             None => true,
@@ -279,7 +279,8 @@ impl Orphans {
                     findings.violated("nothing_lives_after_a_stop", detail);
                 }
                 let mut tasks = std::mem::take(&mut node_contents.tasks);
-                // What is being aborted is over soon, or is found then.
+                // Keep tasks that are being aborted, so that their grace period is still
+                // checked.
                 tasks.retain(|_, task| task.since.is_some());
                 *node_contents = NodeContents::over(*incarnation, "stopped");
                 node_contents.tasks = tasks;
@@ -321,7 +322,7 @@ impl Checker for Orphans {
     }
 }
 
-/// The incarnation that announced a fact, if the fact says.
+/// Returns the incarnation that emitted an event, if the event identifies it.
 const fn actor(event: &Event) -> Option<Incarnation> {
     match event {
         Event::Process(

@@ -1,4 +1,4 @@
-//! Whatever is stopped ends in its time.
+//! Checks that every shutdown completes within its timeout.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,22 +14,22 @@ use super::clock_tolerance::ClockTolerance;
 use super::deadlines::Deadlines;
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
-/// Checks the orderly end of children, supervisors and nodes.
+/// Checks the graceful shutdown of children, supervisors and nodes.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `a_late_child_is_killed` | a child with a limit is alive after it and was not killed |
-/// | `only_a_late_child_is_killed` | a child is killed before its limit, without a limit, or without having been asked |
-/// | `a_killed_child_ends` | a child is alive 50 ms after it was killed, or was to be stopped brutally |
-/// | `a_stopped_supervisor_has_no_children` | a process lives below a supervisor that says it has stopped |
-/// | `a_node_stops_in_time` | something had to be killed when a node stopped, or it did not stop at all |
+/// | `a_late_child_is_killed` | a child outlives its shutdown timeout without being killed |
+/// | `only_a_late_child_is_killed` | a child is killed before its timeout, without a timeout, or without a stop request |
+/// | `a_killed_child_ends` | a child is alive 50 ms after a kill or a brutal stop |
+/// | `a_stopped_supervisor_has_no_children` | a supervisor reports that it has stopped while it has a live child |
+/// | `a_node_stops_in_time` | a node's shutdown requires a kill, or never completes |
 ///
-/// Limits run on the node's own clock. When nothing is wrong with it they are exact
-/// up to 50 ms of simulated time; a pause is added to a limit, a slow node and a
-/// drifting clock stretch it by their factor, and a fast clock shrinks it. A node whose
-/// time was disturbed while it stopped may have had to kill something. A task
-/// supervisor (period zero) may be asked for a stricter stop than the first one, which
-/// has no fact of its own, so its kills are not too early. Bounded by what is alive.
+/// Timeouts are measured on the node's clock. Without clock faults, they are exact to
+/// within 50 ms of simulated time. A pause is added to a timeout, slowdown and drift scale
+/// it, and a fast clock shortens it. A node with a clock fault or pause during its shutdown
+/// may kill processes. A task supervisor (period zero) may receive a second, stricter stop
+/// request that emits no event, so its kills never count as early. Memory is bounded by the
+/// number of live processes.
 pub struct Shutdown {
     alive: BTreeMap<ProcessId, Living>,
     stops: BTreeMap<ProcessId, Stop>,
@@ -43,7 +43,7 @@ struct Living {
     parent: Option<ProcessId>,
     path: Label,
     children: u64,
-    /// Whether it supervises tasks, whose limits can be shortened.
+    /// Whether it supervises tasks, whose timeouts can be shortened.
     tasks: bool,
 }
 
@@ -54,7 +54,7 @@ struct Stop {
 }
 
 impl Shutdown {
-    /// Nothing is alive.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -134,7 +134,7 @@ impl Shutdown {
 
     fn asked(&mut self, time: u64, process: ProcessId, shutdown: ShutdownPolicy) {
         if !self.alive.contains_key(&process) {
-            // It ended by itself, and its supervisor has not heard of it yet.
+            // The process already exited, and its supervisor has not observed that yet.
             return;
         }
         let stop = Stop {
@@ -207,7 +207,7 @@ impl Shutdown {
         findings.violated("a_stopped_supervisor_has_no_children", detail);
     }
 
-    /// The last moment at which the process may be alive, or its supervisor idle.
+    /// Returns the latest time by which the process must have exited or been killed.
     fn latest(&self, process: ProcessId, stop: &Stop, now: u64) -> Option<u64> {
         let (from, local) = match (stop.killed, stop.shutdown) {
             (Some(killed), _) => (killed, Duration::ZERO),
@@ -323,7 +323,7 @@ impl Checker for Shutdown {
     }
 
     fn finish(&mut self, findings: &mut Findings) {
-        // Only a run that came to its end has stopped its nodes.
+        // Nodes are stopped only in a run that reached the stop phase.
         if let Some((node, _)) = self.nodes.first_key_value().filter(|_| self.stopping) {
             let detail = format!("{node} was to be stopped and never did");
             findings.violated("a_node_stops_in_time", detail);

@@ -1,4 +1,4 @@
-//! Links, monitors and requests to exit do what they say.
+//! Checks the semantics of links, monitors and exit requests.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -15,32 +15,32 @@ use super::clock_tolerance::ClockTolerance;
 use super::note::text;
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
-/// What a process was told, as in a [`Signal`].
+/// A signal that a process received; mirrors [`Signal`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ToldSignal {
-    /// It was asked to exit, or a linked process has ended.
+    /// An exit request, or the exit of a linked process.
     Exit {
-        /// Who asked, or ended.
+        /// The process that sent the request or exited.
         from: Option<ProcessId>,
         /// The reason.
         reason: ExitReason,
-        /// Whether it is the end of a linked process.
+        /// Whether this is the exit of a linked process.
         linked: bool,
     },
-    /// A monitored process has ended.
+    /// A monitored process exited.
     Down {
         /// The monitor.
         monitor: MonitorRef,
         /// The process.
         process: ProcessId,
-        /// Why.
+        /// The exit reason.
         reason: ExitReason,
     },
-    /// A child has ended.
+    /// A child exited.
     ChildExited {
         /// The child.
         process: ProcessId,
-        /// Why.
+        /// The exit reason.
         reason: ExitReason,
     },
 }
@@ -71,61 +71,61 @@ impl From<Signal> for ToldSignal {
     }
 }
 
-/// What a process does, or is told; a workload notes it at that very instant, with
-/// [`SimRuntime::note`](crate::SimRuntime::note).
+/// An action of a process or a signal that it received. The workload must record it at the
+/// same instant, with [`SimRuntime::note`](crate::SimRuntime::note).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SignalNote {
-    /// The process notes everything from here on. Nobody knew it before.
+    /// The process starts recording notes. No other process has referred to it yet.
     Begins {
         /// The process.
         process: ProcessId,
         /// Whether it traps exits.
         traps: bool,
     },
-    /// It traps exits from here on, or does not.
+    /// The process enables or disables exit trapping.
     Traps {
         /// The process.
         process: ProcessId,
-        /// Whether it does.
+        /// Whether it traps exits.
         traps: bool,
     },
-    /// It links itself to another.
+    /// The process links to another.
     Links {
         /// The process.
         process: ProcessId,
-        /// The other.
+        /// The other process.
         other: ProcessId,
     },
-    /// It unlinks itself from another.
+    /// The process unlinks from another.
     Unlinks {
         /// The process.
         process: ProcessId,
-        /// The other.
+        /// The other process.
         other: ProcessId,
     },
-    /// It monitors another.
+    /// The process monitors another.
     Monitors {
         /// The process.
         process: ProcessId,
-        /// The other.
+        /// The monitored process.
         other: ProcessId,
         /// The monitor.
         monitor: MonitorRef,
     },
-    /// It withdraws a monitor.
+    /// The process removes a monitor.
     Demonitors {
         /// The process.
         process: ProcessId,
         /// The monitor.
         monitor: MonitorRef,
     },
-    /// A process is asked to exit.
+    /// A process is sent an exit request.
     Asked {
-        /// By whom; `None` for anybody outside of processes.
+        /// The sender; `None` if it is not a process.
         from: Option<ProcessId>,
         /// The process.
         process: ProcessId,
-        /// The reason to end with.
+        /// The requested exit reason.
         reason: ExitReason,
     },
     /// A process is killed.
@@ -133,41 +133,41 @@ pub enum SignalNote {
         /// The process.
         process: ProcessId,
     },
-    /// The process takes a signal.
+    /// The process receives a signal.
     Told {
         /// The process.
         process: ProcessId,
         /// The signal.
         signal: ToldSignal,
-        /// Whether requests to exit go before other signals, as with
+        /// Whether exit requests take priority over other signals, as with
         /// [`Context::next`](steadfast::process::Context::next).
         urgent_first: bool,
     },
-    /// The body of the process is about to return, or to panic.
+    /// The body of the process is about to return or panic.
     Ends {
         /// The process.
         process: ProcessId,
-        /// With what.
+        /// The resulting exit reason.
         reason: ExitReason,
     },
-    /// Somebody outside of processes has waited for the end of one.
+    /// A caller that is not a process has awaited the exit of a process.
     Awaited {
         /// The process.
         process: ProcessId,
-        /// The answer.
+        /// The returned exit reason.
         reason: ExitReason,
     },
 }
 
 impl SignalNote {
-    /// How such a note begins.
+    /// The prefix of these notes.
     pub const PREFIX: &str = "signal: ";
 
-    /// What a note says; `None` for any other note.
+    /// Parses a note. Returns `None` if it lacks the prefix.
     ///
     /// # Errors
     ///
-    /// What is wrong with a note that begins like this and cannot be read.
+    /// Returns the parse error if the note has the prefix but is malformed.
     pub fn parse(note: &str) -> Option<Result<Self, String>> {
         let text = note.strip_prefix(Self::PREFIX)?;
         Some(serde_json::from_str(text).map_err(|error| error.to_string()))
@@ -175,30 +175,30 @@ impl SignalNote {
 }
 
 impl fmt::Display for SignalNote {
-    /// As a note.
+    /// Formats the value as a note.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = serde_json::to_string(self).map_err(|_| fmt::Error)?;
         write!(f, "{}{text}", Self::PREFIX)
     }
 }
 
-/// Checks what processes are told of each other, for workloads that note all they do to each
-/// other as [`SignalNote`]s.
+/// Checks signal delivery between processes, for workloads that record all their
+/// interactions as [`SignalNote`]s.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `a_signal_has_a_cause` | a process is told of something that has not happened, with another reason, or twice |
-/// | `signals_come_in_order` | a process is told of something before something earlier |
-/// | `a_signal_comes_soon` | a process is told more than a second late, or not at all |
-/// | `an_end_has_its_reason` | a process ends with another reason than it returned, was asked to end with, or got by a link |
-/// | `who_must_end_does` | a process goes on for more than a second although it was killed, or asked to exit and traps no exits |
-/// | `a_note_can_be_read` | a note begins like one for this checker and is none |
+/// | `a_signal_has_a_cause` | a process receives a signal that has no cause, has the wrong reason, or is a duplicate |
+/// | `signals_come_in_order` | a process receives signals out of order |
+/// | `a_signal_comes_soon` | a signal arrives more than a second late, or never |
+/// | `an_end_has_its_reason` | a process's exit reason is not the one that it returned or received by request or link |
+/// | `who_must_end_does` | a process runs for more than a second after a kill, or after an exit request that it does not trap |
+/// | `a_note_can_be_read` | a note has this checker's prefix but is malformed |
 ///
-/// A process must look at its signals within half a second. Bounded by the processes that note
-/// what they do, and what they have not looked at.
+/// A process must receive its signals within half a second. Memory is bounded by the number
+/// of recording processes and their pending signals.
 pub struct Signals {
     processes: BTreeMap<ProcessId, Process>,
-    /// How those have ended that noted what they did.
+    /// The exit reasons of the recording processes.
     ended: BTreeMap<ProcessId, ExitReason>,
     clocks: ClockTolerance,
     core: Vec<NodeId>,
@@ -210,22 +210,22 @@ struct Process {
     notes: bool,
     traps: bool,
     links: BTreeSet<ProcessId>,
-    /// Those who monitor it.
+    /// The processes that monitor this one.
     monitors: BTreeMap<MonitorRef, ProcessId>,
-    /// What it is to be told: the record of what has happened, its time, and the signal.
+    /// Pending signals, each with the record index and time of its cause.
     signals: VecDeque<(u64, u64, ToldSignal)>,
-    /// With what its body has returned.
+    /// The reason that its body returned.
     returned: Option<ExitReason>,
-    /// What must end it, and since when.
+    /// The reason with which it must exit, and since when.
     exit: Option<(ExitReason, u64)>,
     killed: Option<u64>,
 }
 
 impl Signals {
-    /// How long a process may take to be told, and to end, on the clock of its node.
+    /// Maximum time for a signal to be delivered or a process to exit, on its node's clock.
     pub const WITHIN: Duration = Duration::from_secs(1);
 
-    /// No process yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -236,7 +236,8 @@ impl Signals {
         }
     }
 
-    /// A process gets a signal, or ends by it.
+    /// Delivers an exit signal, which is queued if trapped and may otherwise end the
+    /// process.
     fn exit(
         &mut self,
         record: &Record,
@@ -254,7 +255,7 @@ impl Signals {
                 linked,
             };
             let mut waiting = process.signals.iter();
-            // The same request is kept once.
+            // Identical exit requests are coalesced.
             if linked || !waiting.any(|(_, _, waiting)| *waiting == signal) {
                 process
                     .signals
@@ -320,13 +321,13 @@ impl Signals {
         }
     }
 
-    /// Ties a process to another, or unties it.
+    /// Adds or removes a link or a monitor.
     fn tie(&mut self, record: &Record, note: &SignalNote) {
         match *note {
             SignalNote::Links { process, other } => {
                 if self.processes.contains_key(&other) {
                     let pairs = [(process, other), (other, process)];
-                    // Nobody is linked to itself.
+                    // A process cannot link to itself.
                     for (one, other) in pairs.into_iter().filter(|(one, other)| one != other) {
                         if let Some(one) = self.processes.get_mut(&one) {
                             one.links.insert(other);
@@ -361,7 +362,7 @@ impl Signals {
                 }
             }
             SignalNote::Demonitors { process, monitor } => {
-                // Each node counts its own monitors.
+                // Monitor references are unique only within a node.
                 for watched in self.processes.values_mut() {
                     watched
                         .monitors
@@ -441,7 +442,7 @@ impl Signals {
         };
         if gone.notes {
             let parent = gone.parent.and_then(|parent| self.processes.get(&parent));
-            // What is left below a process that ends is killed.
+            // An exiting process kills its remaining descendants.
             let with_parent = parent.is_none_or(|parent| {
                 !parent.notes
                     || parent.returned.is_some()
@@ -484,7 +485,7 @@ impl Signals {
         }
     }
 
-    /// Whether a process that must end has done so in time.
+    /// Checks that a process that must exit does so in time.
     fn check_end(
         &self,
         record: &Record,
@@ -509,7 +510,7 @@ impl Signals {
         }
     }
 
-    /// Everything has come to rest: nothing may be left untold.
+    /// Checks that no signal is overdue once the run is quiescent.
     fn rest(&self, record: &Record, findings: &mut Findings) {
         for (id, process) in &self.processes {
             if !process.notes || !self.core.contains(&id.node) {

@@ -1,4 +1,4 @@
-//! The checks that every scenario runs under.
+//! The checkers that every scenario uses.
 
 use super::books::Books;
 use super::checker::Checker;
@@ -13,7 +13,7 @@ use super::registry::{Answers, Conflicts, Endings, Handover, Holders, Refusals, 
 use super::restart::RestartBudget;
 use super::shutdown::Shutdown;
 
-/// All checks of what Steadfast promises, in a fixed order.
+/// Returns the checkers for Steadfast's guarantees, in a fixed order.
 #[must_use]
 pub fn standard() -> Vec<Box<dyn Checker>> {
     vec![

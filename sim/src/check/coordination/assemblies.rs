@@ -1,5 +1,5 @@
-//! Nobody enters a double barrier before all are there, and nobody leaves it before all
-//! others do.
+//! Checks that no participant enters a double barrier before all have arrived, or leaves
+//! before all are leaving.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,13 +16,13 @@ use super::generation::{Generation, Standing};
 use super::step::Step;
 use crate::trace::Record;
 
-/// Says that a participant begins to leave, as a workload notes it before it does:
+/// A note that a workload records before a participant starts to leave:
 /// `leaves BARRIER as SESSION`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Leaving<'a> {
     /// The barrier.
     pub barrier: &'a str,
-    /// Who.
+    /// The participant's session.
     pub session: LeaseId,
 }
 
@@ -33,7 +33,7 @@ impl fmt::Display for Leaving<'_> {
 }
 
 impl<'a> Leaving<'a> {
-    /// What a note says; `None` if it says something else.
+    /// Parses a note. Returns `None` if it is of another kind.
     #[must_use]
     pub fn of(note: &'a str) -> Option<Self> {
         let (barrier, session) = note.strip_prefix("leaves ")?.rsplit_once(" as ")?;
@@ -42,46 +42,46 @@ impl<'a> Leaving<'a> {
     }
 }
 
-/// How long somebody may be counted whose node crashed or who gave up without an answer:
-/// no session outlives its lease by more, in these stories.
+/// How long a participant may still be counted after its node crashed or it withdrew
+/// without a response. In these scenarios, no session outlives its lease by more than this.
 const GONE_BY: Duration = Duration::from_secs(10);
 
-/// How long after a reset the last of those who wait must be told something.
+/// Time after a reset within which every waiter must receive a result.
 const TOLD_BY: Duration = Duration::from_secs(5);
 
-/// How many generations of one barrier are remembered: the newest.
+/// Number of most recent generations kept per barrier.
 const GENERATIONS_MAX: usize = 1_024;
 
-/// Checks double barriers, as long as no node stands still and all clocks run at nearly
-/// the same pace. A session takes part once at a time, and not again in a barrier after
-/// a call of it was dropped there.
+/// Checks double barriers. Assumes that no node is paused, that clock drift is small, that
+/// a session has one call at a time, and that it does not rejoin a barrier after a call was
+/// dropped.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `nobody_passes_before_all_are_there` | somebody passed a generation in which so many as were expected cannot have been counted |
-/// | `whoever_passes_was_counted` | somebody passes who was not counted in that generation |
-/// | `no_more_than_expected_pass` | more pass in one generation than were expected |
-/// | `nobody_leaves_before_all_do` | somebody has left while another one is there and has not begun to leave |
-/// | `a_reset_answers_all_who_wait` | somebody who waited when the barrier was reset is told nothing for 5 s |
+/// | `nobody_passes_before_all_are_there` | a participant passes a generation that cannot have reached the expected count |
+/// | `whoever_passes_was_counted` | a participant passes a generation in which it was not counted |
+/// | `no_more_than_expected_pass` | more participants than expected pass in one generation |
+/// | `nobody_leaves_before_all_do` | a participant leaves while another is present and has not started to leave |
+/// | `a_reset_answers_all_who_wait` | a participant waiting at a reset receives no result within 5 s |
 ///
-/// Who passes may be announced before the last one has arrived, so that it is judged at
-/// the end who was there. Whoever gave up and was told so was not; whoever may have been
-/// counted without having announced it, since its node crashed or its call was dropped,
-/// may have been. Bounded by 1,024 generations a barrier, their participants, and the
-/// sessions of the run.
+/// A pass may be emitted before the last arrival, so attendance is checked at the end of
+/// the run. A participant whose withdrawal was confirmed does not count. One whose node
+/// crashed or whose call was dropped may have been counted without emitting an event.
+/// Memory is bounded by 1,024 generations per barrier, their participants, and the sessions
+/// of the run.
 #[derive(Debug, Default)]
 pub struct Assemblies {
     barriers: BTreeMap<Label, BTreeMap<Revision, Generation>>,
-    /// The sessions that live, and where.
+    /// The live sessions and their nodes.
     sessions: BTreeMap<LeaseId, NodeId>,
-    /// Who may be counted somewhere without having said so, and when it was heard last.
+    /// Sessions that may have been counted without an event, and when each was last seen.
     vanished: BTreeMap<LeaseId, u64>,
-    /// How late it is.
+    /// The time of the latest record.
     now: u64,
 }
 
 impl Assemblies {
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -92,7 +92,7 @@ impl Assemblies {
         }
     }
 
-    /// A generation of a barrier, which begins to be known if it was not.
+    /// Returns a generation of a barrier, creating it if necessary.
     fn generation(
         &mut self,
         barrier: &Label,
@@ -109,7 +109,7 @@ impl Assemblies {
         generations.entry(generation).or_default()
     }
 
-    /// What a session has in a barrier that is not over.
+    /// Returns a session's state and the reset time for each generation that it is part of.
     fn of_session(
         &mut self,
         barrier: &str,
@@ -131,7 +131,7 @@ impl Assemblies {
         now: u64,
         findings: &mut Findings,
     ) {
-        // A barrier at which nobody was ever counted is of the other kind.
+        // A barrier without arrivals is not a double barrier.
         if !self.barriers.contains_key(barrier) {
             return;
         }
@@ -159,8 +159,8 @@ impl Assemblies {
         known.members.insert(session, Standing::Gone);
         let counted = known.members.values();
         let counted = counted.filter(|standing| **standing != Standing::GaveUp);
-        // Where more were counted than may be inside, somebody gave up and has not been
-        // told so yet: perhaps one of those who seem to wait.
+        // If the count exceeds the expected number, some participant has withdrawn without
+        // confirmation yet, possibly one that appears to be waiting.
         let certain = counted.count() as u64 <= known.expected;
         let inside = known.members.iter();
         let mut inside = inside.filter(|(_, standing)| {
@@ -172,7 +172,7 @@ impl Assemblies {
         }
     }
 
-    /// Somebody is answered, or gives up.
+    /// Handles a participant that receives a result or withdraws.
     fn answered(&mut self, barrier: &str, session: LeaseId, findings: &mut Findings) {
         let now = self.now;
         for (standing, reset) in self.of_session(barrier, session) {
@@ -226,8 +226,8 @@ impl Assemblies {
                 for (standing, _) in self.of_session(barrier, *session) {
                     standing.withdraws();
                 }
-                // Whoever heard of a reset before it heard that it was counted may have
-                // been.
+                // A participant that saw the reset before its arrival was confirmed may
+                // have been counted.
                 if let Some(generation) = generation {
                     let known = self.generation(barrier, *generation, findings);
                     if known.reset.is_some() {
@@ -266,7 +266,7 @@ impl Assemblies {
         }
     }
 
-    /// A node crashed: what became of its sessions nobody will say.
+    /// Handles a node crash, after which no events are emitted for its sessions.
     fn over(&mut self, node: NodeId, now: u64) {
         let lost = self.sessions.extract_if(.., |_, home| *home == node);
         let lost: Vec<_> = lost.map(|(session, _)| session).collect();
@@ -282,7 +282,7 @@ impl Assemblies {
     }
 }
 
-/// Whether one who waited when its generation was reset is told so soon enough.
+/// Checks that a participant waiting at a reset is notified in time.
 fn told(
     (barrier, session): (&str, LeaseId),
     standing: Standing,
@@ -298,7 +298,7 @@ fn told(
     }
 }
 
-/// Whether all who were expected can have been counted in a generation that was passed.
+/// Checks that a passed generation can have reached the expected count.
 fn judge(
     barrier: &Label,
     name: Revision,

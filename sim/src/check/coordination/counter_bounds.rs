@@ -1,4 +1,4 @@
-//! What a counter says lies between what was confirmed and what was asked for.
+//! Checks that counter reads lie between the acknowledged and the attempted additions.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use super::super::note;
 use crate::history::{Entry, Kind, Value, event_of_note};
 use crate::trace::Record;
 
-/// Sums of what was added to one counter: of what is more than zero, and of the rest.
+/// Separate sums of the positive and the negative additions to one counter.
 #[derive(Debug, Clone, Copy, Default)]
 struct Sums {
     up: i128,
@@ -29,36 +29,35 @@ impl Sums {
 
 #[derive(Debug, Default)]
 struct Total {
-    /// What was confirmed.
+    /// Acknowledged additions.
     certain: Sums,
-    /// What was asked for and has not certainly failed, what was confirmed included.
+    /// Attempted additions that have not definitely failed, including acknowledged ones.
     possible: Sums,
-    /// Whether it was changed by something other than an addition.
+    /// Whether the counter was modified by an operation other than an addition.
     replaced: bool,
 }
 
 #[derive(Debug)]
 enum Call {
     Add(i64),
-    /// What was certain when it began.
+    /// Holds the acknowledged sums at the time of invocation.
     Read(Sums),
 }
 
-/// Checks counters that are only added to, in the history that a run
-/// [records](crate::history::HistoryRecorder) under one name: `read` and `add`, as in
-/// [`Counter`](crate::check::linearizability::Counter). A counter on which anything else
-/// was called is not judged from then on.
+/// Checks add-only counters in the history that a run
+/// [records](crate::history::HistoryRecorder) under one name. The operations are `read` and
+/// `add`, as in [`Counter`](crate::check::linearizability::Counter). A counter is not
+/// checked after any other operation on it.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `what_was_confirmed_is_there` | a read shows less than what was confirmed before it began |
-/// | `nothing_is_counted_twice` | a read shows more than all that was asked for and has not failed |
-/// | `readable` | what was recorded cannot be understood |
+/// | `what_was_confirmed_is_there` | a read returns less than the sum acknowledged before it started |
+/// | `nothing_is_counted_twice` | a read returns more than the sum of all additions that have not failed |
+/// | `readable` | a history entry is malformed |
 ///
-/// An addition of unknown outcome may be there or not. With additions of less than zero
-/// both bounds mean the same, the other way round. Simpler than linearizability, which
-/// implies it, and says at once what is wrong. Bounded by one call a process, and four
-/// sums a counter.
+/// An indeterminate addition may or may not be included. For negative additions, the bounds
+/// are mirrored. This check is weaker than linearizability, but simpler, and its violations
+/// are easier to read. Memory is bounded by one call per process and four sums per counter.
 #[derive(Debug)]
 pub struct CounterBounds {
     history: &'static str,
@@ -67,7 +66,7 @@ pub struct CounterBounds {
 }
 
 impl CounterBounds {
-    /// A checker of the history of this name.
+    /// Creates a checker for the history with the given name.
     #[must_use]
     pub const fn new(history: &'static str) -> Self {
         Self {
@@ -78,7 +77,7 @@ impl CounterBounds {
     }
 
     fn invoked(&mut self, entry: &Entry) -> Result<(), String> {
-        // What the process had asked for before stays unknown.
+        // The outcome of the process's previous pending call stays unknown.
         self.calls.remove(&entry.process);
         let counter = entry.key.clone().unwrap_or_else(|| Label::from(""));
         let total = self.totals.entry(counter.clone()).or_default();

@@ -1,4 +1,4 @@
-//! Whatever a client of a counter was told, its node has announced.
+//! Checks that every result of a counter call has a matching event.
 
 use std::collections::BTreeMap;
 
@@ -12,15 +12,15 @@ use crate::check::{Checker, Findings};
 use crate::history::{Entry, Kind, Value, event_of_note};
 use crate::trace::Record;
 
-/// Checks the facts about counters against the history that clients
-/// [record](crate::history::HistoryRecorder) at the very instant of each answer.
+/// Checks counter events against the history that clients
+/// [record](crate::history::HistoryRecorder) at the instant each call returns.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `an_answer_is_announced` | a call is answered, and the last fact about the counter on that node is not that answer |
-/// | `one_value_a_revision` | two facts give a counter different values at one revision |
+/// | `an_answer_is_announced` | a call's result does not match the node's last event for that counter |
+/// | `one_value_a_revision` | two events give a counter different values at the same revision |
 ///
-/// Bounded by one call a process, and the changes of the run.
+/// Memory is bounded by one call per process and the number of updates in the run.
 #[derive(Debug)]
 pub struct CounterFacts {
     history: &'static str,
@@ -39,7 +39,7 @@ const fn counter(event: &CounterEvent) -> &Label {
     }
 }
 
-/// Whether a fact is what a client was told of a call.
+/// Returns whether an event matches the result of a call.
 fn fits(event: Option<&CounterEvent>, call: &Entry, answer: &Entry) -> bool {
     use CounterEvent as E;
     let refused = matches!(event, Some(E::Refused { .. }));
@@ -62,13 +62,13 @@ fn fits(event: Option<&CounterEvent>, call: &Entry, answer: &Entry) -> bool {
             Some(E::Stored { from, to, .. })
                 if change.as_slice() == [Value::Int(from.unwrap_or(0)), Value::Int(*to)]
         ),
-        // Of what is unknown nobody was told anything.
+        // An indeterminate call has no result to compare.
         (Kind::Ok | Kind::Info | Kind::Invoke, ..) => true,
     }
 }
 
 impl CounterFacts {
-    /// A checker with the history of this name.
+    /// Creates a checker for the history with the given name.
     #[must_use]
     pub const fn new(history: &'static str) -> Self {
         Self {
@@ -138,7 +138,7 @@ impl Checker for CounterFacts {
             return self.fact(node, event, findings);
         }
         let entry = note::text(record).and_then(|text| event_of_note(text, self.history));
-        // What cannot be read is for others to say.
+        // Other checkers report malformed entries.
         if let (Some(Ok(entry)), Some(node)) = (entry, record.node) {
             self.entry(node, entry, findings);
         }

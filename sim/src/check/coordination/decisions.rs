@@ -1,4 +1,4 @@
-//! All who learn what was decided learn the same, and somebody proposed it.
+//! Checks consensus: all nodes learn the same value, and that value was proposed.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,13 +13,13 @@ use super::super::note;
 use super::step::Step;
 use crate::trace::Record;
 
-/// What a proposer was told, as a workload notes it at that instant:
-/// `proposal in INSTANCE: decided`, or `open` if the call gave no decision.
+/// The result of a proposal, noted by a workload when the call returns:
+/// `proposal in INSTANCE: decided`, or `open` if the call returned no decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ProposalAnswer<'a> {
     /// The instance.
     pub instance: &'a str,
-    /// Whether it was told a decision.
+    /// Whether the call returned a decision.
     pub decided: bool,
 }
 
@@ -31,7 +31,7 @@ impl fmt::Display for ProposalAnswer<'_> {
 }
 
 impl<'a> ProposalAnswer<'a> {
-    /// What a note says; `None` if it says something else.
+    /// Parses a note. Returns `None` if it is of another kind.
     #[must_use]
     pub fn of(note: &'a str) -> Option<Self> {
         let (instance, word) = note.strip_prefix("proposal in ")?.rsplit_once(": ")?;
@@ -44,39 +44,39 @@ impl<'a> ProposalAnswer<'a> {
 struct Decision {
     value: Label,
     index: Revision,
-    /// Who learned it first.
+    /// The first node to learn the decision.
     node: NodeId,
 }
 
 #[derive(Debug, Default)]
 struct Instance {
-    /// How many proposals of a value may have it chosen, or may yet.
+    /// For each value, the number of proposals that may have been or may still be chosen.
     proposals: BTreeMap<Label, u64>,
     decision: Option<Decision>,
 }
 
-/// Checks agreements on a value, whatever clocks and nodes do.
+/// Checks consensus on a value. Holds under any clock or node fault.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `one_value_is_decided` | somebody learns another value, or another index, than somebody before |
-/// | `what_is_decided_was_proposed` | somebody learns a value that nobody has proposed |
-/// | `what_came_to_nothing_is_not_decided` | all proposals of the value that is decided were aborted, or said that it certainly was not chosen |
-/// | `instances_differ` | two instances were decided at one index |
-/// | `answers_are_announced` | a proposer was told something by a [`ProposalAnswer`] that its node did not announce last |
+/// | `one_value_is_decided` | a node learns a value or index that differs from one learned earlier |
+/// | `what_is_decided_was_proposed` | a node learns a value that was never proposed |
+/// | `what_came_to_nothing_is_not_decided` | every proposal of the decided value was aborted or reported as definitely not chosen |
+/// | `instances_differ` | two instances are decided at the same index |
+/// | `answers_are_announced` | a [`ProposalAnswer`] does not match the node's last event |
 ///
-/// A proposal of a node that crashed may have its value chosen. Bounded by the instances
-/// and the values that were proposed.
+/// A proposal from a crashed node may still be chosen. Memory is bounded by the number of
+/// instances and proposed values.
 #[derive(Debug, Default)]
 pub struct Decisions {
     instances: BTreeMap<Label, Instance>,
     indices: BTreeMap<Revision, Label>,
-    /// Whether the last fact of each node about an instance was a decision.
+    /// Whether each node's last event for an instance was a decision.
     last: BTreeMap<(NodeId, Label), bool>,
 }
 
 impl Decisions {
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -123,7 +123,7 @@ impl Decisions {
         }
     }
 
-    /// A proposal certainly does not have its value chosen.
+    /// Handles a proposal that was definitely not chosen.
     fn came_to_nothing(&mut self, name: &Label, value: &Label, findings: &mut Findings) {
         let instance = self.instances.entry(name.clone()).or_default();
         let left = instance.proposals.entry(value.clone()).or_default();

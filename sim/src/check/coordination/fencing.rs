@@ -1,4 +1,4 @@
-//! What a lock guards refuses whoever comes from the past.
+//! Checks that a guarded resource rejects stale fencing tokens.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,12 +7,12 @@ use super::super::checker::{Checker, Findings};
 use super::super::note;
 use crate::trace::Record;
 
-/// A use of what a lock guards, as a workload notes it: `used NAME with TOKEN`.
+/// An access to a guarded resource, noted by a workload: `used NAME with TOKEN`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Use<'a> {
-    /// What was used.
+    /// The name of the resource.
     pub name: &'a str,
-    /// The token of the grant under which it was used.
+    /// The fencing token presented with the access.
     pub token: u64,
 }
 
@@ -23,7 +23,7 @@ impl fmt::Display for Use<'_> {
 }
 
 impl<'a> Use<'a> {
-    /// What a note says; `None` if it says something else.
+    /// Parses a note. Returns `None` if it is of another kind.
     #[must_use]
     pub fn of(note: &'a str) -> Option<Self> {
         let (name, token) = note.strip_prefix("used ")?.rsplit_once(" with ")?;
@@ -32,21 +32,22 @@ impl<'a> Use<'a> {
     }
 }
 
-/// Checks that nothing is used by a holder of the past, whatever clocks and nodes do: a
-/// holder that stood still, or whose clock lost time, may not know that it is one.
+/// Checks that a stale holder never accesses a resource. Holds under any clock or node
+/// fault, although a paused holder, or one with a slow clock, may not know that it is
+/// stale.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `the_past_is_refused` | something is used with a lower token than before |
+/// | `the_past_is_refused` | a resource is accessed with a lower token than before |
 ///
-/// Bounded by one token a name.
+/// Memory is bounded by one token per name.
 #[derive(Debug, Default)]
 pub struct Fencing {
     highest: BTreeMap<String, u64>,
 }
 
 impl Fencing {
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {

@@ -1,4 +1,4 @@
-//! Nobody passes a barrier that is held.
+//! Checks that no waiter passes a held barrier.
 
 use std::collections::BTreeMap;
 
@@ -21,27 +21,27 @@ struct Hold {
 #[derive(Debug, Default)]
 struct Gate {
     held: Option<Hold>,
-    /// The highest generation that there was.
+    /// The highest generation so far.
     highest: Option<Revision>,
 }
 
-/// Checks barriers that a session holds while others wait, as long as no node stands
-/// still and all clocks run at nearly the same pace.
+/// Checks barriers that one session holds while others wait. Assumes that no node is paused
+/// and that clock drift is small.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `one_holds_a_barrier` | a barrier is held while another session holds it |
-/// | `generations_grow` | a barrier is held by no higher generation than before |
-/// | `nobody_passes_a_held_barrier` | somebody passes who waited for the generation that goes on |
+/// | `one_holds_a_barrier` | a session acquires a barrier that another session holds |
+/// | `generations_grow` | a barrier's new generation is not higher than all earlier ones |
+/// | `nobody_passes_a_held_barrier` | a waiter passes a generation that is still held |
 ///
-/// A crash lifts what a node held. Bounded by one holder a barrier.
+/// A crash lifts the node's barriers. Memory is bounded by one holder per barrier.
 #[derive(Debug, Default)]
 pub struct Gates {
     gates: BTreeMap<Label, Gate>,
 }
 
 impl Gates {
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {

@@ -1,29 +1,29 @@
-//! What is known of one generation of a double barrier.
+//! The state of one generation of a double barrier.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use steadfast::store::LeaseId;
 
-/// How somebody stands who was counted.
+/// The state of a participant that was counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Standing {
-    /// Waits for the others.
+    /// Waiting for the others.
     Waiting,
-    /// Has passed.
+    /// Has passed the barrier.
     Inside,
-    /// Has begun to leave.
+    /// Has started to leave.
     Leaving,
-    /// Is withdrawn, and nobody has said yet whether all were there before that.
+    /// Withdrawn; it is not yet known whether all participants arrived first.
     Withdrawn,
-    /// Was told that it gave up before all were there: it certainly does not count.
+    /// Confirmed to have withdrawn before all participants arrived, so it does not count.
     GaveUp,
-    /// Is not there any more, and may have counted.
+    /// No longer present, but may have counted.
     Gone,
 }
 
 impl Standing {
-    /// Whether others must wait for it before they leave.
+    /// Returns whether others must wait for this participant before they leave.
     pub(super) const fn blocks(self) -> bool {
         matches!(self, Self::Waiting | Self::Inside)
     }
@@ -36,15 +36,15 @@ impl Standing {
 
     pub(super) fn withdraws(&mut self) {
         match self {
-            // Only if it is refused next: then its place was taken back before.
+            // The withdrawal was in time only if a rejection follows.
             Self::Waiting => *self = Self::Withdrawn,
             Self::Inside | Self::Leaving => *self = Self::Gone,
             Self::Withdrawn | Self::GaveUp | Self::Gone => {}
         }
     }
 
-    /// It is refused. If it was withdrawn before that, it gave up in time; if that comes
-    /// afterwards, or not at all, nobody knows.
+    /// Handles a rejection. If a withdrawal preceded it, the participant withdrew in time.
+    /// Otherwise it is unknown whether it counted.
     pub(super) fn refused(&mut self) {
         match self {
             Self::Withdrawn => *self = Self::GaveUp,
@@ -53,7 +53,7 @@ impl Standing {
         }
     }
 
-    /// Its node crashed.
+    /// Handles a crash of the participant's node.
     pub(super) fn vanishes(&mut self) {
         if *self != Self::GaveUp {
             *self = Self::Gone;
@@ -73,15 +73,15 @@ impl fmt::Display for Standing {
     }
 }
 
-/// One generation.
+/// One generation of a double barrier.
 #[derive(Debug, Default)]
 pub(super) struct Generation {
     pub(super) expected: u64,
-    /// Everyone who was ever counted.
+    /// Every participant that was ever counted.
     pub(super) members: BTreeMap<LeaseId, Standing>,
-    /// How many have passed, and when the last one did.
+    /// Number of participants that have passed, and the time of the last pass.
     pub(super) passed: u64,
     pub(super) last_passed: Option<u64>,
-    /// When it was reset.
+    /// The time of the reset, if any.
     pub(super) reset: Option<u64>,
 }

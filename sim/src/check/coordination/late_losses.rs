@@ -1,4 +1,4 @@
-//! Holders that learn late that they hold nothing any more.
+//! Tolerance for holders that detect the loss of a lock late.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,12 +10,11 @@ use super::super::real_time::begins_real_time;
 use super::step::Step;
 use crate::trace::Record;
 
-/// What was taken over from a holder who has yet to announce its loss.
+/// Grants that were taken over before the previous holder emitted its loss.
 ///
-/// On a real machine the timer that ends a session may ring when the store has let the next one
-/// in. So each loss is waited for: until the time that the node may be late, and as much longer
-/// as it stands still.
-/// In a simulation nothing is late.
+/// On a real machine, a session's expiry timer may fire after the store has admitted the
+/// next holder. Each loss is therefore awaited for the node's allowed lateness plus any
+/// time spent paused. In simulation, no lateness is allowed.
 #[derive(Debug)]
 pub(super) struct LateLosses<K> {
     is_allowed: bool,
@@ -47,12 +46,13 @@ impl<K> LateLosses<K> {
 }
 
 impl<K: Ord + Clone> LateLosses<K> {
-    /// Whether a loss may be late.
+    /// Returns whether a loss may be reported late.
     pub(super) const fn is_allowed(&self) -> bool {
         self.is_allowed
     }
 
-    /// Somebody else has what this holder had. `detail` is told if its loss does not come.
+    /// Records a takeover from a holder. `detail` is reported if the loss event does not
+    /// arrive.
     pub(super) fn expect(&mut self, what: K, node: NodeId, since: u64, detail: String) {
         let expected = Expected {
             node,
@@ -62,12 +62,12 @@ impl<K: Ord + Clone> LateLosses<K> {
         self.expected.insert(what, expected);
     }
 
-    /// A loss is announced. Answers whether it was expected.
+    /// Handles a loss event. Returns whether it was expected.
     pub(super) fn came(&mut self, what: &K) -> bool {
         self.expected.remove(what).is_some()
     }
 
-    /// Takes a record. Answers what is wrong if a loss has not come in time.
+    /// Processes a record. Returns the violation detail if a loss is overdue.
     pub(super) fn observe(&mut self, record: &Record) -> Option<String> {
         self.is_allowed |= begins_real_time(record);
         if !self.is_allowed {

@@ -1,4 +1,4 @@
-//! An election has one leader at a time, of a higher term than all before it.
+//! Checks that an election has one leader at a time and that terms increase.
 
 use std::collections::BTreeMap;
 
@@ -23,22 +23,22 @@ struct Lead {
 #[derive(Debug, Default)]
 struct Election {
     leader: Option<Lead>,
-    /// The highest term that there was.
+    /// The highest term so far.
     term: Option<FencingToken>,
 }
 
-/// Checks that leaders follow each other, as long as no node stands still and all clocks
-/// run at nearly the same pace.
+/// Checks that leaderships do not overlap. Assumes that no node is paused and that clock
+/// drift is small.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `one_leads` | a session is elected, or goes on leading, while another one leads |
-/// | `terms_grow` | an elected leader has no higher term than one before it |
-/// | `only_the_last_leader_goes_on` | a leadership is resumed that is not the last one |
-/// | `only_a_leader_ends` | a leadership is resigned or lost of a session that does not lead |
+/// | `one_leads` | a session is elected, or resumes leadership, while another one is leader |
+/// | `terms_grow` | a new leader's term is not higher than all earlier ones |
+/// | `only_the_last_leader_goes_on` | a leadership other than the latest is resumed |
+/// | `only_a_leader_ends` | a session that is not the leader resigns or loses leadership |
 ///
-/// A crash ends what a node led. On [processes](crate::real) a leader may learn of its loss
-/// late. Bounded by one leader an election.
+/// A crash ends the node's leaderships. On [real processes](crate::real), a leader may
+/// detect its loss late. Memory is bounded by one leader per election.
 #[derive(Debug, Default)]
 pub struct Leaderships {
     elections: BTreeMap<Label, Election>,
@@ -46,7 +46,7 @@ pub struct Leaderships {
 }
 
 impl Leaderships {
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -69,7 +69,7 @@ impl Leaderships {
             term,
         } = lead;
         let who = format!("{session} on {node} leads {name} by {term}");
-        // Within one node a leadership passes from session to session in one step.
+        // Within a node, leadership moves between sessions atomically.
         let passed = |other: &Lead| resumed && other.term == term && other.node == node;
         if let Some(other) = election.leader.filter(|other| !passed(other)) {
             let Lead {

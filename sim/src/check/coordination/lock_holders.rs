@@ -1,4 +1,4 @@
-//! Whoever holds a lock does so alone, as far as its kind says that.
+//! Checks mutual exclusion for each kind of lock.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use super::late_losses::LateLosses;
 use super::step::Step;
 use crate::trace::Record;
 
-/// Which locks exclude each other.
+/// A group of lock kinds that exclude each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Family {
     Mutex,
@@ -36,18 +36,18 @@ struct Hold {
     kind: LockKind,
 }
 
-/// One lock: its holders by token, and the highest tokens that there were.
+/// A lock's holders by token, and its highest tokens so far.
 #[derive(Debug, Default)]
 struct Lock {
     holders: BTreeMap<FencingToken, Hold>,
-    /// Of whoever had all of it.
+    /// The highest token of an exclusive holder.
     alone: Option<FencingToken>,
-    /// Of anyone.
+    /// The highest token of any holder.
     any: Option<FencingToken>,
 }
 
 impl Lock {
-    /// Says what is wrong with a holder beside those that there are.
+    /// Describes the current holders if a new holder of `kind` conflicts with them.
     fn conflict(&self, kind: LockKind) -> Option<String> {
         let described = || {
             let holders = self.holders.iter();
@@ -75,18 +75,18 @@ impl Lock {
     }
 }
 
-/// Checks that locks keep apart whom they must, as long as no node stands still and all
-/// clocks run at nearly the same pace.
+/// Checks mutual exclusion of locks. Assumes that no node is paused and that clock drift is
+/// small.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `holders_fit` | a lock is granted beside holders with whom it must not be shared |
-/// | `tokens_grow` | a grant has no higher token than one before it that excluded it |
-/// | `only_what_is_held_ends` | a lock is released, lost or downgraded that is not held |
-/// | `an_ended_session_holds_nothing` | a session ends while something is held under it |
+/// | `holders_fit` | a lock is granted while incompatible holders exist |
+/// | `tokens_grow` | a grant's token is not higher than that of an earlier conflicting grant |
+/// | `only_what_is_held_ends` | a lock that is not held is released, lost or downgraded |
+/// | `an_ended_session_holds_nothing` | a session ends while it holds a lock |
 ///
-/// A crash ends what a node held. On [processes](crate::real) a holder may learn of its loss
-/// late. Bounded by what is held, and one token a lock.
+/// A crash releases the node's locks. On [real processes](crate::real), a holder may detect
+/// its loss late. Memory is bounded by the current holders and one token per lock.
 #[derive(Debug, Default)]
 pub struct LockHolders {
     locks: BTreeMap<(Family, Label), Lock>,
@@ -94,7 +94,7 @@ pub struct LockHolders {
 }
 
 impl LockHolders {
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -149,7 +149,8 @@ impl LockHolders {
         how: &str,
         findings: &mut Findings,
     ) {
-        // Who lets go of something had it; but of several permits nobody knows whose were lost.
+        // A release implies that the lock was held, except for a semaphore, where it is
+        // unknown whose permits were lost.
         let may_be_late = how == "lost" || family(kind) == Family::Semaphore;
         let is_late = may_be_late && self.late.came(&(family(kind), name.clone(), token));
         if self.lock(name, kind).holders.remove(&token).is_none() && !is_late {
@@ -199,7 +200,7 @@ impl LockHolders {
                 token: Some(token),
                 ..
             } => {
-                // A request that is given up has not been granted, in most cases.
+                // A withdrawn request has usually not been granted.
                 self.lock(lock, *kind).holders.remove(token);
                 self.late.came(&(family(*kind), lock.clone(), *token));
             }

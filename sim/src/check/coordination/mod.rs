@@ -1,5 +1,5 @@
-//! Checks of coordination: each keeps its own model of who holds what, built from the
-//! facts that the nodes announce.
+//! Checkers for coordination. Each builds its own model of ownership from the events that
+//! nodes emit.
 
 mod assemblies;
 mod counter_bounds;

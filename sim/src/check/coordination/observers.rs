@@ -1,4 +1,4 @@
-//! Observers of an election agree, and none of them goes back.
+//! Checks that the observers of an election agree and that their views are monotonic.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use super::super::checker::{Checker, Findings};
 use super::step::Step;
 use crate::trace::Record;
 
-/// What an observer saw.
+/// An observer's latest observation.
 #[derive(Debug, Clone, Copy)]
 struct Sight {
     revision: Revision,
@@ -20,18 +20,18 @@ struct Sight {
     term: Option<FencingToken>,
 }
 
-/// How many sightings of one election are compared with each other: the newest.
+/// Number of most recent observations per election that are compared.
 const COMPARED_MAX: usize = 1_024;
 
-/// Checks what observers of elections see, whatever clocks and nodes do.
+/// Checks the observers of elections. Holds under any clock or node fault.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `an_observer_never_goes_back` | an observer sees an earlier state, or a lower term, after a later one |
-/// | `observers_agree` | two observers see different leaders in one state of the store |
-/// | `a_term_comes_from_its_state` | a leader is seen in a state from before its term began |
+/// | `an_observer_never_goes_back` | an observer sees an earlier revision or a lower term than before |
+/// | `observers_agree` | two observers see different leaders at the same revision |
+/// | `a_term_comes_from_its_state` | a leader is observed at a revision before the start of its term |
 ///
-/// Bounded by the observers, and 1,024 sightings an election.
+/// Memory is bounded by the number of observers and 1,024 observations per election.
 #[derive(Debug, Default)]
 pub struct Observers {
     observers: BTreeMap<(NodeId, Label, u64), Sight>,
@@ -43,7 +43,7 @@ fn leader(term: Option<FencingToken>) -> String {
 }
 
 impl Observers {
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {

@@ -1,4 +1,5 @@
-//! What is announced of a lock, a candidacy or a session is a story that it can have.
+//! Checks that the events of each lock request, candidacy and session form a valid
+//! lifecycle.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,15 +17,15 @@ use crate::check::real_time::{REAL_SLACK, begins_real_time};
 use crate::check::{Checker, Findings};
 use crate::trace::Record;
 
-/// What a caller was told of its request, as a workload notes it at that instant:
+/// The result of a request, noted by a workload when the call returns:
 /// `answer LOCK as SESSION: WORD`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RequestAnswer<'a> {
-    /// The lock or the election.
+    /// The name of the lock or election.
     pub name: &'a str,
-    /// Who asked.
+    /// The requesting session.
     pub session: LeaseId,
-    /// `granted`, `refused`, or `removed` for what was let go of.
+    /// `granted`, `refused`, or `removed` after a release.
     pub word: &'a str,
 }
 
@@ -40,7 +41,7 @@ impl fmt::Display for RequestAnswer<'_> {
 }
 
 impl<'a> RequestAnswer<'a> {
-    /// What a note says; `None` if it says something else.
+    /// Parses a note. Returns `None` if it is of another kind.
     #[must_use]
     pub fn of(note: &'a str) -> Option<Self> {
         let (rest, word) = note.strip_prefix("answer ")?.rsplit_once(": ")?;
@@ -54,14 +55,14 @@ impl<'a> RequestAnswer<'a> {
     }
 }
 
-/// A place in the line of a lock or an election.
+/// The state of an entry in the queue of a lock or an election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Place {
-    /// Since when it waits.
+    /// Waiting since the given time.
     Waits(u64),
-    /// Since when it is held.
+    /// Held since the given time.
     Held(u64),
-    /// It was let go of, given up or lost.
+    /// Released, withdrawn or lost.
     Over,
     Removed,
 }
@@ -73,7 +74,7 @@ enum Life {
     Removed,
 }
 
-/// One fact about a place, whatever it is for.
+/// An event for a queue entry, common to locks and elections.
 enum Fact {
     Asked,
     Queued(FencingToken),
@@ -81,36 +82,37 @@ enum Fact {
     Resumed(FencingToken),
     Refused,
     Withdrawn(Option<FencingToken>),
-    /// Said of what is held.
+    /// An event that requires the entry to be held.
     Holding(FencingToken),
     Ended(FencingToken, Duration),
     Removed(Option<FencingToken>),
 }
 
-/// Checks that facts about one request, one place and one session follow each other as they
-/// can, as long as no node stands still and all clocks run at nearly the same pace.
+/// Checks that the events of each request, queue entry and session occur in a valid order.
+/// Assumes that no node is paused and that clock drift is small.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `a_session_has_one_life` | a session is opened twice, ends twice, or something is asked for or granted under it before or after that |
-/// | `a_place_has_one_story` | a place is granted that did not wait, ends that was not held, or is removed twice or while it is held |
-/// | `times_are_right` | a fact says that a request took, or something was held, for another time than passed |
-/// | `answers_are_announced` | a caller was told something by a [`RequestAnswer`] that was not announced last |
+/// | `a_session_has_one_life` | a session opens or ends twice, or has a request or grant while it is not open |
+/// | `a_place_has_one_story` | a queue entry is granted without waiting, ends without being held, or is removed twice or while held |
+/// | `times_are_right` | an event's wait or hold duration differs from the elapsed time |
+/// | `answers_are_announced` | a [`RequestAnswer`] does not match the last event |
 ///
-/// Bounded by the sessions, requests and places of the run.
+/// Memory is bounded by the number of sessions, requests and queue entries in the run.
 #[derive(Debug, Default)]
 pub struct Places {
     sessions: BTreeMap<LeaseId, (NodeId, Life)>,
-    /// When each session last asked for a name.
+    /// The time of each session's last request for a name.
     asked: BTreeMap<(Label, LeaseId), u64>,
     places: BTreeMap<(Label, LeaseId, FencingToken), Place>,
-    /// What was announced last of a name and a session.
+    /// The last event for each name and session.
     last: BTreeMap<(Label, LeaseId), &'static str>,
-    /// Whether facts may be announced later than the time that they name.
+    /// Whether events may be recorded later than the time that they report.
     is_real: bool,
 }
 
-/// How much two measures of one time may differ: a tenth, and a little.
+/// Returns whether two measurements of a duration differ by more than 10% plus a fixed
+/// slack.
 fn differ(one: Duration, other: Duration, is_real: bool) -> bool {
     const LITTLE: Duration = Duration::from_millis(2);
     let little = if is_real { REAL_SLACK } else { LITTLE };
@@ -118,7 +120,7 @@ fn differ(one: Duration, other: Duration, is_real: bool) -> bool {
 }
 
 impl Places {
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -156,7 +158,7 @@ impl Places {
             .is_some_and(|(_, known)| *known == life)
     }
 
-    /// Takes a fact. Answers which time passed, and which one the fact names.
+    /// Applies an event. Returns the elapsed duration and the one that the event reports.
     fn follow(
         &mut self,
         (name, session): (&Label, LeaseId),
@@ -236,7 +238,7 @@ impl Places {
         times
     }
 
-    /// Takes a fact, and looks whether it can be true now.
+    /// Applies an event and checks that it is valid in the current state.
     fn fact(
         &mut self,
         (name, session): (&Label, LeaseId),
@@ -264,14 +266,14 @@ impl Places {
     fn answer(&self, answer: RequestAnswer<'_>, findings: &mut Findings) {
         let who = (Label::from(answer.name), answer.session);
         let last = self.last.get(&who).copied().unwrap_or("nothing");
-        // Whatever was entered is withdrawn after it was refused.
+        // A rejected request that was already queued is withdrawn afterwards.
         if last != answer.word && !(last == "withdrawn" && answer.word == "refused") {
             findings.violated("answers_are_announced", format!("{answer}, after {last}"));
         }
     }
 }
 
-/// A fact of a lock, with its name and session.
+/// Converts a lock event to its name, session and `Fact`.
 const fn of_lock(event: &LockEvent) -> (&Label, LeaseId, Fact) {
     use LockEvent as E;
     match event {
@@ -330,7 +332,8 @@ const fn of_lock(event: &LockEvent) -> (&Label, LeaseId, Fact) {
     }
 }
 
-/// A fact of an election, with its name and session; `None` for what observers see.
+/// Converts an election event to its name, session and `Fact`. Returns `None` for
+/// observations.
 const fn of_election(event: &ElectionEvent) -> Option<(&Label, LeaseId, Fact)> {
     use ElectionEvent as E;
     Some(match event {
@@ -377,7 +380,7 @@ const fn of_election(event: &ElectionEvent) -> Option<(&Label, LeaseId, Fact)> {
             led,
             ..
         } => (election, *session, Fact::Ended(*term, *led)),
-        // Several sessions may have tried to lead by one term, and each takes it back.
+        // Several sessions may have tried to lead with the same term, and each removes it.
         E::Removed {
             election, session, ..
         } => (election, *session, Fact::Removed(None)),

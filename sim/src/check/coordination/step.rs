@@ -1,20 +1,20 @@
-//! What checks of coordination read of a trace.
+//! The trace records that coordination checkers use.
 
 use steadfast::event::{CoordinationEvent, Event};
 use steadfast::runtime::NodeId;
 
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
-/// One step of a run, as far as coordination is concerned.
+/// A record that is relevant to coordination.
 pub(super) enum Step<'a> {
-    /// A node announces something.
+    /// A node emitted a coordination event.
     Fact(NodeId, &'a CoordinationEvent),
-    /// Whatever a node held or saw is over: it crashed, or starts anew.
+    /// A node crashed or restarted, which discards everything that it held or observed.
     Over(NodeId),
 }
 
 impl<'a> Step<'a> {
-    /// What a record says; `None` if that is about something else.
+    /// Converts a record. Returns `None` if it is unrelated to coordination.
     pub(super) fn of(record: &'a Record) -> Option<Self> {
         let node = record.node?;
         match &record.event {

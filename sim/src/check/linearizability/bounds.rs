@@ -1,20 +1,20 @@
-//! How much a check may take.
+//! Resource limits for a check.
 
-/// Bounds of a check, for each key by itself.
+/// Resource limits for a check, applied to each key separately.
 ///
-/// What is bounded is the memory of configurations and states, which is what grows
-/// without measure. Beside it a check needs the history and about 200 bytes for each
-/// of its operations.
+/// The memory limit covers configurations and states, which can grow without bound. In
+/// addition, a check needs the history and about 200 bytes per operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {
-    /// The most bytes of what is remembered.
+    /// Maximum size of the stored configurations and states, in bytes.
     pub memory_bytes: usize,
-    /// The most placements that are tried, or things of the same cost done.
+    /// Maximum number of steps. A step is one attempt to linearize an operation, or work of
+    /// similar cost.
     pub steps: u64,
 }
 
 impl Default for Bounds {
-    /// 256 MiB and 10 million steps: about a second.
+    /// Returns 256 MiB and 10 million steps, which take about a second.
     fn default() -> Self {
         Self {
             memory_bytes: 256 << 20,

@@ -1,15 +1,14 @@
-//! An order for histories in which every answer has one possible cause.
+//! Linearization of histories in which every result has only one possible cause.
 //!
-//! Where no two writes are alike, an answer tells which write it comes from. An object
-//! then goes through *epochs*: each begins with an operation that overwrites what was
-//! before, and all answers that come of it belong to it. An epoch whose operations did
-//! not all overlap lasts from the first of their completions to the last of their
-//! invocations; nothing of another epoch can have happened in between. The others fit
-//! wherever there is room in their time. This is how Gibbons and Korach test registers
-//! ("Testing shared memories", 1997), and takes about the same time for each operation,
-//! however many overlap.
+//! If all writes are distinct, a result identifies the write that it comes from. An object
+//! then passes through *epochs*: each starts with an operation that overwrites the state,
+//! and contains all results derived from it. An epoch whose operations do not all overlap
+//! spans from their first completion to their last invocation, and no operation of another
+//! epoch can take effect in between. The other epochs fit into any gap in their interval.
+//! This is the register test of Gibbons and Korach ("Testing shared memories", 1997). Its
+//! cost per operation is roughly constant, regardless of concurrency.
 //!
-//! What comes of it is only a proposal: it is an order if the model says so.
+//! The result is only a candidate, which is then validated against the model.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -19,12 +18,12 @@ use super::problem::{NEVER, Operations};
 use super::stale_answers::{COMPARED_MAX, Changes, comparison};
 use crate::history::Outcome;
 
-/// An epoch that is being put together.
+/// An epoch under construction.
 #[derive(Default)]
 struct Epoch {
-    /// Its operations, in their order.
+    /// The operations, in linearization order.
     order: Vec<usize>,
-    /// Its first completion, and its last invocation.
+    /// The first completion and the last invocation.
     ended: u64,
     invoked: u64,
 }
@@ -33,16 +32,18 @@ struct Causes<'a, 'b, M: Model> {
     model: &'a M,
     operations: &'b Operations<'a, M>,
     changes: Changes,
-    /// Whether an operation has its place in an epoch.
+    /// Whether each operation is assigned to an epoch.
     placed: Vec<bool>,
-    /// How much was compared.
+    /// The cost of the comparisons so far.
     compared: Cell<u64>,
 }
 
-/// What found a state, by what began it; `None` is the beginning of the history.
+/// Operations that observed a state, keyed by the operation that caused it. `None` is the
+/// initial state.
 type Found = BTreeMap<Option<usize>, Vec<usize>>;
 
-/// Whether an order was found by the causes of the answers. If not, nothing is said.
+/// Returns `true` if a linearization was found from the causes of the results. `false` is
+/// inconclusive.
 pub(super) fn has_caused_order<'a, M: Model>(model: &'a M, operations: &Operations<'a, M>) -> bool {
     let mut causes = Causes {
         model,
@@ -55,7 +56,7 @@ pub(super) fn has_caused_order<'a, M: Model>(model: &'a M, operations: &Operatio
 }
 
 impl<M: Model> Causes<'_, '_, M> {
-    /// The positions between which an operation took effect.
+    /// Returns the positions between which an operation took effect.
     fn time(&self, index: usize) -> (u64, u64) {
         let operation = self.operations[index];
         let ended = match operation.outcome {
@@ -82,7 +83,7 @@ impl<M: Model> Causes<'_, '_, M> {
         self.model.overwrites(call, self.answer(index))
     }
 
-    /// The state that an operation must have found, if it is only one.
+    /// Returns the state that an operation must have observed, if it is unique.
     fn wanted(&self, index: usize) -> Option<M::State> {
         let call = &self.operations[index].call;
         match self.model.fits(call, self.answer(index)) {
@@ -91,8 +92,8 @@ impl<M: Model> Causes<'_, '_, M> {
         }
     }
 
-    /// The operation that began what another one found: `Some(None)` is the beginning of
-    /// the history. `None` if it could be several.
+    /// Returns the operation that caused the state observed by another: `Some(None)` for
+    /// the initial state, and `None` if the cause is ambiguous.
     fn cause(&self, index: usize, wanted: &M::State) -> Option<Option<usize>> {
         let (invoked, ended) = self.time(index);
         let since = self.changes.overwritten(invoked);
@@ -108,7 +109,7 @@ impl<M: Model> Causes<'_, '_, M> {
         }
     }
 
-    /// Whether a state can come of what an operation puts in the place of all before.
+    /// Returns whether `wanted` can derive from the state that an operation writes.
     fn begins(&self, index: usize, wanted: &M::State) -> bool {
         self.compared.set(self.compared.get() + 1);
         if !self.overwrites(index) && self.wanted(index).is_none() {
@@ -119,7 +120,7 @@ impl<M: Model> Causes<'_, '_, M> {
         self.model.serves(&self.operations[index].call, wanted)
     }
 
-    /// All operations that must take effect, in an order that may be right.
+    /// Returns a candidate order of all operations that must take effect.
     fn order(&mut self) -> Option<Vec<usize>> {
         let mut found = Found::new();
         let mut roots = Vec::new();
@@ -129,7 +130,7 @@ impl<M: Model> Causes<'_, '_, M> {
         while let Some(index) = known.pop() {
             if let Some(wanted) = self.wanted(index) {
                 let cause = self.cause(index, &wanted)?;
-                // What need not have taken effect did if it was seen.
+                // An indeterminate operation took effect if its effect was observed.
                 let seen = cause.filter(|cause| self.answer(*cause).is_none());
                 known.extend(seen.filter(|_| !found.contains_key(&cause)));
                 found.entry(cause).or_default().push(index);
@@ -142,7 +143,8 @@ impl<M: Model> Causes<'_, '_, M> {
         for root in roots {
             epochs.push(self.epoch(Some(root), &found)?);
         }
-        // The others were never seen, and come right before something that overwrites.
+        // The remaining operations were never observed; each directly precedes an
+        // overwrite.
         for index in 0..self.operations.len() {
             if self.answer(index).is_some() && !self.placed[index] {
                 let (invoked, ended) = self.time(index);
@@ -156,7 +158,7 @@ impl<M: Model> Causes<'_, '_, M> {
         in_time(epochs)
     }
 
-    /// Puts together what comes of one operation, or of the beginning.
+    /// Builds the epoch that starts with `root`, or with the initial state.
     fn epoch(&mut self, root: Option<usize>, found: &Found) -> Option<Epoch> {
         let mut epoch = Epoch {
             ended: NEVER,
@@ -168,7 +170,7 @@ impl<M: Model> Causes<'_, '_, M> {
         }
         let mut cause = root;
         loop {
-            // The nearest states first; what changes them comes after what only looks.
+            // Nearest states first, and reads of a state before its updates.
             let mut waiting = found.get(&cause).cloned().unwrap_or_default();
             waiting.sort_by_cached_key(|index| {
                 let call = &self.operations[*index].call;
@@ -193,7 +195,7 @@ impl<M: Model> Causes<'_, '_, M> {
         }
     }
 
-    /// An operation that leads from a state towards another one, which `reader` found.
+    /// Returns an operation that moves `state` towards `wanted`, which `reader` observed.
     fn toward(
         &self,
         epoch: &Epoch,
@@ -214,16 +216,16 @@ impl<M: Model> Causes<'_, '_, M> {
         })
     }
 
-    /// Whether an operation brings a state nearer to another one.
+    /// Returns whether an operation moves `state` closer to `wanted`.
     fn leads(&self, state: &M::State, index: usize, wanted: &M::State) -> bool {
-        // To copy and to compare a long state takes less than to search it.
+        // Copying and comparing a large state costs less than searching it.
         let cost = comparison(self.model, state).div_ceil(8);
         self.compared.set(self.compared.get() + cost);
         let next = self.step(state, index);
         next.is_some_and(|next| next != *state && self.model.leads(&next, wanted))
     }
 
-    /// Adds an operation that has no place yet, and answers the state after it.
+    /// Adds an unassigned operation to the epoch and returns the resulting state.
     fn add(&mut self, epoch: &mut Epoch, state: &M::State, index: usize) -> Option<M::State> {
         if self.placed[index] {
             return None;
@@ -237,8 +239,8 @@ impl<M: Model> Causes<'_, '_, M> {
         Some(next)
     }
 
-    /// Whether a proposal is an order: everything that must take effect does so once, in
-    /// its time, and with its answer.
+    /// Returns whether a candidate is a linearization: every required operation takes
+    /// effect once, within its interval, with its recorded result.
     fn is_right(&self, order: &[usize]) -> bool {
         let required = (0..self.operations.len()).filter(|index| self.answer(*index).is_some());
         let placed = order.iter().filter(|index| self.answer(**index).is_some());
@@ -259,8 +261,8 @@ impl<M: Model> Causes<'_, '_, M> {
     }
 }
 
-/// The operations of all epochs, one epoch after the other; `None` if two would have to
-/// last at the same time.
+/// Orders the epochs and concatenates their operations. Returns `None` if two epochs would
+/// have to overlap.
 fn in_time(epochs: Vec<Epoch>) -> Option<Vec<usize>> {
     let (mut lasting, short): (Vec<Epoch>, Vec<Epoch>) = epochs
         .into_iter()
@@ -270,7 +272,7 @@ fn in_time(epochs: Vec<Epoch>) -> Option<Vec<usize>> {
     if lasting.is_sorted_by(|before, after| before.invoked < after.ended) {
         let mut timed = Vec::new();
         for epoch in short {
-            // As soon as all were invoked, or when what lasts at that time is over.
+            // Place it after its last invocation, or after the epoch that spans that time.
             let before = lasting.partition_point(|other| other.ended < epoch.invoked);
             let over = before
                 .checked_sub(1)

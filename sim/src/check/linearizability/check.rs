@@ -1,4 +1,4 @@
-//! From a history to a verdict.
+//! Computes the verdict for a history.
 
 use std::collections::BTreeMap;
 
@@ -17,54 +17,53 @@ use super::verdict::{Judgement, UnknownReason, Verdict};
 use super::witness::Witness;
 use crate::history::{HistoryOf, Operation, Outcome, Vocabulary};
 
-/// How many steps for each operation a hasty search may take.
+/// Step limit of the fast search, per operation.
 const PATIENCE_STEPS: u64 = 50;
 
-/// How many it may take in any case.
+/// Minimum step limit of the fast search.
 const PATIENCE_STEPS_MIN: u64 = 100_000;
 
-/// What part of the memory a hasty search may take.
+/// The fast search may use the memory limit divided by this value.
 const HASTE_MEMORY_SHARE: usize = 4;
 
-/// How many steps a pass through time may take.
+/// Step limit of a sweep.
 const PASS_STEPS: u64 = 3_000_000;
 
 /// The operations of each object.
 type Objects<'a, M> =
     BTreeMap<Label, Vec<&'a Operation<<M as Vocabulary>::Call, <M as Vocabulary>::Answer>>>;
 
-/// How many keys without an order are explained.
+/// Maximum number of non-linearizable keys that get a witness.
 const EXPLAINED_MAX: usize = 5;
 
-/// What is known of a history of which every key was judged.
+/// The result of checking every key of a history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct EveryKey {
-    /// The verdict of the whole, with the witness of the first key that has no order.
+    /// The overall result, with the witness of the first non-linearizable key.
     pub judgement: Judgement,
-    /// The witnesses of the next keys that have none.
+    /// The witnesses of the next non-linearizable keys.
     pub others: Vec<Witness>,
-    /// Further keys that have none, and are not explained.
+    /// Further non-linearizable keys, for which no witness was computed.
     pub unexplained: Vec<Label>,
-    /// For keys that have an order, the places of the invocations in one, if a search found
-    /// it. Operations that need not have taken effect may be missing.
+    /// For each linearizable key, the invocation positions in linearization order, if a
+    /// search found one. Indeterminate operations may be omitted.
     pub orders: BTreeMap<Label, Vec<u64>>,
 }
 
-/// Judges a history, each key by itself and in the order of the keys, up to the first
-/// that has no order. If one has none the history is not linearizable, whatever the
-/// others are; else if one could not be judged the verdict is unknown.
+/// Checks a history for linearizability, key by key in key order, and stops at the first
+/// non-linearizable key. One such key makes the history non-linearizable. Otherwise, the
+/// verdict is unknown if any key was inconclusive.
 ///
-/// The search for each key keeps to the [`Bounds`]. Shorter ones, of a few million
-/// steps each and within the same memory, come before and after it, and explain the
-/// first key that has no order.
+/// The search for each key respects the [`Bounds`]. Shorter searches, of a few million
+/// steps each and within the same memory limit, run before and after it, and compute the
+/// witness for the first non-linearizable key.
 #[must_use]
 pub fn check<M: Model>(model: &M, history: &HistoryOf<M>, bounds: Bounds) -> Judgement {
     model.judge(history, bounds, false).judgement
 }
 
-/// Judges a history as [`check`] does, and goes on to the last key, to tell of all that
-/// have no order.
+/// Like [`check`], but continues to the last key and reports all non-linearizable keys.
 #[must_use]
 pub fn check_every_key<M: Model>(model: &M, history: &HistoryOf<M>, bounds: Bounds) -> EveryKey {
     model.judge(history, bounds, true)
@@ -140,25 +139,26 @@ pub(super) fn check_keys<M: Model>(
     }
 }
 
-/// What came of one object.
+/// The result for one object.
 struct Looked {
     found: Found,
     farthest: u64,
-    /// A completion with which there is certainly no order any more, if that is known.
+    /// The position of a completion at which the history is certainly not linearizable, if
+    /// known.
     wrong: u64,
     steps: u64,
     memory_bytes: usize,
-    /// The places of the invocations in an order, if a search found one.
+    /// The invocation positions in linearization order, if a search found one.
     order: Vec<u64>,
 }
 
-/// Searches in haste, then for a contradiction near where that came to, then for answers
-/// that had been overwritten, then for an order by the causes of the answers, then for a
-/// while for every order, then passes through time, and at last searches to the bound.
+/// Checks one object, trying in order: a fast search, a search for a contradiction near
+/// where it stopped, a scan for stale reads, ordering by causes, a short exhaustive search,
+/// a sweep, and finally an exhaustive search up to the bounds.
 ///
-/// What an order is found for soon is found fastest by a search; one that was wrong
-/// about an operation of unknown outcome long ago may never end, and a pass through
-/// time ends where few configurations are possible at a time.
+/// A depth-first search is fastest when a linearization is easy to find, but may never
+/// finish after an early wrong guess about an indeterminate operation. A sweep finishes if
+/// few configurations are possible at any time.
 fn look<'a, M: Model>(model: &'a M, operations: &Operations<'a, M>, bounds: Bounds) -> Looked {
     let items = whole(model, operations);
     let patience = (items.len() as u64 * PATIENCE_STEPS).max(PATIENCE_STEPS_MIN);
@@ -166,7 +166,7 @@ fn look<'a, M: Model>(model: &'a M, operations: &Operations<'a, M>, bounds: Boun
         steps: bounds.steps.min(patience),
         ..bounds
     };
-    // Long states fill the memory before a search in haste comes far.
+    // Large states fill the memory before the fast search gets far.
     let haste = Bounds {
         memory_bytes: bounds.memory_bytes / HASTE_MEMORY_SHARE,
         ..little
@@ -188,7 +188,7 @@ fn look<'a, M: Model>(model: &'a M, operations: &Operations<'a, M>, bounds: Boun
         return looked;
     }
     if let Some(end) = first_stale(model, operations) {
-        // Where the first contradiction is tells more than where this one is.
+        // The first contradiction is more informative than this one.
         let passed = pass(model, &items, bounds);
         looked.found = Found::NoOrder;
         looked.wrong = end;
@@ -221,7 +221,7 @@ fn look<'a, M: Model>(model: &'a M, operations: &Operations<'a, M>, bounds: Boun
     looked
 }
 
-/// Passes through time for a short while.
+/// Runs a sweep with a low step limit.
 fn pass<M: Model>(model: &M, items: &[Item<'_, M>], bounds: Bounds) -> Looked {
     let brief = Bounds {
         steps: bounds.steps.min(PASS_STEPS),

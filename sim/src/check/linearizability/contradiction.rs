@@ -1,4 +1,4 @@
-//! Contradictions among the last operations.
+//! Search for contradictions among the most recent operations.
 
 use super::bounds::Bounds;
 use super::decide::decide;
@@ -8,19 +8,19 @@ use super::search::Found;
 use super::stale_answers::stale;
 use crate::history::Outcome;
 
-/// The most facts that are taken together.
+/// Maximum number of results considered together.
 const FACTS_MAX: usize = 64;
 
-/// The bounds of one try.
+/// The bounds of one attempt.
 const TRY: Bounds = Bounds {
     memory_bytes: 32 << 20,
     steps: 300_000,
 };
 
-/// The most steps for one end, of all tries.
+/// Step limit for all attempts at one end position.
 pub(super) const STEPS_MAX: u64 = 1_000_000;
 
-/// The operations that were answered up to `end`, by completion.
+/// Returns the operations that succeeded up to `end`, in completion order.
 pub(super) fn answered<M: Model>(operations: &Operations<'_, M>, end: u64) -> Vec<usize> {
     let answered = |index: &usize| {
         let operation = operations[*index];
@@ -32,9 +32,10 @@ pub(super) fn answered<M: Model>(operations: &Operations<'_, M>, end: u64) -> Ve
     facts
 }
 
-/// Answers up to `end` that contradict each other, whatever else happened, by completion:
-/// the last one with what had overwritten it, or the last one, two, four, … If none are
-/// found, nothing is said. The steps are taken from those that are `left`.
+/// Returns results up to `end` that contradict each other regardless of the other
+/// operations, in completion order. Tries the last result with the operations that
+/// overwrote it, then the last 1, 2, 4, … results. `None` is inconclusive. The steps used
+/// are subtracted from `left`.
 pub(super) fn refute<'a, M: Model>(
     model: &'a M,
     operations: &Operations<'a, M>,

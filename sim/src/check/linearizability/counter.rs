@@ -5,46 +5,46 @@ use std::fmt;
 use super::model::{Model, compiled_once};
 use crate::history::{Said, Value, Vocabulary};
 
-/// A counter that begins as 0, in whole numbers of 64 bits. Each key is a counter.
+/// A 64-bit integer counter that starts at 0. Each key is a separate counter.
 ///
-/// | operation | value of the invocation | value of ok |
+/// | operation | invocation value | `ok` value |
 /// |---|---|---|
-/// | `read` | null | what was read |
-/// | `add` | what is added | null, or the sum |
-/// | `write` | what is written | null, or what was written |
-/// | `cas` | `[old, new]` | null, true or `[old, new]`: swapped; false: it was not `old` |
+/// | `read` | null | the value read |
+/// | `add` | the amount | null, or the sum |
+/// | `write` | the new value | null, or the value written |
+/// | `cas` | `[old, new]` | null, true or `[old, new]` if swapped; false if the value was not `old` |
 ///
-/// A sum that does not fit is no answer: such an addition fails. In histories of Jepsen
-/// an addition that is ok repeats what was added; see [`Vocabulary::done`].
+/// An addition that overflows cannot succeed. In Jepsen histories, a successful addition
+/// echoes its amount; see [`Vocabulary::done`].
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Counter;
 
-/// What a counter is asked.
+/// An operation on a counter.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CounterCall {
-    /// Its value.
+    /// Reads the value.
     Read,
-    /// To add this.
+    /// Adds an amount.
     Add(i64),
-    /// To take this value.
+    /// Writes a value.
     Write(i64),
-    /// To take a value if it has another.
+    /// Compare-and-set.
     Cas {
-        /// The value that it must have.
+        /// The expected value.
         old: i64,
-        /// The value that it then takes.
+        /// The new value.
         new: i64,
     },
 }
 
-/// What a counter answers.
+/// The result of a counter operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CounterAnswer {
-    /// This was read, or is the sum.
+    /// The value read, or the sum.
     Value(i64),
-    /// Added, written, or swapped.
+    /// The addition, write or swap succeeded.
     Done,
-    /// Not swapped, for the value was another.
+    /// The swap failed because the value differed.
     Differed,
 }
 
@@ -155,7 +155,7 @@ impl Model for Counter {
                 (*value == state).then_some(state)
             }
             (CounterCall::Read, None) => Some(state),
-            // One that does not fit had no effect.
+            // An addition that overflows has no effect.
             (CounterCall::Add(by), None) => Some(state.checked_add(*by).unwrap_or(state)),
             (CounterCall::Add(by), Some(CounterAnswer::Done)) => state.checked_add(*by),
             (CounterCall::Add(by), Some(CounterAnswer::Value(sum))) => {

@@ -1,4 +1,4 @@
-//! Whether a part of a history has an order, in a short time.
+//! A bounded linearizability check for part of a history.
 
 use super::bounds::Bounds;
 use super::model::Model;
@@ -6,12 +6,11 @@ use super::problem::Item;
 use super::search::{Found, Search};
 use super::sweep::Sweep;
 
-/// How many steps of a pass a step of the search takes where many operations need not
-/// take effect.
+/// Cost of a search step in sweep steps, when many operations are optional.
 pub(super) const SEARCH_COST: u64 = 16;
 
-/// Decides by a pass through time and, where that comes to a bound, by a search, which
-/// may be lucky. Answers what it found, and the steps that it took.
+/// Runs a sweep and, if it hits a bound, a depth-first search, which may still find an
+/// order. Returns the result and the number of steps used.
 pub(super) fn decide<M: Model>(model: &M, items: &[Item<'_, M>], bounds: Bounds) -> (Found, u64) {
     let mut sweep = Sweep::new(model, items, bounds);
     let found = sweep.run();

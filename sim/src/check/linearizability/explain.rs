@@ -1,4 +1,4 @@
-//! From a history without an order to the reason.
+//! Computes the witness for a non-linearizable history.
 
 use steadfast::Label;
 
@@ -12,13 +12,13 @@ use super::search::{Found, Search};
 use super::witness::{Fact, Placement, SHOWN_MAX, Witness, clipped, clipped_at};
 use crate::history::Outcome;
 
-/// The most placements that one search for an explanation tries.
+/// Step limit of one search for an explanation.
 const STEPS_MAX: u64 = 200_000;
 
-/// The most steps that are taken to find which completion is the first one wrong.
+/// Step limit for finding the first non-linearizable completion.
 const CULPRIT_STEPS_MAX: u64 = 3_000_000;
 
-/// What part of the steps that are left goes into contradictions of a few facts.
+/// The search for small contradictions may use the remaining steps divided by this value.
 const SHARE: u64 = 4;
 
 fn limited(bounds: Bounds) -> Bounds {
@@ -28,8 +28,9 @@ fn limited(bounds: Bounds) -> Bounds {
     }
 }
 
-/// Says why the operations of an object have no order. Up to the first of the two
-/// completions there may be one, up to the second there is certainly none.
+/// Explains why an object's operations are not linearizable. The history may be
+/// linearizable up to the first position in `between`, and is certainly not up to the
+/// second.
 pub(super) fn explain<'a, M: Model>(
     model: &'a M,
     key: Label,
@@ -70,10 +71,9 @@ pub(super) fn explain<'a, M: Model>(
     witness
 }
 
-/// The first completion with which there is no order any more, and whether it is known
-/// to be the first. The later the end, the more there is to explain, so that it can be
-/// found by halving; but as it is mostly one of the first, the steps towards it begin
-/// small.
+/// Returns the operation whose completion first makes the history non-linearizable, and
+/// whether it is known to be the first. Linearizability is prefix-closed, so bisection
+/// applies. The culprit is usually among the first candidates, so the stride starts small.
 fn culprit<'a, M: Model>(
     model: &'a M,
     operations: &Operations<'a, M>,
@@ -110,7 +110,7 @@ fn culprit<'a, M: Model>(
         left -= steps.min(left);
         found
     };
-    // What ended before the first of these has an order: the search had come there.
+    // The prefix before the first candidate is linearizable, because the search reached it.
     let (mut first, mut last, mut certain) = (0, ends.len().saturating_sub(1), true);
     let (mut middle, mut stride) = (first, 1);
     while first < last {
@@ -128,8 +128,8 @@ fn culprit<'a, M: Model>(
     (ends.get(last).map_or(0, |(_, index)| *index), certain)
 }
 
-/// The operations that are no facts, had or may have had an effect, and were open in
-/// the window.
+/// Returns the operations outside `facts` that may have had an effect and overlap the
+/// window.
 fn others<M: Model>(
     model: &M,
     operations: &Operations<'_, M>,
@@ -154,7 +154,7 @@ fn others<M: Model>(
     (0..operations.len()).filter(open).collect()
 }
 
-/// Adds what was possible, and an order that explains what had ended before.
+/// Adds the possible states, and a linearization of the operations that completed earlier.
 fn observe<'a, M: Model>(
     model: &'a M,
     operations: &Operations<'a, M>,
@@ -173,7 +173,7 @@ fn observe<'a, M: Model>(
     let shown = observed.states.iter().take(SHOWN_MAX);
     let shown: Vec<String> = shown.map(ToString::to_string).collect();
     if let Outcome::Ok(answer) = &operations[culprit].outcome {
-        // Of two long texts that differ somewhere in the middle, that part is shown.
+        // If two long strings differ in the middle, show that part.
         let answer = answer.to_string();
         let alike = |state: &String| {
             answer

@@ -1,4 +1,4 @@
-//! Models whose objects begin otherwise.
+//! Models with a custom initial state.
 
 use steadfast::Label;
 
@@ -7,8 +7,8 @@ use super::check::EveryKey;
 use super::model::{Fits, Model};
 use crate::history::{HistoryOf, Operation, Said, Value, Vocabulary};
 
-/// A model whose objects begin in another state: a register that holds 0 before anybody
-/// has written, for example.
+/// Wraps a model to change its initial state, for example for a register that holds 0
+/// before the first write.
 ///
 /// ```
 /// use steadfast_sim::check::linearizability::{Beginning, Model, Register};
@@ -24,7 +24,7 @@ pub struct Beginning<M: Model> {
 }
 
 impl<M: Model> Beginning<M> {
-    /// The model, with objects that begin in this state.
+    /// Wraps `model` so that its objects start in the state `initial`.
     pub const fn new(model: M, initial: M::State) -> Self {
         Self { model, initial }
     }

@@ -1,4 +1,4 @@
-//! A store of texts under keys.
+//! A key-value store of strings.
 
 use std::fmt;
 
@@ -7,61 +7,63 @@ use steadfast::Label;
 use super::model::{Fits, Model, compiled_once};
 use crate::history::{HistoryOf, Outcome, Said, Value, Vocabulary};
 
-/// A store of texts under keys, all missing at first. Each key is an object, and every
-/// invocation names one. Whole numbers count as their texts.
+/// A key-value store of strings, initially empty. Each key is a separate object, and every
+/// invocation must have a key. Integers are treated as their decimal strings.
 ///
-/// | operation | value of the invocation | value of ok |
+/// | operation | invocation value | `ok` value |
 /// |---|---|---|
-/// | `get` | null | the text; null if it is missing; an empty text says that it is missing or empty |
-/// | `put` | the text | null, or the text |
-/// | `append` | a text, put after what is there | null, or the text |
+/// | `get` | null | the string; null if missing; an empty string means missing or empty |
+/// | `put` | the string | null, or the string |
+/// | `append` | the string to append | null, or the string |
 /// | `delete` | null | null |
-/// | `cas` | `[old, new]`; null for a missing one | null, true or `[old, new]`: swapped; false: it was not `old` |
+/// | `cas` | `[old, new]`, with null for missing | null, true or `[old, new]` if swapped; false if the value was not `old` |
 ///
-/// Of a store that tells a missing key from an empty text, [`ExactKv`] knows more.
+/// For a store that distinguishes a missing key from an empty string, [`ExactKv`] is
+/// stricter.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Kv;
 
-/// A [`Kv`] that tells a missing key from an empty text: one that is read is there.
+/// A [`Kv`] that distinguishes a missing key from an empty string: reading an empty string
+/// means that the key exists.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ExactKv;
 
-/// What a store is asked about one key.
+/// An operation on one key.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum KvCall {
-    /// Its text.
+    /// Reads the value.
     Get,
-    /// To take this text.
+    /// Sets the value.
     Put(Label),
-    /// To take this text at its end.
+    /// Appends to the value.
     Append(Label),
-    /// To be missing.
+    /// Deletes the key.
     Delete,
-    /// To take a text if it has another.
+    /// Compare-and-set.
     Cas {
-        /// The text that it must have.
+        /// The expected value.
         old: Option<Label>,
-        /// The text that it then takes.
+        /// The new value.
         new: Option<Label>,
     },
 }
 
-/// What a store answers.
+/// The result of a key-value operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum KvAnswer {
-    /// This was there; `None` for nothing.
+    /// The value read, or `None` if the key is missing.
     Text(Option<Label>),
-    /// Done.
+    /// The operation succeeded.
     Done,
-    /// Not swapped, for the text was another.
+    /// The swap failed because the value differed.
     Differed,
 }
 
-/// What is under a key.
+/// The value of a key, or `None` if it is missing.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KvState(pub Option<Label>);
 
-/// A text that may be missing.
+/// Displays a value that may be missing.
 struct Shown<'a>(&'a Option<Label>);
 
 impl fmt::Display for Shown<'_> {
@@ -102,8 +104,8 @@ impl fmt::Display for KvAnswer {
 }
 
 impl ExactKv {
-    /// Whether a history says of any key that it is missing, so that it has another word
-    /// for that than an empty text.
+    /// Returns whether the history refers to a missing key anywhere, which shows that the
+    /// store distinguishes it from an empty string.
     #[must_use]
     pub fn is_meant(history: &HistoryOf<Kv>) -> bool {
         let operations = history.operations().iter();
@@ -118,7 +120,7 @@ impl ExactKv {
     }
 }
 
-/// The text of a value, `None` for null.
+/// Converts a value to a string, or to `None` for null.
 fn text(value: &Value) -> Result<Option<Label>, String> {
     match value.name() {
         None if value.is_null() => Ok(None),
@@ -256,7 +258,7 @@ impl Model for Kv {
 
     fn fits(&self, call: &KvCall, answer: Option<&KvAnswer>) -> Fits<KvState> {
         match (call, answer) {
-            // An empty text may mean that it is missing.
+            // An empty string may mean that the key is missing.
             (KvCall::Get, Some(KvAnswer::Text(Some(text)))) if text.is_empty() => Fits::Somewhere,
             _ => ExactKv.fits(call, answer),
         }
@@ -333,7 +335,7 @@ impl Model for ExactKv {
     fn serves(&self, call: &KvCall, KvState(to): &KvState) -> bool {
         match (call, to) {
             (KvCall::Get, _) => false,
-            // What is missing is where other texts are appended to.
+            // Appends to a missing key can produce any string.
             (KvCall::Delete | KvCall::Cas { new: None, .. }, _) => true,
             (
                 KvCall::Put(text)
@@ -347,7 +349,7 @@ impl Model for ExactKv {
         }
     }
 
-    /// By texts that are appended.
+    /// Only appends lead from one state to another without overwriting.
     fn leads(&self, KvState(from): &KvState, KvState(to): &KvState) -> bool {
         match (from, to) {
             (None, _) => true,

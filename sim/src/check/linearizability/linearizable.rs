@@ -1,4 +1,4 @@
-//! A checker of runs that record a history.
+//! A linearizability checker for runs that record a history.
 
 use steadfast::Label;
 
@@ -10,21 +10,20 @@ use crate::check::checker::{Checker, Findings};
 use crate::history::{History, HistoryOf, Moment, enter, event_of_note};
 use crate::trace::{Record, RunEvent, TraceEvent};
 
-/// The most operations of a run.
+/// Maximum number of operations in a run.
 const OPERATIONS_MAX: usize = 100_000;
 
-/// Judges the history that a run [records](crate::history::HistoryRecorder) under one
-/// name, when the run is over. The invariants:
+/// Checks, at the end of a run, the history that the run
+/// [records](crate::history::HistoryRecorder) under one name. The invariants are:
 ///
-/// - `linearizable`: there is an order that explains the history; the detail of a
-///   violation is the witness, in which places are records of the trace.
-/// - `judged`: the bounds were enough to know. An unknown verdict never passes.
-/// - `readable`: what was recorded is an event that means something to the model.
-/// - `recorded`: there is at least one operation, for a run that records none under
-///   this name checks nothing.
+/// - `linearizable`: the history is linearizable. The violation detail is the witness,
+///   whose positions are trace record indices.
+/// - `judged`: the check finished within its bounds. An unknown verdict never passes.
+/// - `readable`: every recorded event is valid for the model.
+/// - `recorded`: there is at least one operation. Otherwise the check would pass vacuously.
 ///
-/// A process that asks again before it was told has given up: what it had asked for
-/// stays unknown.
+/// If a process invokes an operation while another is pending, the outcome of the earlier
+/// one stays unknown.
 pub struct Linearizable<M: Model> {
     name: &'static str,
     history: HistoryOf<M>,
@@ -34,7 +33,8 @@ pub struct Linearizable<M: Model> {
 }
 
 impl<M: Model> Linearizable<M> {
-    /// A checker of the history of this name, which is its own name, too.
+    /// Creates a checker for the history with the given name, which is also the checker's
+    /// name.
     #[must_use]
     pub fn new(name: &'static str, model: M) -> Self {
         Self {
@@ -46,7 +46,7 @@ impl<M: Model> Linearizable<M> {
         }
     }
 
-    /// With these bounds.
+    /// Sets the resource limits.
     #[must_use]
     pub fn bounds(mut self, bounds: Bounds) -> Self {
         self.bounds = bounds;

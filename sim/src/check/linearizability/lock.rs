@@ -7,45 +7,45 @@ use steadfast::Label;
 use super::model::{Model, compiled_once};
 use crate::history::{Said, Value, Vocabulary};
 
-/// A lock that is free at first and has at most one holder, a process. Each key is a
-/// lock. A lease that ends by itself is recorded as a `release` of its holder, of
-/// unknown outcome if nobody saw it end.
+/// A lock that is initially free and is held by at most one process. Each key is a separate
+/// lock. Lease expiry is recorded as a `release` by the holder, with unknown outcome if the
+/// expiry was not observed.
 ///
-/// | operation | value of the invocation | value of ok |
+/// | operation | invocation value | `ok` value |
 /// |---|---|---|
-/// | `acquire` | null | null or true: held now; a whole number: held now, and this is its fencing token, greater than all before; false: another process holds it |
-/// | `release` | null | null or true: free now; false: this process does not hold it |
+/// | `acquire` | null | null or true: acquired; an integer: acquired with this fencing token, which must exceed all earlier ones; false: held by another process |
+/// | `release` | null | null or true: released; false: not held by this process |
 ///
-/// A lock is not reentrant: who holds it cannot acquire it once more.
+/// The lock is not reentrant.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Lock;
 
-/// What a lock is asked.
+/// An operation on a lock.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LockCall {
-    /// To be held by this process.
+    /// The given process acquires the lock.
     Acquire(Label),
-    /// To be held by this process no more.
+    /// The given process releases the lock.
     Release(Label),
 }
 
-/// What a lock answers.
+/// The result of a lock operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LockAnswer {
     /// Acquired or released.
     Done,
     /// Acquired with this fencing token.
     Token(i64),
-    /// Held by somebody else, or not held by who releases.
+    /// The lock is held by another process, or not held by the releasing one.
     Refused,
 }
 
-/// Who holds a lock.
+/// The state of a lock.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LockState {
     /// The holder.
     pub holder: Option<Label>,
-    /// The last fencing token that was seen.
+    /// The last fencing token observed.
     pub token: Option<i64>,
 }
 

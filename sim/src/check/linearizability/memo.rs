@@ -1,37 +1,37 @@
-//! Which configurations were entered.
+//! The cache of visited configurations.
 
 /// The size of a chunk, in words.
 const CHUNK_WORDS: usize = 1 << 16;
 
-/// The size of the first chunk, so that small histories take little.
+/// Size of the first chunk, kept small so that short histories use little memory.
 const FIRST_WORDS: usize = 1 << 10;
 
-/// How many configurations are compared in the time of one step of a search.
+/// Number of configuration comparisons that count as one search step.
 const COMPARED_A_STEP: u64 = 4;
 
 /// The end of a chain.
 const NONE: u32 = u32::MAX;
 
-/// There is no room for another configuration.
+/// The memory limit does not allow another configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Full;
 
-/// A table of configurations. Each has a key, which is compared as a whole, and what
-/// it has spent: a count, and a set of optional operations. A configuration that has
-/// spent no less than one that was entered under the same key is not entered again.
+/// A hash table of configurations. Each has a key, compared exactly, and its spent optional
+/// operations, given as a count and a set. A configuration is not inserted if one with the
+/// same key has spent a subset of its operations.
 ///
-/// Everything lies in chunks of words, so that its size is known to the byte, and
-/// nothing is ever visited in the order of the table.
+/// All data is stored in chunks of words, so the memory use is known exactly. No result
+/// depends on the table's order.
 pub(super) struct Memo {
-    /// Addresses of keys, by hash; `NONE` for none. Its length is a power of two.
+    /// Key addresses by hash; `NONE` marks an empty slot. The length is a power of two.
     table: Vec<u32>,
     keys: usize,
-    /// A key is `[first of its configurations, length, words …]`, a configuration
-    /// `[next one, length, count, operations …]`.
+    /// A key is stored as `[first configuration, length, words …]`, and a configuration as
+    /// `[next configuration, length, count, operations …]`.
     chunks: Vec<Vec<u32>>,
     bytes: usize,
     bytes_max: usize,
-    /// How many configurations were compared with a new one.
+    /// Number of configuration comparisons not yet counted as steps.
     compared: u64,
 }
 
@@ -48,22 +48,22 @@ impl Memo {
         }
     }
 
-    /// How many bytes it takes.
+    /// Returns the memory use in bytes.
     pub(super) const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// The steps of a search in whose time new configurations were compared with others
-    /// since this was asked last: where many have the same key, that takes the longest.
+    /// Returns the cost in search steps of the comparisons since the last call. They
+    /// dominate the run time when many configurations share a key.
     pub(super) const fn take_steps(&mut self) -> u64 {
         let steps = self.compared / COMPARED_A_STEP;
         self.compared %= COMPARED_A_STEP;
         steps
     }
 
-    /// Enters a configuration; `taken` bytes count to its bound beside its own.
-    /// Answers whether it is new. `spent` is a count and a rising list of operations,
-    /// and an operation below the count is spent, too, whether it is listed or not.
+    /// Inserts a configuration and returns whether it is new. `taken` is memory used
+    /// elsewhere that counts towards the limit. `spent` is a count followed by an ascending
+    /// list of operations; operations below the count are spent even if not listed.
     pub(super) fn enter(&mut self, key: &[u32], spent: &[u32], taken: usize) -> Result<bool, Full> {
         let slot = self.slot(key);
         if self.table[slot] == NONE {
@@ -90,7 +90,7 @@ impl Memo {
         Ok(true)
     }
 
-    /// Where the key is in the table, or where it belongs.
+    /// Returns the slot that holds the key, or the free slot for it.
     fn slot(&self, key: &[u32]) -> usize {
         let mask = self.table.len() - 1;
         let mut slot = hash(key) as usize & mask;
@@ -152,7 +152,7 @@ impl Memo {
             return Ok(());
         }
         let old = size_of_val(self.table.as_slice());
-        // Both tables are there for a while.
+        // Both tables exist during the rehash.
         self.reserve(2 * old, taken)?;
         let doubled = vec![NONE; self.table.len() * 2];
         let keys = std::mem::replace(&mut self.table, doubled);
@@ -165,14 +165,14 @@ impl Memo {
     }
 }
 
-/// The chunk of an address, and the place in it.
+/// Splits an address into a chunk index and an offset.
 const fn place(address: u32) -> (usize, usize) {
     let address = address as usize;
     (address / CHUNK_WORDS, address % CHUNK_WORDS)
 }
 
-/// The same on every machine. What is found by it is compared, so that a collision
-/// costs time and nothing else.
+/// A hash that is the same on every machine. Keys are compared in full, so a collision only
+/// costs time.
 fn hash(words: &[u32]) -> u64 {
     let mut hash = 0x9e37_79b9_7f4a_7c15_u64;
     for word in words {
@@ -182,7 +182,7 @@ fn hash(words: &[u32]) -> u64 {
     hash
 }
 
-/// Whether `less` has spent nothing that `more` has not.
+/// Returns whether the operations spent by `less` are a subset of those spent by `more`.
 fn within(less: &[u32], more: &[u32]) -> bool {
     let ([less_count, less @ ..], [more_count, more @ ..]) = (less, more) else {
         return false;

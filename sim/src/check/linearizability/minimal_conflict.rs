@@ -1,4 +1,4 @@
-//! The fewest facts that contradict each other.
+//! Shrinks a contradiction to a minimal set of results.
 
 use super::bounds::Bounds;
 use super::contradiction::{answered, refute};
@@ -7,24 +7,24 @@ use super::model::Model;
 use super::problem::{Operations, of_use, until};
 use super::search::Found;
 
-/// The most placements that are tried for all of it.
+/// Step limit for the whole minimization.
 const STEPS_MAX: u64 = 2_000_000;
 
-/// What part of the steps that are left one try may take.
+/// One attempt may use the remaining steps divided by this value.
 const SHARE: u64 = 8;
 
-/// What it takes to begin a try, in steps for each operation.
+/// Setup cost of an attempt, in steps per operation.
 const STEPS_AN_ITEM: u64 = 2;
 
-/// The most bytes that a try remembers.
+/// Memory limit of an attempt, in bytes.
 const MEMORY_BYTES_MAX: usize = 32 << 20;
 
-/// Facts of a history that contradict each other.
+/// Results in a history that contradict each other.
 pub(super) struct Core {
-    /// The operations, in the order of their completions.
+    /// The operations, in completion order.
     pub(super) facts: Vec<usize>,
-    /// Whether without any one of them there is no contradiction. If not, a bound was
-    /// hit before that was known.
+    /// Whether removing any one result resolves the contradiction. `false` if a bound was
+    /// hit before this was established.
     pub(super) minimal: bool,
 }
 
@@ -37,12 +37,12 @@ struct Shrinking<'a, 'b, M: Model> {
     steps_left: u64,
 }
 
-/// Shrinks the facts of a contradictory history that ends at `end`.
+/// Shrinks the contradicting results of a history that ends at `end`.
 ///
-/// An operation cannot just be removed: without a write, a read of it has no
-/// explanation, which says nothing about the history. So an operation that is not kept
-/// is *weakened*: it may have happened in its time, with whatever answer, or not. This
-/// only ever adds explanations, so that what has none after it had none before.
+/// An operation cannot simply be removed: a read of a removed write would be a spurious
+/// contradiction. Instead it is *weakened*: it may have taken effect within its interval,
+/// with any result, or not at all. Weakening only adds linearizations, so a contradiction
+/// that remains also exists in the original history.
 pub(super) fn core<'a, M: Model>(
     model: &'a M,
     operations: &Operations<'a, M>,
@@ -54,7 +54,7 @@ pub(super) fn core<'a, M: Model>(
         let facts = answered::<M>(operations, end);
         return shrink(model, operations, end, &facts, bounds, steps_left);
     };
-    // What is of no use to all of these is of none to some of them.
+    // An operation that is irrelevant to all these results is irrelevant to any subset.
     let items = until(model, operations, end, |index| facts.contains(&index));
     let items = of_use(model, items);
     let mut near: Vec<usize> = items.iter().map(|item| item.source).collect();
@@ -101,7 +101,8 @@ fn shrink<'a, M: Model>(
 }
 
 impl<M: Model> Shrinking<'_, '_, M> {
-    /// Whether what is kept is a contradiction; `None` if a bound was hit.
+    /// Returns whether the kept results contradict each other, or `None` if a bound was
+    /// hit.
     fn contradicts(&mut self) -> Option<bool> {
         let items = until(self.model, self.operations, self.end, |index| {
             self.kept[index]
@@ -112,7 +113,7 @@ impl<M: Model> Shrinking<'_, '_, M> {
             ..self.bounds
         };
         let (found, steps) = decide(self.model, &items, bounds);
-        // To begin costs something, too.
+        // Include the setup cost.
         let all = steps + items.len() as u64 * STEPS_AN_ITEM;
         self.steps_left -= all.min(self.steps_left);
         match found {
@@ -122,10 +123,10 @@ impl<M: Model> Shrinking<'_, '_, M> {
         }
     }
 
-    /// Weakens facts as long as what is left is a contradiction, the oldest first, in
-    /// portions that become smaller. Answers whether every fact that is left is known
-    /// to be needed: with fewer other facts it is still needed, so that one look at
-    /// each is enough.
+    /// Weakens results, oldest first and in chunks of decreasing size, as long as the rest
+    /// is still contradictory. Returns whether every remaining result is known to be
+    /// necessary. A necessary result stays necessary when others are weakened, so testing
+    /// each once is enough.
     fn weaken(&mut self, facts: &[usize]) -> bool {
         let mut portion = facts.len() / 2;
         let mut minimal = facts.len() <= 1;

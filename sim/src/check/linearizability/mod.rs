@@ -1,47 +1,46 @@
-//! Linearizability: whether every operation of a [history](crate::history) can be
-//! given one instant between its invocation and its completion, so that all of them,
-//! in the order of these instants, are what one object by itself would do.
+//! Linearizability checking. A [history](crate::history) is linearizable if each operation
+//! can be assigned an instant between its invocation and its completion such that, in the
+//! order of these instants, the operations form a valid sequential execution.
 //!
-//! The object is a [`Model`]: [`Register`], [`Counter`], [`Kv`], [`Lock`], or one of your
-//! own.
-//! [`check`] answers a [`Verdict`]; "unknown" is one of its answers, and never means
-//! that the history is good. [`Linearizable`] asks it about the history of a run.
+//! The sequential specification is a [`Model`]: [`Register`], [`Counter`], [`Kv`],
+//! [`Lock`], or your own. [`check`] returns a [`Verdict`], which may be "unknown"; that
+//! never means that the history is correct. [`Linearizable`] applies the check to the
+//! history of a run.
 //!
-//! # How it is decided
+//! # Algorithm
 //!
-//! Each key is an object of its own and is checked by itself, for a history is
-//! linearizable exactly if that of each object is (Herlihy and Wing, 1990). The search
-//! is that of Wing and Gong with Lowe's memory of what was seen ("Testing for
-//! linearizability", 2017), as in porcupine and knossos: operations are tried in an
-//! order that respects real time, and a configuration (which operations have been
-//! placed, which state came of it) is never entered twice. To this add
-//! reductions, each of which keeps every verdict:
+//! Each key is a separate object and is checked independently, because a history is
+//! linearizable if and only if each object's history is (Herlihy and Wing, 1990). The
+//! search is that of Wing and Gong with Lowe's memoization ("Testing for linearizability",
+//! 2017), as in porcupine and knossos. It places operations in an order consistent with
+//! real time, and never visits a configuration (the set of placed operations and the
+//! resulting state) twice. The following reductions preserve every verdict:
 //!
-//! - An operation that [only observes](Model::observes_only) is placed as soon as it
-//!   fits, without an alternative; with an unknown outcome it is left out.
+//! - A [read-only](Model::observes_only) operation is placed as soon as it is valid,
+//!   without backtracking. It is omitted if its outcome is unknown.
 //! - An operation of unknown outcome is placed only where it changes the state.
-//! - What [overwrites](Model::overwrites) is never placed right after an operation of
-//!   unknown outcome, which then would have been of no use.
-//! - Of equal calls of unknown outcome, the one that was invoked first is placed first.
-//! - A configuration is not entered if one that has placed fewer operations of unknown
-//!   outcome, and is the same otherwise, was entered before.
+//! - An [overwrite](Model::overwrites) is never placed directly after an operation of
+//!   unknown outcome, whose effect it would hide.
+//! - Identical calls of unknown outcome are placed in invocation order.
+//! - A configuration is skipped if an otherwise identical one that placed fewer operations
+//!   of unknown outcome has been visited.
 //!
-//! Before the search for every order comes a hasty one, which places an operation of
-//! unknown outcome only where something fits at once: most histories that have an
-//! order have one of these. Where it comes to its end without one, a contradiction is
-//! looked for among the last operations up to there, with all others weakened to ones
-//! of unknown outcome: what contradicts itself there has no order at all.
+//! A fast search runs before the exhaustive one. It places an operation of unknown outcome
+//! only where that immediately enables another operation, which suffices for most
+//! linearizable histories. If it fails, the checker looks for a contradiction among the
+//! last operations that it reached, with all others weakened to an unknown outcome. Such a
+//! contradiction proves that the history is not linearizable.
 //!
-//! The commonest contradiction is looked for everywhere: an answer that had been
-//! overwritten before it was asked for, and that nothing can have brought back. And
-//! where every answer has one possible cause, the causes tell the order. Both take about
-//! the same time for each operation, however many clients there are.
+//! The whole history is scanned for the most common contradiction, a stale read: a result
+//! that was overwritten before its invocation and that no operation can have restored. If
+//! every result has only one possible cause, the causes determine the order. Both checks
+//! take roughly constant time per operation, regardless of the number of clients.
 //!
-//! A search that used an operation of unknown outcome too early may notice it thousands
-//! of operations later, and then tries everything in between. So if a short search for
-//! every order has found nothing, a pass through time follows: it keeps all
-//! configurations that explain what ended so far, without those that used more
-//! operations of unknown outcome than another. The long search comes last.
+//! A search that places an operation of unknown outcome too early may detect this thousands
+//! of operations later, and then backtracks through all of them. Therefore, if a short
+//! exhaustive search is inconclusive, a sweep follows: a single pass in time order that
+//! keeps every configuration consistent with the completions so far, except those that used
+//! more operations of unknown outcome than another. The long search runs last.
 
 mod bounds;
 mod causal_order;

@@ -1,4 +1,4 @@
-//! What an object does when it is asked one thing at a time.
+//! Sequential specifications of objects.
 
 use std::fmt;
 
@@ -9,43 +9,42 @@ use super::check::{EveryKey, check_keys};
 use super::initial_state::Beginning;
 use crate::history::{HistoryOf, Operation, Vocabulary};
 
-/// In which states a call can end with an answer.
+/// The states in which a call can return a given result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fits<S> {
-    /// In all of them.
+    /// Every state.
     Everywhere,
-    /// In this one alone.
+    /// Only this state.
     Only(S),
-    /// In some of them, or it is not known.
+    /// Some states, or unknown.
     Somewhere,
 }
 
-/// The sequential specification of an object: which objects there are, how one
-/// begins, and what each call does to it. All four functions are pure.
+/// The sequential specification of an object: how operations map to objects, the initial
+/// state, and the effect of each call. All methods must be pure.
 ///
 /// # Contract
 ///
-/// [`step`](Self::step) is a function of its arguments: a state, a call and an answer
-/// have at most one next state. Where a call fits with some answer, it fits without
-/// one too, and everything that is possible after the first is possible after the
-/// second: to know less never rules out more.
+/// [`step`](Self::step) is deterministic: a state, a call and a result have at most one
+/// next state. If a call is valid with some result, it must also be valid with an unknown
+/// result, and must then allow every continuation that the known result allows.
 pub trait Model: Vocabulary {
-    /// What an object remembers. Its `Display` is what people are shown; states that
-    /// differ in anything that a later answer can depend on are not equal.
+    /// The state of an object. Its `Display` output appears in witnesses. States must
+    /// compare unequal if a later result can distinguish them.
     type State: Clone + Ord + fmt::Display;
 
-    /// The object that an operation is about. Objects are checked apart, so that no
-    /// call to one may have an effect on another.
+    /// Returns the object that an operation applies to. Objects are checked independently,
+    /// so a call on one must not affect another.
     fn partition(&self, operation: &Operation<Self::Call, Self::Answer>) -> Label {
         operation.key.clone()
     }
 
-    /// How an object begins.
+    /// Returns the initial state of an object.
     fn initial(&self) -> Self::State;
 
-    /// The state after `call`; `None` if the call cannot end with this answer there.
-    /// The answer is `None` if it is not known: the call then took effect in whatever
-    /// way it does in that state, and where it has none, `None` will do.
+    /// Returns the state after `call`, or `None` if the call cannot return `answer` in
+    /// `state`. If `answer` is `None`, the result is unknown and the call takes whatever
+    /// effect it has in that state; if it has none, the method may return `None`.
     fn step(
         &self,
         state: &Self::State,
@@ -53,40 +52,41 @@ pub trait Model: Vocabulary {
         answer: Option<&Self::Answer>,
     ) -> Option<Self::State>;
 
-    /// Whether the call, with this answer, leaves every state as it is. No is always
-    /// right, yes makes checks faster.
+    /// Returns whether the call, with this result, leaves every state unchanged. `false` is
+    /// always safe; `true` speeds up checks.
     fn observes_only(&self, call: &Self::Call, answer: Option<&Self::Answer>) -> bool;
 
-    /// Whether the call, with this answer, fits every state and leads to the same state
-    /// from all of them. No is always right, yes makes checks faster.
+    /// Returns whether the call, with this result, is valid in every state and always leads
+    /// to the same state. `false` is always safe; `true` speeds up checks.
     fn overwrites(&self, call: &Self::Call, answer: Option<&Self::Answer>) -> bool;
 
-    /// How many bytes a state takes beside its own size, about.
+    /// Returns the approximate heap size of a state, in bytes.
     fn heap_bytes(&self, state: &Self::State) -> usize;
 
-    /// In which states the call can end with this answer. [`Fits::Somewhere`], the
-    /// default, is always right; the others make checks faster and witnesses shorter.
+    /// Returns the states in which the call can return this result. The default,
+    /// [`Fits::Somewhere`], is always safe; the other variants speed up checks and shorten
+    /// witnesses.
     fn fits(&self, _call: &Self::Call, _answer: Option<&Self::Answer>) -> Fits<Self::State> {
         Fits::Somewhere
     }
 
-    /// Whether the call can have a part in bringing an object to a state. If not, calls
-    /// that lead there lead there without it, too; and of calls that lead there, of
-    /// which the first one [overwrites](Self::overwrites), at least one has a part in
-    /// it. Yes, the default, is always right, no makes checks faster and witnesses
-    /// shorter.
+    /// Returns whether the call can contribute to reaching a state. If it cannot, any
+    /// sequence of calls that reaches the state must also reach it without this call. In a
+    /// sequence that reaches the state and starts with an [overwrite](Self::overwrites), at
+    /// least one call must contribute. The default, `true`, is always safe; `false` speeds
+    /// up checks and shortens witnesses.
     fn serves(&self, _call: &Self::Call, _to: &Self::State) -> bool {
         true
     }
 
-    /// Whether calls that do not overwrite may lead from one state to another. It only
-    /// guides checks towards an order: by default, to stay is the only way.
+    /// Returns whether non-overwriting calls may lead from one state to another. This is
+    /// only a search heuristic. By default, a state leads only to itself.
     fn leads(&self, from: &Self::State, to: &Self::State) -> bool {
         from == to
     }
 
-    /// Judges a history. A model that comes with this crate does so in a function that is
-    /// not generic: the search is large, and is compiled once and not by each user.
+    /// Checks a history. Built-in models override this with a non-generic function, so that
+    /// the large search code is compiled once instead of in every dependent crate.
     #[doc(hidden)]
     fn judge(&self, history: &HistoryOf<Self>, bounds: Bounds, every: bool) -> EveryKey
     where
@@ -95,7 +95,7 @@ pub trait Model: Vocabulary {
         check_keys(self, history, bounds, every)
     }
 
-    /// As [`judge`](Self::judge), for objects that begin in another state.
+    /// Like [`judge`](Self::judge), for a model with a custom initial state.
     #[doc(hidden)]
     fn judge_beginning(
         model: &Beginning<Self>,
@@ -110,7 +110,7 @@ pub trait Model: Vocabulary {
     }
 }
 
-/// The functions of a model that comes with this crate.
+/// Implements the non-generic check methods of a built-in model.
 macro_rules! compiled_once {
     () => {
         fn judge(

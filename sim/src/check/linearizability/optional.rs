@@ -1,29 +1,29 @@
-//! Operations that need not take effect.
+//! Optional operations: those that need not take effect.
 
 use std::collections::BTreeMap;
 
 use super::model::Model;
 use super::problem::{Item, NEVER};
 
-/// Operations that may take effect or not. They are numbered by the position at which
-/// they can do so no longer; those that always can, which are *lasting*, come last.
+/// Operations that may or may not take effect, numbered by the position at which they
+/// expire. Those that never expire are called *lasting* and come last.
 ///
-/// Lasting operations with the same call are a class: of these, the one that was
-/// invoked first is always placed first, for it can do all that the others can.
+/// Lasting operations with the same call form a class. A class is placed in invocation
+/// order, because its earliest member can substitute for any other.
 pub(super) struct Optional {
     items: Vec<usize>,
     invoked: Vec<u64>,
-    /// The ends of those that expire, rising.
+    /// The end positions of the expiring operations, ascending.
     ends: Vec<u64>,
-    /// Those that expire, by invocation.
+    /// The expiring operations, in invocation order.
     by_invocation: Vec<u32>,
-    /// The greatest number among the first so many of `by_invocation`.
+    /// The prefix maxima of `by_invocation`.
     greatest: Vec<u32>,
-    /// The numbers of each class that are not placed yet: the next one, and the end.
+    /// For each class, the range of operation numbers not yet placed.
     classes: Vec<(u32, u32)>,
-    /// The class of each lasting operation, counted from the first of them.
+    /// The class of each lasting operation, indexed from the first lasting one.
     class_of: Vec<usize>,
-    /// The numbers that are placed, rising.
+    /// The numbers of the placed operations, ascending.
     placed: Vec<u32>,
     is_placed: Vec<bool>,
 }
@@ -71,29 +71,29 @@ impl Optional {
         }
     }
 
-    /// Whether there are none.
+    /// Returns `true` if there are no optional operations.
     pub(super) const fn is_empty(&self) -> bool {
         self.items.is_empty()
     }
 
-    /// The item of a number.
+    /// Returns the item index of an operation.
     pub(super) fn item(&self, operation: u32) -> usize {
         self.items[operation as usize]
     }
 
-    /// How many have expired once something is placed that was invoked at `latest`.
+    /// Returns how many operations have expired once one invoked at `latest` is placed.
     fn expired(&self, latest: u64) -> u32 {
         self.ends.partition_point(|end| *end < latest) as u32
     }
 
-    /// Whether a placement of something that was invoked at `invoked` takes the last
-    /// chance from one of these.
+    /// Returns whether placing an operation invoked at `invoked` expires an optional
+    /// operation.
     pub(super) fn expires(&self, latest: u64, invoked: u64) -> bool {
         invoked > latest && !self.ends.is_empty() && self.expired(invoked) > self.expired(latest)
     }
 
-    /// A lasting operation of this class, or of the next one that has any, and the
-    /// class after it.
+    /// Returns the next available lasting operation in this class or a later one, and the
+    /// class at which to continue.
     pub(super) fn lasting(&self, class: usize, frontier: u64) -> Option<(u32, usize)> {
         let rest = self.classes.iter().enumerate().skip(class);
         let mut open = rest.filter(|(_, (next, end))| next < end);
@@ -101,14 +101,14 @@ impl Optional {
             .map(|(class, (next, _))| (*next, class + 1))
     }
 
-    /// Where to begin with those that expire.
+    /// Returns the index at which to start scanning the expiring operations.
     pub(super) fn begin(&self, latest: u64) -> usize {
         let expired = self.expired(latest);
         self.greatest.partition_point(|number| *number < expired)
     }
 
-    /// An operation that expires and has not yet, from this place on, and the place
-    /// after it.
+    /// Returns the next available expiring operation at or after `from`, and the index at
+    /// which to continue.
     pub(super) fn expiring(&self, from: usize, frontier: u64, latest: u64) -> Option<(u32, usize)> {
         let rest = self.by_invocation.iter().enumerate().skip(from);
         let mut open = rest.take_while(|(_, number)| self.invoked[**number as usize] < frontier);
@@ -142,8 +142,8 @@ impl Optional {
         Some(self.class_of[lasting])
     }
 
-    /// What cannot be placed any more: how many have expired, then the others that
-    /// are placed.
+    /// Writes the unavailable operations to `spent`: the number of expired ones, followed
+    /// by the other placed ones.
     pub(super) fn spent(&self, latest: u64, spent: &mut Vec<u32>) {
         let expired = self.expired(latest);
         let first = self.placed.partition_point(|placed| *placed < expired);

@@ -1,4 +1,4 @@
-//! Operations that need not take effect, by what they would do.
+//! Optional operations, grouped by their effect.
 
 use std::collections::BTreeMap;
 
@@ -6,27 +6,26 @@ use super::model::Model;
 use super::problem::{Item, NEVER};
 use super::states::States;
 
-/// The optional operations with one call that expire, or those that do not.
+/// A group of optional operations with the same call, either all expiring or all lasting.
 pub(super) struct Kind {
-    /// The item that stands for all of them.
+    /// A representative item.
     pub(super) item: usize,
-    /// The state after them, if that is the same whatever was before.
+    /// The resulting state, if it is independent of the previous state.
     pub(super) result: Option<u32>,
-    /// Their numbers, by invocation.
+    /// The members' numbers, in invocation order.
     members: Vec<u32>,
-    /// The latest end among the first so many members.
+    /// The prefix maxima of the members' end positions.
     latest_ends: Vec<u64>,
 }
 
-/// All optional operations of a search. They are numbered by the position at which they
-/// can take effect no longer.
+/// All optional operations of a sweep, numbered by the position at which they expire.
 pub(super) struct OptionalByEffect {
     pub(super) kinds: Vec<Kind>,
-    /// Those of them that do not overwrite.
+    /// The kinds that do not overwrite.
     pub(super) moving: Vec<u32>,
     invoked: Vec<u64>,
     ends: Vec<u64>,
-    /// Those that took effect in every order that is left.
+    /// Whether each operation has taken effect in every remaining configuration.
     gone: Vec<bool>,
 }
 
@@ -79,17 +78,18 @@ impl OptionalByEffect {
         }
     }
 
-    /// How many have expired once something is placed that was invoked at `latest`.
+    /// Returns how many operations have expired once one invoked at `latest` is placed.
     pub(super) fn expired(&self, latest: u64) -> u32 {
         self.ends.partition_point(|end| *end < latest) as u32
     }
 
-    /// Whether nothing expires when something is placed that was invoked at `invoked`.
+    /// Returns whether placing an operation invoked at `invoked` expires no optional
+    /// operation.
     pub(super) fn stay(&self, latest: u64, invoked: u64) -> bool {
         invoked <= latest || self.expired(invoked) == self.expired(latest)
     }
 
-    /// Takes one away from all orders.
+    /// Makes an operation unavailable in all configurations.
     pub(super) fn remove(&mut self, number: u32) {
         self.gone[number as usize] = true;
     }
@@ -98,8 +98,8 @@ impl OptionalByEffect {
         self.invoked[number as usize]
     }
 
-    /// Those of a kind that may come next, without those in whose place another does at
-    /// least as well: one that was invoked no later and ends no later.
+    /// Collects the members of a kind that may be placed next. Omits a member if another
+    /// one was invoked no later and ends no later.
     pub(super) fn open(
         &self,
         kind: usize,

@@ -1,25 +1,24 @@
-//! Required operations that are not placed yet, as a list of their events.
+//! A linked list of the events of required operations that are not yet placed.
 
-/// No event.
+/// The end of the list.
 const NONE: u32 = u32::MAX;
 
-/// The invocations and completions of required operations in the order of real time,
-/// without those of operations that are placed. An operation is lifted out when it is
-/// placed, and put back, in the opposite order, when that is undone; both take the
-/// same short time, however long the list is.
+/// The invocations and completions of unplaced required operations, in real-time order. An
+/// operation is unlinked when it is placed, and relinked in reverse order on backtracking.
+/// Both take constant time.
 pub(super) struct Pending {
     next: Vec<u32>,
     before: Vec<u32>,
     positions: Vec<u64>,
 }
 
-/// A place in the list.
+/// A node of the list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Event(u32);
 
 impl Pending {
-    /// Operations by their invocations and completions, in the order of invocations;
-    /// no two events have the same position.
+    /// Builds the list from `(invocation, completion)` positions, sorted by invocation. All
+    /// positions must be distinct.
     pub(super) fn new(operations: &[(u64, u64)]) -> Self {
         let mut positions = vec![0];
         for (invoked, ended) in operations {
@@ -42,18 +41,18 @@ impl Pending {
         }
     }
 
-    /// The first event, if any operation is left.
+    /// Returns the first event, if any operation remains.
     pub(super) fn first(&self) -> Option<Event> {
         self.after(Event(0))
     }
 
-    /// The event after this one.
+    /// Returns the next event.
     pub(super) fn after(&self, event: Event) -> Option<Event> {
         let next = self.next[event.0 as usize];
         (next != NONE).then_some(Event(next))
     }
 
-    /// The operation whose invocation this is; `None` for a completion.
+    /// Returns the operation if the event is an invocation, and `None` for a completion.
     pub(super) const fn invocation(event: Event) -> Option<u32> {
         if event.0 % 2 == 1 {
             Some(event.0 / 2)
@@ -62,12 +61,13 @@ impl Pending {
         }
     }
 
-    /// Where it is in the history.
+    /// Returns the event's position in the history.
     pub(super) fn position(&self, event: Event) -> u64 {
         self.positions[event.0 as usize]
     }
 
-    /// The first completion: nothing that was invoked later can be placed next.
+    /// Returns the position of the first completion. No operation invoked after it can be
+    /// placed next.
     pub(super) fn frontier(&self) -> Option<u64> {
         let mut event = self.first()?;
         while Self::invocation(event).is_some() {

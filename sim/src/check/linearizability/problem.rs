@@ -1,27 +1,27 @@
-//! What a search is given: the operations of one object, some of them weakened.
+//! The input of a search: the operations of one object, some of them weakened.
 
 use std::collections::BTreeSet;
 
 use super::model::{Fits, Model};
 use crate::history::{Operation, Outcome};
 
-/// How many different states may be wanted for operations of no use to be looked for.
+/// Maximum number of target states for which irrelevant operations are pruned.
 const WANTED_MAX: usize = 64;
 
-/// No end.
+/// The end position of an operation that never completes.
 pub(super) const NEVER: u64 = u64::MAX;
 
-/// An operation as a search sees it.
+/// An operation as input to a search.
 pub(super) struct Item<'a, M: Model> {
     pub(super) call: &'a M::Call,
-    /// What it was answered; `None` if that is not known.
+    /// The result, or `None` if it is unknown.
     pub(super) answer: Option<&'a M::Answer>,
     pub(super) invoked: u64,
-    /// The last position at which it can take effect; [`NEVER`] for any.
+    /// The last position at which it can take effect; [`NEVER`] if there is no limit.
     pub(super) ended: u64,
     /// Whether it must take effect.
     pub(super) required: bool,
-    /// Its place among the operations of the object.
+    /// Its index among the object's operations.
     pub(super) source: usize,
 }
 
@@ -31,18 +31,18 @@ pub(super) type Operations<'a, M> = [&'a Operation<
     <M as crate::history::Vocabulary>::Answer,
 >];
 
-/// The whole history of an object.
+/// Returns the items for an object's whole history.
 pub(super) fn whole<'a, M: Model>(model: &M, operations: &Operations<'a, M>) -> Vec<Item<'a, M>> {
     until(model, operations, NEVER, |_| true)
 }
 
-/// The history up to and with the event at `end`, as it was then: what had not ended
-/// is of unknown outcome, but for what failed later, which never happened. Of what had ended with an answer, only those operations must
-/// take effect, and with that answer, of which `keep` says so; each of the others may
-/// have taken effect between its invocation and its completion, or not.
+/// Returns the items for the prefix of the history up to and including `end`. Pending
+/// operations have an unknown outcome, except that those that fail later are omitted. A
+/// successful operation is required, with its result, only if `keep` accepts it. Otherwise
+/// it may or may not have taken effect between its invocation and completion.
 ///
-/// An order that explains the whole history explains this one, too, so that a
-/// contradiction in this is one of the whole history.
+/// A linearization of the whole history also linearizes these items, so a contradiction
+/// among them is a contradiction in the whole history.
 pub(super) fn until<'a, M: Model>(
     model: &M,
     operations: &Operations<'a, M>,
@@ -86,8 +86,8 @@ pub(super) fn until<'a, M: Model>(
     items
 }
 
-/// Leaves out operations that need not take effect, if they are of no use to any that
-/// must: with them there is an order exactly if there is one without them.
+/// Removes optional operations that cannot help any required one. This does not affect
+/// linearizability.
 pub(super) fn of_use<'a, M: Model>(model: &M, items: Vec<Item<'a, M>>) -> Vec<Item<'a, M>> {
     let mut of_use: Vec<bool> = items.iter().map(|item| item.required).collect();
     let mut wanted: BTreeSet<M::State> = BTreeSet::new();

@@ -5,40 +5,40 @@ use std::fmt;
 use super::model::{Fits, Model, compiled_once};
 use crate::history::{Said, Value, Vocabulary};
 
-/// A register that begins as null. Each key is a register.
+/// A register that is initially null. Each key is a separate register.
 ///
-/// | operation | value of the invocation | value of ok |
+/// | operation | invocation value | `ok` value |
 /// |---|---|---|
-/// | `read` | null | what was read |
-/// | `write` | what is written | null, or what was written |
-/// | `cas` | `[old, new]` | null, true or `[old, new]`: swapped; false: it was not `old` |
+/// | `read` | null | the value read |
+/// | `write` | the new value | null, or the value written |
+/// | `cas` | `[old, new]` | null, true or `[old, new]` if swapped; false if the value was not `old` |
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Register;
 
-/// What a register is asked.
+/// An operation on a register.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RegisterCall {
-    /// Its value.
+    /// Reads the value.
     Read,
-    /// To take this value.
+    /// Writes a value.
     Write(Value),
-    /// To take a value if it has another.
+    /// Compare-and-set.
     Cas {
-        /// The value that it must have.
+        /// The expected value.
         old: Value,
-        /// The value that it then takes.
+        /// The new value.
         new: Value,
     },
 }
 
-/// What a register answers.
+/// The result of a register operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RegisterAnswer {
-    /// This was read.
+    /// The value read.
     Value(Value),
-    /// Written, or swapped.
+    /// The write or swap succeeded.
     Done,
-    /// Not swapped, for the value was another.
+    /// The swap failed because the value differed.
     Differed,
 }
 

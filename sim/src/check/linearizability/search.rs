@@ -1,4 +1,4 @@
-//! The search for an order that explains everything.
+//! Depth-first search for a linearization.
 
 use std::collections::BTreeSet;
 
@@ -11,30 +11,30 @@ use super::problem::Item;
 use super::states::States;
 use super::verdict::Bound;
 
-/// What a search found.
+/// The result of a search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Found {
-    /// An order that explains everything.
+    /// A linearization exists.
     Order,
-    /// That there is none.
+    /// No linearization exists.
     NoOrder,
-    /// Nothing, within its bounds.
+    /// The search hit a bound and is inconclusive.
     Nothing(Bound),
 }
 
-/// What took effect.
+/// The operation that a stack frame placed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Placed {
-    /// Nothing: the beginning.
+    /// No operation; the initial frame.
     Nothing,
     /// A required operation.
     Required(u32),
-    /// An optional one.
+    /// An optional operation.
     Optional(u32),
 }
 
-/// What is to be tried next: required operations, then optional ones of either kind,
-/// first those of use at once, then the others.
+/// The next candidate to try: first required operations, then optional ones that
+/// immediately enable a required one, then the other optional ones.
 #[derive(Debug, Clone, Copy)]
 enum Cursor {
     Required(Option<Event>),
@@ -43,23 +43,23 @@ enum Cursor {
     Done,
 }
 
-/// One placement, with what is needed to take it back.
+/// One placement, with the data needed to undo it.
 struct Frame {
     placed: Placed,
     state_before: u32,
     latest_before: u64,
     high_before: usize,
     cursor: Cursor,
-    /// The first completion of what is left.
+    /// The first completion among the remaining operations.
     frontier: u64,
 }
 
-/// A search through the orders of the operations of one object.
+/// A search over the orders of one object's operations.
 pub(super) struct Search<'a, M: Model> {
     model: &'a M,
     items: &'a [Item<'a, M>],
     bounds: Bounds,
-    /// The items that must take effect, by invocation.
+    /// The required items, in invocation order.
     required: Vec<usize>,
     pending: Pending,
     optional: Optional,
@@ -67,39 +67,40 @@ pub(super) struct Search<'a, M: Model> {
     memo: Memo,
     stack: Vec<Frame>,
     state: u32,
-    /// Which required operations are placed, a bit each.
+    /// Bit set of the placed required operations.
     bits: Vec<u32>,
     /// The first word of `bits` that has a zero.
     low: usize,
     /// The last word of `bits` that has a one, plus one.
     high: usize,
     left: usize,
-    /// The latest invocation of what is placed.
+    /// The latest invocation among the placed operations.
     latest: u64,
     steps: u64,
     farthest: u64,
     words: Vec<u32>,
     spent: Vec<u32>,
     watch: Option<Watch>,
-    /// Whether optional operations are placed only where they are of use at once.
+    /// Whether optional operations are placed only if they immediately enable a required
+    /// one.
     hasty: bool,
 }
 
-/// What is observed on the way, for an explanation.
+/// Data collected during the search for a witness.
 struct Watch {
-    /// The required operation, by invocation.
+    /// The watched operation, as an index in invocation order.
     operation: u32,
     end: u64,
     states: BTreeSet<u32>,
     path: Option<Vec<(usize, u32)>>,
 }
 
-/// What was observed on the way to the operation that could not be placed.
+/// Data collected about the operation that could not be placed.
 pub(super) struct Observed<S> {
-    /// The states that were possible while it was open.
+    /// The states that were possible while it was pending.
     pub(super) states: Vec<S>,
-    /// An order that explains all that ended before it, as items and the states after
-    /// them.
+    /// A linearization of the operations that completed before it, as items with their
+    /// resulting states.
     pub(super) path: Vec<(usize, S)>,
 }
 
@@ -139,20 +140,20 @@ impl<'a, M: Model> Search<'a, M> {
         }
     }
 
-    /// Has the search place optional operations only where a required one fits at
-    /// once. It is much faster, an order that it finds is one, and the completion that
-    /// it comes to is one that a search can come to; but if there are optional
-    /// operations, that it finds no order means nothing.
+    /// Restricts the search to placing optional operations only where they immediately
+    /// enable a required one. This is much faster. An order found this way is valid, and so
+    /// is the farthest completion reached, but finding none is inconclusive if there are
+    /// optional operations.
     pub(super) const fn hasten(&mut self) {
         self.hasty = true;
     }
 
-    /// Whether every order was looked at, if the search has found none.
+    /// Returns whether the search is exhaustive.
     pub(super) fn is_thorough(&self) -> bool {
         !self.hasty || self.optional.is_empty()
     }
 
-    /// Has the search observe what could be while the item was open.
+    /// Makes the search collect the states that are possible while `item` is pending.
     pub(super) fn watch(&mut self, item: usize) {
         let operation = self.required.iter().position(|index| *index == item);
         self.watch = operation.map(|operation| Watch {
@@ -163,23 +164,23 @@ impl<'a, M: Model> Search<'a, M> {
         });
     }
 
-    /// How many placements were tried, or things of the same cost done.
+    /// Returns the number of steps used.
     pub(super) const fn steps(&self) -> u64 {
         self.steps
     }
 
-    /// How many bytes are remembered.
+    /// Returns the memory use in bytes.
     pub(super) const fn bytes(&self) -> usize {
         self.memo.bytes() + self.states.bytes()
     }
 
-    /// The last completion that the search came to: everything that ended before it
-    /// could be explained.
+    /// Returns the last completion that the search reached. The history before it is
+    /// linearizable.
     pub(super) const fn farthest(&self) -> u64 {
         self.farthest
     }
 
-    /// The items in the order that was found, if one was.
+    /// Returns the items in linearization order, if the search succeeded.
     pub(super) fn order(&self) -> Vec<usize> {
         let placed = self.stack.iter().map(|frame| frame.placed);
         placed
@@ -191,7 +192,7 @@ impl<'a, M: Model> Search<'a, M> {
             .collect()
     }
 
-    /// What was observed, after the search.
+    /// Returns the data collected for the watched item.
     pub(super) fn observed(self) -> Observed<M::State> {
         let (states, path) = self
             .watch
@@ -233,8 +234,8 @@ impl<'a, M: Model> Search<'a, M> {
         Ok(Found::Order)
     }
 
-    /// The next thing to be tried in the present configuration, and whether it must be
-    /// of use at once; `None` if any will do.
+    /// Returns the next candidate in the current configuration, and whether it must or must
+    /// not enable a required operation (`None` if either is allowed).
     fn candidate(&mut self) -> Option<(Placed, Option<bool>)> {
         let frame = self.stack.last_mut()?;
         loop {
@@ -286,7 +287,7 @@ impl<'a, M: Model> Search<'a, M> {
         Some(&self.items[index])
     }
 
-    /// The state after it, if it can be placed here.
+    /// Returns the state after the candidate, if it can be placed here.
     fn fits(&mut self, candidate: Placed) -> Result<Option<u32>, Bound> {
         let Some(item) = self.item(candidate) else {
             return Ok(None);
@@ -297,7 +298,7 @@ impl<'a, M: Model> Search<'a, M> {
             .last()
             .is_some_and(|frame| matches!(frame.placed, Placed::Optional(_)));
         if after_optional && self.model.overwrites(item.call, item.answer) {
-            // Without the optional operation before it all would be the same.
+            // The overwrite would make the preceding optional operation redundant.
             return Ok(None);
         }
         let state = self.states.get(self.state);
@@ -305,7 +306,7 @@ impl<'a, M: Model> Search<'a, M> {
             return Ok(None);
         };
         if next == *state {
-            // Without an effect there is no use in an operation that need not be.
+            // Skip an optional operation that has no effect.
             return Ok(item.required.then_some(self.state));
         }
         Ok(Some(self.states.number(next)))
@@ -320,8 +321,8 @@ impl<'a, M: Model> Search<'a, M> {
         Ok(())
     }
 
-    /// Whether some required operation fits in the state that an optional one leads
-    /// to, for which it may have been the reason.
+    /// Returns whether a required operation is valid in the state that an optional one
+    /// produces, and so may depend on it.
     fn is_of_use(&mut self, state: u32) -> Result<bool, Bound> {
         let mut event = self.pending.first();
         while let Some(operation) = event.and_then(Pending::invocation) {
@@ -338,8 +339,8 @@ impl<'a, M: Model> Search<'a, M> {
         Ok(false)
     }
 
-    /// Places it, then everything that only observes and fits, and enters the
-    /// configuration that comes of it, if it is worth that.
+    /// Places an operation, then all valid read-only operations, and explores the resulting
+    /// configuration unless it is redundant.
     fn push(&mut self, placed: Placed, state: u32) -> Result<(), Bound> {
         self.place(placed, state);
         while let Some(frontier) = self.pending.frontier() {
@@ -360,7 +361,8 @@ impl<'a, M: Model> Search<'a, M> {
         Ok(())
     }
 
-    /// A required operation that only observes, fits here, and rules nothing out.
+    /// Returns a required read-only operation that is valid here and expires no optional
+    /// one.
     fn observation(&mut self) -> Result<Option<u32>, Bound> {
         let mut event = self.pending.first();
         while let Some(operation) = event.and_then(Pending::invocation) {
@@ -425,7 +427,7 @@ impl<'a, M: Model> Search<'a, M> {
         }
     }
 
-    /// Takes the last placement back; answers whether there is one left before it.
+    /// Undoes the last placement. Returns whether any frame remains.
     fn pop(&mut self) -> bool {
         let Some(frame) = self.stack.pop() else {
             return false;
@@ -447,7 +449,7 @@ impl<'a, M: Model> Search<'a, M> {
         !self.stack.is_empty()
     }
 
-    /// Whether the present configuration is worth entering.
+    /// Records the current configuration and returns whether it needs to be explored.
     fn enter(&mut self) -> Result<bool, Bound> {
         self.words.clear();
         self.words.extend([self.state, self.low as u32]);
@@ -470,7 +472,7 @@ impl<'a, M: Model> Search<'a, M> {
     }
 }
 
-/// The placements so far, with the states after them.
+/// Returns the placements so far with their resulting states.
 fn path(stack: &[Frame], required: &[usize], optional: &Optional, state: u32) -> Vec<(usize, u32)> {
     let after = stack.iter().skip(1).map(|frame| frame.state_before);
     let states = after.chain([state]);

@@ -1,17 +1,17 @@
-//! Answers that had been overwritten before they were asked for.
+//! Detection of stale reads: results that were overwritten before their invocation.
 
 use super::model::{Fits, Model};
 use super::problem::{NEVER, Operations};
 use crate::history::Outcome;
 
-/// How many calls are compared with states in one look through a history; long states
-/// count for several.
+/// Maximum number of call-to-state comparisons in one scan of a history. A large state
+/// counts as several.
 pub(super) const COMPARED_MAX: u64 = 30_000_000;
 
-/// How many bytes of a state are compared in the time of one short one.
+/// Number of state bytes that count as one comparison.
 const BYTES_A_COMPARISON: usize = 64;
 
-/// What it takes to compare a call with a state.
+/// Returns the cost of comparing a call with a state.
 pub(super) fn comparison<M: Model>(model: &M, state: &M::State) -> u64 {
     1 + (model.heap_bytes(state) / BYTES_A_COMPARISON) as u64
 }
@@ -21,22 +21,22 @@ pub(super) fn comparison<M: Model>(model: &M, state: &M::State) -> u64 {
 pub(super) struct Change {
     pub(super) operation: usize,
     invoked: u64,
-    /// When it ended; [`NEVER`] if it may take effect at any time.
+    /// The completion position; [`NEVER`] if it may take effect at any later time.
     ended: u64,
-    /// The latest end of all up to this one.
+    /// The latest completion among the changes up to this one.
     latest: u64,
-    /// Whether it had an effect. If it had none, that was not known before it ended.
+    /// Whether it had an effect. A lack of effect is known only after it completes.
     effect: bool,
 }
 
-/// The operations of an object by what they can do to the answers of others.
+/// An object's operations, indexed by how they can affect the results of others.
 pub(super) struct Changes {
-    /// Those that ended, by invocation.
+    /// Completed operations, in invocation order.
     ended: Vec<Change>,
-    /// Those that may still take effect.
+    /// Indeterminate operations, which may take effect at any later time.
     lasting: Vec<Change>,
-    /// Those that overwrote everything, by their ends: each end with the one of all up
-    /// to there that was invoked last, and when.
+    /// Overwrites in completion order. Each entry holds the completion, and the invocation
+    /// and index of the latest-invoked overwrite completed by then.
     overwriting: Vec<(u64, u64, usize)>,
 }
 
@@ -87,8 +87,8 @@ impl Changes {
         }
     }
 
-    /// The operations that may have had an effect between two places, as far as that is
-    /// known at the second; those that were invoked last come first.
+    /// Returns the operations that may have had an effect between `since` and `end`, as far
+    /// as is known at `end`. Completed ones come first, latest invocation first.
     pub(super) fn between(&self, since: u64, end: u64) -> impl Iterator<Item = &Change> {
         let open = self.ended.partition_point(|change| change.invoked < end);
         let near = self.ended[..open].iter().rev();
@@ -99,16 +99,16 @@ impl Changes {
         near.chain(lasting.take_while(move |change| change.invoked < end))
     }
 
-    /// When the last operation was invoked that overwrote everything and had ended
-    /// before this place, and which it is.
+    /// Returns the invocation position and index of the latest-invoked overwrite that
+    /// completed before `place`.
     pub(super) fn overwritten(&self, place: u64) -> Option<(u64, usize)> {
         let before = self.overwriting.partition_point(|(end, ..)| *end < place);
         let (_, invoked, operation) = self.overwriting[before.checked_sub(1)?];
         Some((invoked, operation))
     }
 
-    /// The facts that contradict each other, if nothing can have brought about what an
-    /// operation was answered: the last one that overwrote all before, and itself.
+    /// If no operation can have produced the result of `reader`, returns the contradicting
+    /// operations: the last overwrite before it, and `reader` itself.
     fn contradiction<M: Model>(
         &self,
         model: &M,
@@ -142,8 +142,8 @@ impl Changes {
     }
 }
 
-/// Whether an operation was answered what nothing can have brought about: the facts that
-/// contradict each other, by completion.
+/// If the result of `reader` is stale, returns the contradicting operations in completion
+/// order.
 pub(super) fn stale<M: Model>(
     model: &M,
     operations: &Operations<'_, M>,
@@ -152,7 +152,7 @@ pub(super) fn stale<M: Model>(
     Changes::new(model, operations).contradiction(model, operations, reader, &mut 0)
 }
 
-/// The end of the first operation of all that was answered so.
+/// Returns the completion position of the first stale result.
 pub(super) fn first_stale<M: Model>(model: &M, operations: &Operations<'_, M>) -> Option<u64> {
     let changes = Changes::new(model, operations);
     let ends = operations.iter().enumerate();

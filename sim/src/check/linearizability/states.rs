@@ -1,23 +1,22 @@
-//! States by number.
+//! Interning of states.
 
 use std::collections::BTreeMap;
 
 use super::model::Model;
 
-/// What a state takes beside its own size and what it holds: its number, and its part
-/// of the tree.
+/// Per-state overhead of the state's number and its share of the tree, in bytes.
 const OVERHEAD_BYTES: usize = 32;
 
-/// How many bytes of new states are handled in the time of one step of a search.
+/// Number of bytes of new states that count as one search step.
 const BYTES_A_STEP: usize = 64;
 
-/// Every state that was seen, once, under a number.
+/// Assigns a unique number to each distinct state.
 pub(super) struct States<'a, M: Model> {
     model: &'a M,
     numbers: BTreeMap<M::State, u32>,
     states: Vec<M::State>,
     bytes: usize,
-    /// How many of them were told as work.
+    /// Number of bytes already counted as steps.
     told: usize,
 }
 
@@ -37,7 +36,7 @@ impl<'a, M: Model> States<'a, M> {
             return *number;
         }
         let number = self.states.len() as u32;
-        // It is there twice, and the vector has room for twice as many.
+        // The state is stored twice, and the vector may have twice the needed capacity.
         let size = 3 * size_of::<M::State>() + OVERHEAD_BYTES;
         self.bytes += size + self.model.heap_bytes(&state);
         self.states.push(state.clone());
@@ -49,15 +48,15 @@ impl<'a, M: Model> States<'a, M> {
         &self.states[number as usize]
     }
 
-    /// The steps of a search in whose time the states were made that are new since this
-    /// was asked last: long ones take long to make and to compare.
+    /// Returns the cost in search steps of the states created since the last call. Large
+    /// states are expensive to create and compare.
     pub(super) const fn take_steps(&mut self) -> u64 {
         let steps = (self.bytes - self.told) / BYTES_A_STEP;
         self.told += steps * BYTES_A_STEP;
         steps as u64
     }
 
-    /// How many bytes they take, about.
+    /// Returns the approximate memory use in bytes.
     pub(super) const fn bytes(&self) -> usize {
         self.bytes
     }

@@ -1,4 +1,4 @@
-//! One pass through time for all orders at once.
+//! A single pass in time order that tracks all linearizations at once.
 
 use std::collections::VecDeque;
 
@@ -11,23 +11,23 @@ use super::search::Found;
 use super::states::States;
 use super::verdict::Bound;
 
-/// How many words of a configuration are handled in the time of one step.
+/// Number of configuration words that count as one step.
 const WORDS_A_STEP: usize = 8;
 
-/// How many kinds of operations are tried in one state in the time of one step.
+/// Number of operation kinds tried in one state that count as one step.
 const KINDS_A_STEP: usize = 32;
 
-/// What may have happened up to some instant.
+/// A possible linearization of the history up to some instant.
 #[derive(Clone)]
 struct Configuration {
     state: u32,
-    /// The latest invocation of what took effect.
+    /// The latest invocation among the placed operations.
     latest: u64,
-    /// The open required operations that took effect, rising.
+    /// The pending required operations that took effect, ascending.
     placed: Vec<u32>,
-    /// The optional operations that took effect and have not expired, rising.
+    /// The optional operations that took effect and have not expired, ascending.
     used: Vec<u32>,
-    /// Whether the last that took effect was an optional one.
+    /// Whether the last placed operation was optional.
     after_optional: bool,
 }
 
@@ -37,31 +37,31 @@ impl Configuration {
     }
 }
 
-/// A pass through the completions of the operations that must take effect. It keeps
-/// every configuration that explains what ended so far, and lets something take effect
-/// only when the operation that ends next may need it.
+/// A pass over the completions of the required operations. It keeps every configuration
+/// that is consistent with the completions so far, and places an operation only when the
+/// next completion may need it.
 ///
-/// It never goes back: of an operation of unknown outcome it remembers whether it was
-/// used, and not when, so that a contradiction costs no more than the way to it. The
-/// search is faster where one of the first orders that it tries is right.
+/// It never backtracks. It records whether an indeterminate operation was used but not
+/// when, so detecting a contradiction costs no more than reaching it. The depth-first
+/// search is faster if one of the first orders that it tries is valid.
 pub(super) struct Sweep<'a, M: Model> {
     model: &'a M,
     items: &'a [Item<'a, M>],
     bounds: Bounds,
     states: States<'a, M>,
     chances: OptionalByEffect,
-    /// The required items that are open.
+    /// The pending required items.
     open: Vec<u32>,
-    /// For each item, the overwriting kinds of optional operations after which it fits.
+    /// For each item, the overwriting kinds of optional operations that enable it.
     enablers: Vec<Option<Vec<u32>>>,
-    /// For each state, the other kinds that change it, and to what.
+    /// For each state, the non-overwriting kinds that change it, with the resulting states.
     moves: Vec<Option<Vec<(u32, u32)>>>,
-    /// The overwriting kinds after which one of another kind has an effect.
+    /// The overwriting kinds after which a non-overwriting kind has an effect.
     bases: Option<Vec<u32>>,
     memo: Memo,
     queue: VecDeque<Configuration>,
     reached: Vec<Configuration>,
-    /// The bytes of all configurations in the queue and of those reached.
+    /// Total size of the queued and reached configurations, in bytes.
     held: usize,
     words: Vec<u32>,
     spent: Vec<u32>,
@@ -96,18 +96,18 @@ impl<'a, M: Model> Sweep<'a, M> {
         }
     }
 
-    /// How many placements were tried, or things of the same cost done.
+    /// Returns the number of steps used.
     pub(super) const fn steps(&self) -> u64 {
         self.steps
     }
 
-    /// The most bytes that were remembered at a time.
+    /// Returns the peak memory use in bytes.
     pub(super) const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// The last completion that the pass came to: everything that ended before it
-    /// could be explained.
+    /// Returns the last completion that the sweep reached. The history before it is
+    /// linearizable.
     pub(super) const fn farthest(&self) -> u64 {
         self.farthest
     }
@@ -150,7 +150,7 @@ impl<'a, M: Model> Sweep<'a, M> {
         Ok(true)
     }
 
-    /// Keeps what explains that `item` ends at `now`.
+    /// Advances to the configurations in which `item` has taken effect by `now`.
     fn complete(&mut self, item: u32, now: u64) -> Result<(), Bound> {
         let before = std::mem::take(&mut self.reached);
         self.held = 0;
@@ -170,7 +170,7 @@ impl<'a, M: Model> Sweep<'a, M> {
         self.tidy()
     }
 
-    /// Lets each open operation take effect next.
+    /// Extends a configuration by each pending required operation.
     fn place_required(&mut self, from: &Configuration, item: u32) -> Result<(), Bound> {
         for index in 0..self.open.len() {
             let operation = self.open[index];
@@ -179,7 +179,7 @@ impl<'a, M: Model> Sweep<'a, M> {
             };
             let required = &self.items[operation as usize];
             if from.after_optional && self.model.overwrites(required.call, required.answer) {
-                // Without the optional operation before it all would be the same.
+                // The overwrite would make the preceding optional operation redundant.
                 continue;
             }
             if let Some(state) = self.after(from.state, operation)? {
@@ -194,7 +194,7 @@ impl<'a, M: Model> Sweep<'a, M> {
         Ok(())
     }
 
-    /// Lets each optional operation take effect next that may be of use.
+    /// Extends a configuration by each optional operation that may be useful.
     fn place_optional(&mut self, from: &Configuration, item: u32, now: u64) -> Result<(), Bound> {
         let mut kinds = self.moves(from.state)?;
         if !from.after_optional {
@@ -231,7 +231,7 @@ impl<'a, M: Model> Sweep<'a, M> {
         Ok(())
     }
 
-    /// Takes a configuration in if none is known that can do all that it can.
+    /// Adds a configuration unless a known one subsumes it.
     fn add(&mut self, mut configuration: Configuration, item: u32) -> Result<(), Bound> {
         self.observe(&mut configuration)?;
         if !self.enter(&configuration)? {
@@ -241,7 +241,8 @@ impl<'a, M: Model> Sweep<'a, M> {
         if configuration.placed.binary_search(&item).is_ok() {
             self.reached.push(configuration);
         } else if configuration.after_optional {
-            // Those that used less come first, so that they keep the others out.
+            // Process configurations that used fewer optional operations first, to prune
+            // the others.
             self.queue.push_back(configuration);
         } else {
             self.queue.push_front(configuration);
@@ -249,7 +250,7 @@ impl<'a, M: Model> Sweep<'a, M> {
         Ok(())
     }
 
-    /// Lets everything take effect that only observes, fits here, and rules nothing out.
+    /// Places every read-only operation that is valid here and expires no optional one.
     fn observe(&mut self, configuration: &mut Configuration) -> Result<(), Bound> {
         for index in 0..self.open.len() {
             let operation = self.open[index];
@@ -267,8 +268,8 @@ impl<'a, M: Model> Sweep<'a, M> {
         Ok(())
     }
 
-    /// Forgets what makes no difference any more: configurations that used more than
-    /// another, and optional operations that have expired or that all have used.
+    /// Prunes subsumed configurations, and optional operations that have expired or that
+    /// all configurations have used.
     fn tidy(&mut self) -> Result<(), Bound> {
         let mut reached = std::mem::take(&mut self.reached);
         if reached.len() > 1 {
@@ -325,7 +326,7 @@ impl<'a, M: Model> Sweep<'a, M> {
         }
     }
 
-    /// The state after an item, if it fits.
+    /// Returns the state after an item, if the item is valid in `state`.
     fn after(&mut self, state: u32, item: u32) -> Result<Option<u32>, Bound> {
         self.count(1)?;
         let item = &self.items[item as usize];
@@ -360,7 +361,7 @@ impl<'a, M: Model> Sweep<'a, M> {
         Ok(found)
     }
 
-    /// The kinds that change a state and do not overwrite it, with the states after them.
+    /// Returns the non-overwriting kinds that change `state`, with the resulting states.
     fn moves(&mut self, state: u32) -> Result<Vec<(u32, u32)>, Bound> {
         let state = state as usize;
         if self.moves.len() <= state {
@@ -384,7 +385,7 @@ impl<'a, M: Model> Sweep<'a, M> {
         Ok(found)
     }
 
-    /// The overwriting kinds after which one of another kind has an effect.
+    /// Returns the overwriting kinds after which a non-overwriting kind has an effect.
     fn bases(&mut self) -> Result<Vec<u32>, Bound> {
         if let Some(known) = &self.bases {
             return Ok(known.clone());

@@ -1,4 +1,4 @@
-//! What a check answers.
+//! The result of a check.
 
 use std::fmt;
 
@@ -9,17 +9,16 @@ use super::witness::Witness;
 /// Whether a history is linearizable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// There is an order that explains everything.
+    /// The history is linearizable.
     Linearizable,
-    /// There is none, and this is why.
+    /// The history is not linearizable, as the witness shows.
     Illegal(Box<Witness>),
-    /// It could not be decided. This is never a reason to believe that the history is
-    /// good.
+    /// The check was inconclusive. This is no evidence that the history is correct.
     Unknown(UnknownReason),
 }
 
 impl Verdict {
-    /// What it is called.
+    /// Returns the name of the verdict.
     #[must_use]
     pub const fn word(&self) -> &'static str {
         match self {
@@ -30,29 +29,29 @@ impl Verdict {
     }
 }
 
-/// A bound that a search came to.
+/// A resource limit that a search hit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bound {
-    /// What was to be remembered needs more memory than this.
+    /// The memory limit.
     Memory {
-        /// The bound, in bytes.
+        /// The limit, in bytes.
         bytes: usize,
     },
-    /// More placements would have to be tried.
+    /// The step limit.
     Steps {
-        /// The bound.
+        /// The limit, in steps.
         steps: u64,
     },
 }
 
-/// Why a history could not be judged.
+/// The reason that a check was inconclusive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnknownReason {
-    /// The first key that could not be judged.
+    /// The first inconclusive key.
     pub key: Label,
-    /// How many keys could not.
+    /// Number of inconclusive keys.
     pub keys: usize,
-    /// The bound that the search for that key came to.
+    /// The limit that the search hit for the first such key.
     pub bound: Bound,
 }
 
@@ -73,21 +72,21 @@ impl fmt::Display for UnknownReason {
     }
 }
 
-/// A verdict with what it is about and what it took.
+/// A verdict with statistics about the history and the check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Judgement {
     /// The verdict.
     pub verdict: Verdict,
-    /// How many keys there are.
+    /// Number of keys.
     pub keys: usize,
-    /// How many operations there are.
+    /// Number of operations.
     pub operations: usize,
-    /// How many of them certainly did not happen.
+    /// Number of operations that definitely did not take effect.
     pub failed: usize,
-    /// How many of them have an unknown outcome.
+    /// Number of operations with an unknown outcome.
     pub unknown: usize,
-    /// How many placements were tried, for all keys.
+    /// Total number of steps for all keys.
     pub steps: u64,
-    /// The most bytes that were remembered for one key.
+    /// Peak memory use for one key, in bytes.
     pub memory_bytes: usize,
 }

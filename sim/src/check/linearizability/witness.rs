@@ -1,4 +1,4 @@
-//! Why a history is not linearizable, for people.
+//! Human-readable evidence that a history is not linearizable.
 
 use std::fmt;
 
@@ -7,29 +7,29 @@ use steadfast::Label;
 
 use crate::history::{Moment, Operation, Outcome};
 
-/// The most entries of each list that is shown.
+/// Maximum number of entries shown per list.
 pub(super) const SHOWN_MAX: usize = 8;
 
-/// The most entries of the order that the text shows.
+/// Maximum number of linearization entries shown in the text.
 const ORDER_MAX: usize = 4;
 
-/// The most characters of a call, an answer or a state that are shown.
+/// Maximum number of characters shown of a call, result or state.
 const CHARS_MAX: usize = 48;
 
-/// An operation as it is shown.
+/// An operation, formatted for display.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Fact {
-    /// Who asked.
+    /// The invoking process.
     pub process: Label,
-    /// What was asked.
+    /// The call.
     pub call: String,
-    /// What was answered; `None` if that is not known.
+    /// The result, or `None` if it is unknown.
     pub answer: Option<String>,
-    /// The place of the invocation.
+    /// The position of the invocation.
     pub invoked: u64,
-    /// The place of the completion, if there is one.
+    /// The position of the completion, if there is one.
     pub completed: Option<u64>,
-    /// When it was invoked, in nanoseconds, if known.
+    /// The invocation time in nanoseconds, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<u64>,
 }
@@ -70,7 +70,7 @@ impl fmt::Display for Fact {
     }
 }
 
-/// A state that an object was in after an operation.
+/// An operation in a linearization, with the resulting state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Placement {
     /// The operation.
@@ -79,52 +79,51 @@ pub struct Placement {
     pub state: String,
 }
 
-/// Why the history of one object has no order that explains it.
+/// Evidence that one object's history is not linearizable.
 ///
-/// What is said is about the history as it is; nothing of it was removed to say it:
+/// All statements refer to the original history, with no operation removed:
 ///
-/// - [`culprit`](Self::culprit) is an operation with whose completion there is no
-///   order any more that explains what was seen until then.
-/// - [`facts`](Self::facts) contradict each other, whatever else happened: even if
-///   each other operation may have taken effect at some instant in its time, or not at
-///   all.
-/// - [`possible`](Self::possible) are the states in which the object can have been,
-///   given everything before, at some instant at which the culprit was open.
+/// - [`culprit`](Self::culprit) is an operation whose completion ends a non-linearizable
+///   prefix.
+/// - [`facts`](Self::facts) contradict each other even if every other operation may take
+///   effect at any instant in its interval, or not at all.
+/// - [`possible`](Self::possible) lists the states that the object can have had while the
+///   culprit was pending, given the preceding history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Witness {
     /// The key of the object; empty if there is only one.
     pub key: Label,
-    /// The operation that cannot be placed.
+    /// The operation that cannot be linearized.
     pub culprit: Fact,
-    /// Whether the history before the culprit's completion certainly has an order, so
-    /// that the contradiction is the earliest one.
+    /// Whether the history before the culprit's completion is known to be linearizable,
+    /// which makes this the earliest contradiction.
     pub earliest: bool,
-    /// The first states that were possible while the culprit was open.
+    /// The first few states that were possible while the culprit was pending.
     pub possible: Vec<String>,
-    /// How many there are; `None` if they could not all be found.
+    /// Total number of possible states, or `None` if they could not all be found.
     pub possible_count: Option<usize>,
-    /// The last of the facts, by completion.
+    /// The last few contradicting operations, in completion order.
     pub facts: Vec<Fact>,
-    /// How many facts there are.
+    /// Total number of contradicting operations.
     pub facts_count: usize,
-    /// Whether without any one of the facts there would be no contradiction.
+    /// Whether removing any one of these operations resolves the contradiction.
     pub minimal: bool,
-    /// From the first invocation to the last completion of the facts, as places.
+    /// The positions of their first invocation and last completion.
     pub window: (u64, u64),
-    /// Other operations with an effect that were, or may have been, open in the
-    /// window, the last ones by invocation.
+    /// Other operations with an effect that may overlap the window: the last few, in
+    /// invocation order.
     pub others: Vec<Fact>,
-    /// How many there are.
+    /// Total number of such operations.
     pub others_count: usize,
-    /// The end of an order that explains what had ended before the culprit.
+    /// The end of a linearization of the operations that completed before the culprit.
     pub order: Vec<Placement>,
-    /// How many operations the order has.
+    /// Total number of operations in that linearization.
     pub order_count: usize,
 }
 
 impl Witness {
-    /// The witness in at most 40 lines; `place` is what the places are, such as
-    /// "line".
+    /// Formats the witness in at most 40 lines. `place` names the unit of positions, such
+    /// as "line".
     #[must_use]
     pub fn text(&self, place: &str) -> String {
         let shown = Shown {
@@ -134,8 +133,7 @@ impl Witness {
         shown.to_string().trim_end().to_owned()
     }
 
-    /// The answers that contradict each other come first: a report that has to be short cuts
-    /// the end.
+    /// Writes the contradicting results first, because short reports truncate the end.
     fn write(&self, text: &mut fmt::Formatter<'_>, place: &str) -> fmt::Result {
         let (start, end) = self.window;
         if !self.key.is_empty() {
@@ -206,7 +204,7 @@ impl Witness {
     }
 }
 
-/// A witness with what its places are.
+/// A witness with the unit of its positions.
 struct Shown<'a> {
     witness: &'a Witness,
     place: &'a str,
@@ -231,7 +229,7 @@ fn more(text: &mut fmt::Formatter<'_>, count: usize, which: &str) -> fmt::Result
     }
 }
 
-/// What is shown of something long, from a little before `place`, a number of characters.
+/// Truncates a long string to a window around the character index `place`.
 pub(super) fn clipped_at(shown: &str, place: usize) -> String {
     let count = shown.chars().count();
     if count <= CHARS_MAX {
@@ -244,7 +242,7 @@ pub(super) fn clipped_at(shown: &str, place: usize) -> String {
     format!("{before}{part}{after}")
 }
 
-/// What is shown of something long: its beginning and its end.
+/// Truncates a long value to its start and end.
 pub(super) fn clipped(shown: &impl fmt::Display) -> String {
     let text = shown.to_string();
     let count = text.chars().count();

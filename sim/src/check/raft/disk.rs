@@ -1,17 +1,17 @@
-//! What a node has on its disk, of all that it announced.
+//! A model of a node's durable log, built from its events.
 
 use std::collections::BTreeMap;
 
 use steadfast::event::{LogEntry, LogPosition};
 
-/// One node's part of a log.
+/// One node's copy of a log.
 #[derive(Debug, Default)]
 pub(super) struct Disk {
-    /// The entries, those before the snapshot too as long as they are known.
+    /// The entries, including known ones that precede the snapshot.
     entries: BTreeMap<u64, LogEntry>,
-    /// Everything up to this entry is in a snapshot.
+    /// The last entry covered by the snapshot.
     snapshot: Option<LogPosition>,
-    /// The last entry that this run of the node has applied.
+    /// The last entry that the node's current incarnation has applied.
     pub(super) applied: Option<u64>,
 }
 
@@ -20,18 +20,18 @@ impl Disk {
         self.entries.get(&index)
     }
 
-    /// Whether it has an entry, in the log or in a snapshot.
+    /// Returns whether the entry is in the log or covered by the snapshot.
     pub(super) fn holds(&self, entry: &LogEntry) -> bool {
         let index = entry.at.index;
         self.entry(index) == Some(entry) || self.snapshot.is_some_and(|last| index <= last.index)
     }
 
-    /// The entries from an index on.
+    /// Returns the entries at and after `index`.
     pub(super) fn since(&self, index: u64) -> impl Iterator<Item = &LogEntry> {
         self.entries.range(index..).map(|(_, entry)| entry)
     }
 
-    /// The entries before an index.
+    /// Returns the entries before `index`.
     pub(super) fn before(&self, index: u64) -> impl DoubleEndedIterator<Item = &LogEntry> {
         self.entries.range(..index).map(|(_, entry)| entry)
     }
@@ -44,15 +44,15 @@ impl Disk {
         self.entries.split_off(&since);
     }
 
-    /// A snapshot takes the place of all entries up to one.
+    /// Replaces all entries up to `last` with a snapshot.
     pub(super) fn install(&mut self, last: LogPosition) {
         self.entries = self.entries.split_off(&(last.index + 1));
         self.snapshot = self.snapshot.max(Some(last));
         self.applied = Some(last.index);
     }
 
-    /// What was found at a start takes the place of what is known. Answers an entry that
-    /// was there and is not any more.
+    /// Replaces the model with the state recovered at startup. Returns a lost entry, if
+    /// any.
     pub(super) fn open(
         &mut self,
         snapshot: Option<LogPosition>,

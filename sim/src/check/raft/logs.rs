@@ -1,4 +1,4 @@
-//! The logs of all nodes agree, and what was committed stays.
+//! Checks log matching and the durability of committed entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,48 +11,48 @@ use super::disk::Disk;
 use super::step::Step;
 use crate::trace::Record;
 
-/// The sets of voters, of each of which a majority is needed.
+/// The voter sets. A quorum requires a majority of each.
 type Voters = Vec<BTreeSet<NodeId>>;
 
 /// The term and the leader of an entry.
 type Author = (u64, NodeId);
 
-/// One store, over all nodes.
+/// The state of one store across all nodes.
 #[derive(Debug, Default)]
 struct Log {
     disks: BTreeMap<NodeId, Disk>,
-    /// What disks had that were lost: an entry that was confirmed before is still counted
-    /// by its leader.
+    /// The contents of wiped disks. A leader still counts entries that were acknowledged
+    /// before the wipe.
     lost: BTreeMap<NodeId, Disk>,
-    /// What is written at a position, and whose entry is before it.
+    /// The content at each position, and the author of the preceding entry.
     written: BTreeMap<LogPosition, (u64, Option<Author>)>,
-    /// What some node has taken to be committed, without gaps.
+    /// The entries that some node has treated as committed, without gaps.
     committed: BTreeMap<u64, LogEntry>,
-    /// Nodes that have cut off a committed entry, which only a snapshot may follow.
+    /// Nodes that truncated a committed entry and must install a snapshot next.
     cut: BTreeMap<NodeId, LogEntry>,
-    /// Who decides, by the last committed entry that says so.
+    /// The voters of the last committed configuration entry.
     voters: Voters,
 }
 
-/// Checks what nodes store, and when they take it to be committed.
+/// Checks the entries that nodes store and when they treat them as committed.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `logs_match` | two logs have at one position entries that differ, or that follow different ones |
-/// | `committed_by_a_quorum` | a node takes an entry to be committed that no majority has, or had, on disk |
-/// | `committed_stays` | an entry is applied where another one was committed, or a committed entry is cut off and no snapshot takes its place |
-/// | `one_change_at_a_time` | a leader changes who decides before the change before it is committed |
-/// | `applied_in_order` | a node applies an entry twice, leaves one out, or applies one that it does not have |
-/// | `synced_survives` | a node that starts again misses an entry that it had on disk |
+/// | `logs_match` | two logs have different entries, or different predecessors, at the same position |
+/// | `committed_by_a_quorum` | a node treats an entry as committed that no majority has stored |
+/// | `committed_stays` | an applied entry differs from the committed one, or a committed entry is truncated without a snapshot replacing it |
+/// | `one_change_at_a_time` | a leader changes the voters before the previous change is committed |
+/// | `applied_in_order` | a node applies an entry twice, skips one, or applies one that it does not have |
+/// | `synced_survives` | a restarted node lacks an entry that it had on disk |
 ///
-/// Bounded by the entries of the run.
+/// Memory is bounded by the number of entries in the run.
 #[derive(Debug, Default)]
 pub struct RaftLogs {
     logs: BTreeMap<Label, Log>,
 }
 
 impl RaftLogs {
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -93,7 +93,7 @@ impl Log {
         disk.truncate(since);
     }
 
-    /// A node goes on without a committed entry that it has cut off.
+    /// Reports a node that continues without a committed entry that it truncated.
     fn went_on(&mut self, node: NodeId, findings: &mut Findings) {
         if let Some(entry) = self.cut.remove(&node) {
             let detail = format!("{node} cuts off {}, which was committed", at(entry.at));
@@ -144,7 +144,7 @@ impl Log {
         }
     }
 
-    /// Whether a majority of each set of voters has an entry.
+    /// Returns whether a majority of each voter set has the entry.
     fn is_held(&self, entry: &LogEntry, voters: &Voters) -> bool {
         let held = |voter: &NodeId| {
             let disks = [self.disks.get(voter), self.lost.get(voter)];
@@ -155,7 +155,7 @@ impl Log {
         voters.iter().all(majority)
     }
 
-    /// A leader writes an entry of its own that may change who decides.
+    /// Checks a leader's own entry, which may be a configuration change.
     fn proposed(&self, node: NodeId, entry: &LogEntry, findings: &mut Findings) {
         let Some(disk) = self.disks.get(&node) else {
             return;
@@ -177,13 +177,13 @@ impl Log {
         }
     }
 
-    /// A node is the first to take an entry to be committed.
+    /// Handles the first node that treats an entry as committed.
     fn commit(&mut self, node: NodeId, entry: LogEntry, findings: &mut Findings) {
         if let Some(voters) = &entry.voters {
             self.voters.clone_from(voters);
         }
         let decided = |voters: &Voters| self.is_held(&entry, voters);
-        // A leader counts by the last change of voters in its log, committed or not.
+        // A leader uses the latest configuration in its log, whether committed or not.
         let later = self.disks[&node].since(entry.at.index + 1);
         let mut later = later.filter_map(|entry| entry.voters.as_ref());
         if !decided(&self.voters) && !later.any(decided) {

@@ -1,4 +1,4 @@
-//! The invariants of Raft, held against what every node announces of its log.
+//! Checks Raft's invariants against the log events of every node.
 
 mod disk;
 mod logs;

@@ -1,20 +1,20 @@
-//! What the checks of logs read of a trace.
+//! The trace records that the Raft checkers use.
 
 use steadfast::event::{Event, StoreEvent};
 use steadfast::runtime::NodeId;
 
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
-/// One step of a run, as far as logs are concerned.
+/// A record that is relevant to Raft.
 pub(super) enum Step<'a> {
-    /// A node announces something.
+    /// A node emitted a store event.
     Fact(NodeId, &'a StoreEvent),
     /// A node lost its disk.
     Wiped(NodeId),
 }
 
 impl<'a> Step<'a> {
-    /// What a record says; `None` if that is about something else.
+    /// Converts a record. Returns `None` if it is unrelated to Raft.
     pub(super) fn of(record: &'a Record) -> Option<Self> {
         let node = record.node?;
         match &record.event {

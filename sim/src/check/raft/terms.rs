@@ -1,4 +1,4 @@
-//! Nobody leads without the votes of a majority, and nobody takes a vote back.
+//! Checks that every leader is elected by a majority and that no vote is retracted.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,47 +10,47 @@ use super::super::checker::{Checker, Findings};
 use super::step::Step;
 use crate::trace::Record;
 
-/// A term and who wants to lead in it. Of two the greater is the later.
+/// A term and a candidate in it. Later candidacies compare greater.
 type Candidacy = (u64, NodeId);
 
-/// The sets of voters, of each of which a majority is needed.
+/// The voter sets. A quorum requires a majority of each.
 type Voters = Vec<BTreeSet<NodeId>>;
 
-/// One store, over all nodes.
+/// The state of one store across all nodes.
 #[derive(Debug, Default)]
 struct Votes {
-    /// Who voted for whom.
+    /// The nodes that voted for each candidacy.
     voted: BTreeMap<Candidacy, BTreeSet<NodeId>>,
     /// The latest vote of each node.
     last: BTreeMap<NodeId, Candidacy>,
-    /// Who decides, by the log of each node: all changes that it has, by their indexes.
+    /// The configuration changes in each node's log, by index.
     changes: BTreeMap<NodeId, BTreeMap<u64, Voters>>,
     /// The changes that some node has applied.
     committed: BTreeMap<u64, Voters>,
-    /// Whose votes a candidate needs: who decided by its log when it stood.
+    /// The voters of each candidacy, according to the candidate's log when it started.
     needed: BTreeMap<Candidacy, Voters>,
-    /// In which term each node began to lead last, since it started.
+    /// The last term in which each node became leader since it started.
     led: BTreeMap<NodeId, u64>,
 }
 
-/// Checks votes and leads: election safety in the words of Raft, where a term may have
-/// several leaders, each later one of a higher number.
+/// Checks Raft's election safety, in the variant where a term may have several successive
+/// leaders with increasing node IDs.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `elected_by_a_quorum` | a node leads whom no majority voted for |
-/// | `a_lead_begins_once` | a node says twice that it begins to lead in a term |
+/// | `elected_by_a_quorum` | a node becomes leader without the votes of a majority |
+/// | `a_lead_begins_once` | a node becomes leader twice in one term |
 /// | `votes_grow` | a node votes for an earlier candidacy than before |
-/// | `votes_survive` | a node that starts again has forgotten a vote |
+/// | `votes_survive` | a restarted node has lost a vote |
 ///
-/// Bounded by the votes and the changes of voters of the run.
+/// Memory is bounded by the number of votes and configuration changes in the run.
 #[derive(Debug, Default)]
 pub struct RaftTerms {
     stores: BTreeMap<Label, Votes>,
 }
 
 impl RaftTerms {
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -111,8 +111,8 @@ impl Votes {
         self.changes.entry(node).or_default().extend(changes);
     }
 
-    /// A snapshot takes the place of the log up to an index. What it includes some node
-    /// has applied.
+    /// Replaces the log up to `last` with a snapshot. Some node has already applied its
+    /// entries.
     fn covered(&mut self, node: NodeId, last: u64) {
         let changes = self.changes.entry(node).or_default();
         *changes = changes.split_off(&(last + 1));

@@ -1,4 +1,5 @@
-//! The healed core sees one and the same registry, and nothing that is gone.
+//! Checks that the healed quorum converges on one view of a registry, without stale
+//! entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,20 +14,20 @@ use super::view::View;
 use super::views::Views;
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
-/// Checks a registry whose nodes are to see the same, at the end of the liveness phase:
-/// however the run went, the core has had the time that its scenario grants it to
-/// converge.
+/// Checks that a replicated registry has converged at the end of the liveness phase, when
+/// the healed quorum (the *core*) has had the time that its scenario allows.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `the_core_serves` | a node of the core that is up has no view of the registry |
-/// | `the_core_sees_the_same` | two nodes of the core see different registrations of processes of the core |
-/// | `no_row_is_a_zombie` | a node of the core sees a registration that the node of its process does not see |
-/// | `the_dead_are_forgotten` | a node of the core sees a registration of a process that has ended, or of a node that is down |
+/// | `the_core_serves` | a running node of the core has no view of the registry |
+/// | `the_core_sees_the_same` | two nodes of the core see different registrations for the core's processes |
+/// | `no_row_is_a_zombie` | a node of the core sees a registration that the process's own node does not |
+/// | `the_dead_are_forgotten` | a node of the core sees a registration of an exited process or of a node that is down |
 ///
-/// A node outside of the core may be broken still: neither its registrations are looked
-/// at, nor the names that it competes for. Not one of the standard checks, because only
-/// a scenario knows that it waits for this. Bounded by what is alive and what is seen.
+/// A node outside the core may still be faulty, so its registrations and the names that it
+/// competes for are ignored. This is not a standard checker, because only the scenario
+/// knows whether it waits for convergence. Memory is bounded by the number of live
+/// processes and visible registrations.
 pub struct Agreement {
     registry: Label,
     views: Views,
@@ -36,7 +37,7 @@ pub struct Agreement {
 }
 
 impl Agreement {
-    /// About the registry of this name.
+    /// Creates a checker for the registry with the given name.
     pub fn of(registry: impl Into<Label>) -> Self {
         Self {
             registry: registry.into(),
@@ -106,12 +107,12 @@ impl Agreement {
         }
     }
 
-    /// Whether a node is up and not one of the core: what it does is its own affair.
+    /// Returns whether a node is running but outside the core, and so is not checked.
     fn is_outside(&self, node: NodeId) -> bool {
         self.up.contains_key(&node) && !self.core.contains(&node)
     }
 
-    /// Names that a node outside of the core competes for.
+    /// Returns the names that a node outside the core competes for.
     fn disputed(&self) -> BTreeSet<RegistryKey> {
         let views = self.views.iter();
         views

@@ -1,4 +1,4 @@
-//! What a registry answers is what a scan of its facts finds.
+//! Checks that registry query results match a scan of the model.
 
 use std::collections::BTreeSet;
 
@@ -12,24 +12,24 @@ use super::view::View;
 use super::views::Views;
 use crate::trace::Record;
 
-/// Checks the answers that workloads note as [`Reading`]s against a scan of the model:
-/// indexes, caches, counts and the table by process have nothing of their own to say.
+/// Checks the results that workloads note as [`Reading`]s against a scan of the model.
+/// Indexes, caches, counts and the per-process table must all agree with that scan.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `an_answer_is_what_a_scan_finds` | a query or a look-up answers other registrations, or in another order |
+/// | `an_answer_is_what_a_scan_finds` | a query or lookup returns the wrong registrations, or the wrong order |
 /// | `a_count_is_what_a_scan_counts` | a count differs from the number of registrations |
-/// | `both_tables_agree` | the keys of a process are not those that are registered for it |
-/// | `a_reading_can_be_read` | a note begins like a reading and is none |
+/// | `both_tables_agree` | the keys returned for a process differ from its registrations |
+/// | `a_reading_can_be_read` | a note has the prefix of a reading but is malformed |
 ///
-/// Bounded by what the nodes see.
+/// Memory is bounded by the number of visible registrations.
 #[derive(Default)]
 pub struct Answers {
     views: Views,
 }
 
 impl Answers {
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -115,7 +115,7 @@ impl Checker for Answers {
     }
 }
 
-/// What a query means in a view, in the order of name, process and join, cut to its
+/// Evaluates a query on a view. Sorts by name, process and join order, then applies the
 /// limit.
 pub(super) fn scan(view: &View, scope: &str, asked: &Asked) -> Vec<Row> {
     let mut rows: Vec<_> = view
@@ -127,7 +127,7 @@ pub(super) fn scan(view: &View, scope: &str, asked: &Asked) -> Vec<Row> {
             metadata: held.metadata.clone(),
         })
         .collect();
-    // Stable: joins of one process stay in their order.
+    // The sort is stable, so the joins of one process keep their order.
     rows.sort_by(|one, other| (&one.name, one.process).cmp(&(&other.name, other.process)));
     rows.truncate(asked.limit.unwrap_or(usize::MAX));
     rows
@@ -140,7 +140,7 @@ pub(super) fn list(rows: &[Row]) -> String {
     if more > 0 {
         texts.push(format!("{more} more"));
     }
-    // Two answers that differ late would read alike.
+    // Include a count, or results that differ only after the cutoff would look the same.
     let different: BTreeSet<_> = rows.iter().map(|row| (&row.name, row.process)).collect();
     format!("{} [{}]", different.len(), texts.join(", "))
 }

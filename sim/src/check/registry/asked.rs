@@ -1,34 +1,34 @@
-//! What a workload asked a registry for, restated.
+//! An independent model of registry queries.
 
 use serde::{Deserialize, Serialize};
 use steadfast::Label;
 use steadfast::process::ProcessId;
 use steadfast::registry::{Condition, Metadata, MetadataValue, RegistryKey};
 
-/// A question to a registry, in the meaning that the documents give to a query. A
-/// checker must not let the code that it checks say what a query means.
+/// A registry query with its documented semantics. It is reimplemented here so that the
+/// checker does not depend on the code under test.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Asked {
-    /// Only this name.
+    /// Matches only this name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<Label>,
-    /// Only names that begin so.
+    /// Matches only names with this prefix.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<Label>,
-    /// Only what this process holds.
+    /// Matches only the registrations of this process.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub process: Option<ProcessId>,
-    /// Only where each field passes its test.
+    /// Matches only if each metadata field satisfies its condition.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fields: Vec<(Label, Condition)>,
-    /// At most so many, the first in the order of names.
+    /// Maximum number of results, taken in name order.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<usize>,
 }
 
 impl Asked {
-    /// Whether a name passes the tests on names.
+    /// Returns whether a key passes the name and prefix filters.
     #[must_use]
     pub fn covers(&self, key: &RegistryKey) -> bool {
         let name: &str = &key.name;
@@ -39,7 +39,7 @@ impl Asked {
                 .is_none_or(|prefix| name.as_bytes().starts_with(prefix.as_bytes()))
     }
 
-    /// Whether a registration is meant, whatever the limit.
+    /// Returns whether a registration matches the query, ignoring the limit.
     #[must_use]
     pub fn means(&self, key: &RegistryKey, process: ProcessId, metadata: &Metadata) -> bool {
         self.covers(key)
@@ -51,8 +51,8 @@ impl Asked {
     }
 }
 
-/// An absent field passes no test but the one for absence; values are compared with
-/// values of their kind; a list is also what its elements are.
+/// Evaluates a condition. An absent field satisfies only `Absent`. Values are comparable
+/// only within their type, and a list also matches each of its elements.
 fn passes(condition: &Condition, actual: Option<&MetadataValue>) -> bool {
     let same = |actual: &MetadataValue, wanted: &MetadataValue| {
         actual == wanted || matches!(actual, MetadataValue::List(items) if items.contains(wanted))

@@ -1,4 +1,5 @@
-//! Of those who hold a name on both sides of a split, exactly one keeps it.
+//! Checks that when a name is held on both sides of a partition, exactly one holder keeps
+//! it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,47 +17,47 @@ use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 /// A name in a registry.
 type Name = (Label, RegistryKey);
 
-/// Checks that conflicts have a survivor, and that the losers are told.
+/// Checks that every conflict has a winner and that the losers are notified.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `a_conflict_has_a_survivor` | when the core has converged, everyone who held a name has lost it to another one that lives, and that has lost it too or never held it |
-/// | `a_loser_is_told` | a process loses a name in a conflict for good without a `ConflictLost`, or the other way round |
+/// | `a_conflict_has_a_survivor` | after the healed quorum converges, every holder of a name has lost it to a live process that also lost it or never held it |
+/// | `a_loser_is_told` | a process permanently loses a name in a conflict without a `ConflictLost` event, or vice versa |
 /// | `nobody_loses_to_itself` | a process loses a name to itself |
-/// | `a_loser_stays_away` | a name that a process was told to have lost is registered for it again, and it has not said since that it wants it |
+/// | `a_loser_stays_away` | a process that was notified of a loss gets the name back without requesting it |
 ///
-/// A process that gave the name up owes nothing: whoever lost to it before has lost all
-/// the same. Bounded by what is alive, and by who holds names or has lost them.
+/// A winner that released the name is exempt, and earlier losses to it remain valid. Memory
+/// is bounded by the number of live processes and of names that they hold or have lost.
 #[derive(Default)]
 pub struct Conflicts {
     alive: BTreeSet<ProcessId>,
     claims: BTreeMap<Name, BTreeMap<ProcessId, Standing>>,
     names: BTreeMap<ProcessId, BTreeSet<Name>>,
-    /// Losses that were announced in one of the two ways only.
+    /// Losses for which only one of the two events has been emitted.
     untold: BTreeSet<(ProcessId, Name)>,
-    /// Losses that were told, of processes that have not asked again.
+    /// Notified losses of processes that have not requested the name again.
     lost: BTreeSet<(ProcessId, Name)>,
 }
 
 #[derive(Clone, Copy)]
 struct Standing {
     claim: Claim,
-    /// Whether it ever gave the name up.
+    /// Whether the process ever released the name.
     has_let_go: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Claim {
-    /// Holds it, on its own node.
+    /// Holds the name, according to its own node.
     Holds,
-    /// Lost it to this process.
+    /// Lost the name to the given process.
     Lost(ProcessId),
-    /// Gave it up, or had it taken away.
+    /// Released the name, or had it removed.
     LetGo,
 }
 
 impl Conflicts {
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -81,7 +82,7 @@ impl Conflicts {
                     let detail = format!("{process} has lost {key}, and has it again unasked");
                     findings.violated("a_loser_stays_away", detail);
                 }
-                // A loss that is undone before it was told is none.
+                // A loss that is reverted before its notification does not count.
                 self.untold.remove(&(*process, name.clone()));
                 self.claim(*process, name, Claim::Holds);
             }
@@ -189,8 +190,8 @@ impl Conflicts {
         }
     }
 
-    /// Follows the winners from a loser on. Answers who lost to whom if that leads to
-    /// nobody who could have kept the name.
+    /// Follows the chain of winners from a loser. Returns the chain if it contains no
+    /// process that could have kept the name.
     fn all_lost(
         &self,
         claims: &BTreeMap<ProcessId, Standing>,
@@ -209,7 +210,7 @@ impl Conflicts {
                 Some(Standing {
                     has_let_go: false, ..
                 }) if again => return Some(losers),
-                // It never held the name, so nobody can have lost to it.
+                // The winner never held the name, so the loss is invalid.
                 None if self.alive.contains(&last) => return Some(losers),
                 Some(_) | None => return None,
             }

@@ -1,4 +1,4 @@
-//! Nothing that has ended is registered on its own node.
+//! Checks that no exited process is registered on its own node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,27 +11,29 @@ use super::super::checker::{Checker, Findings};
 use super::views::Views;
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
-/// Checks that a process which has ended holds no name on its node: its registrations
-/// go before its exit is published, and none comes after.
+/// Checks that an exited process holds no name on its node: its registrations are removed
+/// before its exit is published, and none is added afterwards.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `the_dead_hold_nothing` | a process exits while its node still sees a registration of it |
-/// | `only_the_dead_have_exited` | a registration goes because its process has exited, and the process does not exit then |
-/// | `the_dead_register_nothing` | a node registers a process of its own that has exited, or never lived |
+/// | `the_dead_hold_nothing` | a process exits while it is still registered on its node |
+/// | `only_the_dead_have_exited` | a registration is removed because of an exit that does not follow |
+/// | `the_dead_register_nothing` | a node registers a local process that has exited or never existed |
 ///
-/// What other nodes see of it goes when they learn of it; see
-/// [`Agreement`](super::Agreement). Bounded by what is alive and what the nodes see.
+/// Other nodes remove the registrations when the update reaches them; see
+/// [`Agreement`](super::Agreement). Memory is bounded by the number of live processes and
+/// visible registrations.
 #[derive(Default)]
 pub struct Endings {
     views: Views,
     alive: BTreeSet<ProcessId>,
-    /// Whom each node says to have exited, before it exits.
+    /// For each node, the process that was unregistered as exited and whose exit must
+    /// follow.
     exiting: BTreeMap<NodeId, ProcessId>,
 }
 
 impl Endings {
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -41,7 +43,7 @@ impl Endings {
         }
     }
 
-    /// Takes note of who is said to have exited, and looks whether it does.
+    /// Checks that a process unregistered as exited does exit next.
     fn exiting(&mut self, record: &Record, findings: &mut Findings) {
         let Some(node) = record.node else { return };
         let said = match &record.event {
@@ -50,7 +52,7 @@ impl Endings {
                 cause: Cause::Exited,
                 ..
             })) if process.node == node => Some(*process),
-            // Several registries may say it.
+            // Several registries may report the same exit.
             TraceEvent::Core(Event::Registry(_)) => return,
             TraceEvent::Core(_)
             | TraceEvent::Run(_)

@@ -1,4 +1,4 @@
-//! A name that was claimed in a store has one holder among all nodes.
+//! Checks that a name claimed in a store has one holder across all nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,34 +15,34 @@ use super::view::View;
 use super::views::Views;
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
-/// The kind of the backend that promises it.
+/// The backend that provides this guarantee.
 const BACKEND: &str = "consistent";
 
-/// How long a node that stood still may take to see that its session is over, in
-/// nanoseconds.
+/// Time allowed for a resumed node to detect that its session expired, in nanoseconds.
 const AWAKE_WITHIN: u64 = 1_000_000;
 
-/// Checks registries over a store that all nodes share.
+/// Checks registries that are backed by a store shared by all nodes.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `a_name_has_one_holder_everywhere` | a process gets a unique name, or its node begins to share it, while the node of another holder still sees that one |
+/// | `a_name_has_one_holder_everywhere` | a process acquires a unique name, or its node switches to the shared backend, while another holder is still registered on its own node |
 ///
-/// Only nodes that use such a backend at the moment count, and none that stands still: it
-/// cannot know that its session is over. A process that says that it is about to let go of
-/// a name ([`Reading::Leaves`]) is seen to hold it for a moment after others can have it.
-/// Clocks must run at one rate. Not one of the standard checks, because nodes could have
-/// registries of one name over different stores. Bounded by what the nodes see.
+/// Only nodes that currently use this backend are checked. Paused nodes are exempt, because
+/// they cannot detect that their session expired. A process that notes an upcoming release
+/// ([`Reading::Leaves`]) may briefly appear to hold the name after others can acquire it.
+/// All clocks must run at the same rate. This is not a standard checker, because registries
+/// with the same name could use different stores. Memory is bounded by the number of
+/// visible registrations.
 #[derive(Default)]
 pub struct Exclusive {
     views: Views,
     leaving: BTreeSet<(ProcessId, Label, RegistryKey)>,
-    /// Nodes that stand still, and until when those count that did.
+    /// Paused and recently resumed nodes, with the time until which they are exempt.
     still: BTreeMap<NodeId, u64>,
 }
 
 impl Exclusive {
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {

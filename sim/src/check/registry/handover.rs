@@ -1,4 +1,4 @@
-//! A restarted child takes over: its predecessor holds nothing any more.
+//! Checks that a restarted child's predecessor holds no names.
 
 use std::collections::BTreeMap;
 
@@ -10,14 +10,14 @@ use super::super::checker::{Checker, Findings};
 use super::views::Views;
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
-/// Checks that there is no instant at which a supervisor says "restarted" and the
-/// process before still holds a name.
+/// Checks that a supervisor never reports a restart while the child's previous process
+/// still holds a name.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `a_successor_finds_no_predecessor` | a child is started while its process before is registered on the node |
+/// | `a_successor_finds_no_predecessor` | a child starts while its previous process is registered on the node |
 ///
-/// Bounded by the children of the supervisors that are alive.
+/// Memory is bounded by the number of children of live supervisors.
 #[derive(Default)]
 pub struct Handover {
     views: Views,
@@ -25,7 +25,7 @@ pub struct Handover {
 }
 
 impl Handover {
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -34,7 +34,7 @@ impl Handover {
         }
     }
 
-    /// Forgets the children of a supervisor that is gone.
+    /// Removes the children of an exited supervisor.
     fn forget(&mut self, supervisor: ProcessId) {
         let from = (supervisor, Label::from(""));
         let children = self.latest.range(from..);

@@ -1,30 +1,29 @@
-//! A name has one holder at a time, and facts about it fit together.
+//! Checks that a name has one holder at a time and that its events are consistent.
 
 use super::super::checker::{Checker, Findings};
 use super::views::Views;
 use crate::trace::Record;
 
-/// Checks that what each node announces of its registries is a history that a registry
-/// can have.
+/// Checks that each node's registry events form a valid history.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
 /// | `a_name_has_one_holder` | a unique name is registered while the node sees a holder |
-/// | `only_what_is_held_changes` | a registration is updated or goes that the node does not see |
-/// | `an_update_changes_something` | metadata are updated to what they were |
-/// | `revisions_grow` | a change has no higher revision than the one before it of the same node's registrations |
-/// | `a_registration_keeps_its_revision` | a registration goes with another revision than it had |
+/// | `only_what_is_held_changes` | a registration that the node does not see is updated or removed |
+/// | `an_update_changes_something` | an update leaves the metadata unchanged |
+/// | `revisions_grow` | a change's revision is not higher than the previous one for the same node's registrations |
+/// | `a_registration_keeps_its_revision` | a registration is removed with a different revision than it had |
 /// | `a_scope_opens_and_closes` | a scope is opened twice, closed twice, or used while it is not open |
-/// | `a_closed_scope_is_empty` | a scope is closed before its registrations went |
+/// | `a_closed_scope_is_empty` | a scope is closed before its registrations are removed |
 ///
-/// Bounded by what the nodes see.
+/// Memory is bounded by the number of visible registrations.
 #[derive(Default)]
 pub struct Holders {
     views: Views,
 }
 
 impl Holders {
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {

@@ -1,5 +1,5 @@
-//! Checks of registries: each keeps its own model of what every node sees, built from
-//! the facts that the node announces.
+//! Checkers for registries. Each builds its own model of every node's view from the events
+//! that the node emits.
 
 mod agreement;
 mod answers;

@@ -1,4 +1,4 @@
-//! What a workload says that a registry told it.
+//! Registry results that a workload records as notes.
 
 use std::fmt;
 
@@ -9,7 +9,7 @@ use steadfast::registry::{Cause, Metadata, RegistryKey};
 
 use super::asked::Asked;
 
-/// One registration as the workload saw it.
+/// A registration as the workload observed it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Row {
@@ -17,34 +17,34 @@ pub struct Row {
     pub name: Label,
     /// The holder.
     pub process: ProcessId,
-    /// What was said of it.
+    /// The registration's metadata.
     pub metadata: Metadata,
 }
 
-/// One change as a subscriber heard of it.
+/// A change that a subscriber received.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Heard {
-    /// A process holds a name, or has joined a group once more.
+    /// A process registered a name, or joined a group one more time.
     Registered(Row),
-    /// A holder's metadata was replaced by these.
+    /// A holder's metadata was replaced.
     Updated(Row),
-    /// A registration is gone.
+    /// A registration was removed.
     Unregistered {
         /// The name.
         name: Label,
-        /// Who held it.
+        /// The former holder.
         process: ProcessId,
-        /// Why it went.
+        /// The reason for the removal.
         cause: Cause,
     },
 }
 
-/// What a registry of the noting node said. A workload notes it at the very instant,
-/// with [`SimRuntime::note`](crate::SimRuntime::note): no wait may lie between the
-/// reading and the note.
+/// A result from a registry on the recording node. The workload must record it with
+/// [`SimRuntime::note`](crate::SimRuntime::note) immediately, with no await between the
+/// read and the note.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reading {
-    /// The answer to a query.
+    /// The result of a query.
     Rows {
         /// The registry.
         registry: Label,
@@ -52,10 +52,10 @@ pub enum Reading {
         scope: Label,
         /// The query.
         asked: Asked,
-        /// The answer.
+        /// The returned rows.
         rows: Vec<Row>,
     },
-    /// How many registrations a query means.
+    /// The number of registrations that match a query.
     Count {
         /// The registry.
         registry: Label,
@@ -63,7 +63,7 @@ pub enum Reading {
         scope: Label,
         /// The query.
         asked: Asked,
-        /// The answer.
+        /// The returned count.
         count: usize,
     },
     /// The keys that a process holds.
@@ -72,41 +72,40 @@ pub enum Reading {
         registry: Label,
         /// The process.
         process: ProcessId,
-        /// The answer.
+        /// The returned keys.
         keys: Vec<RegistryKey>,
     },
-    /// A subscription begins, or was given a fresh snapshot in the place of changes
-    /// that it did not get.
+    /// A subscription started, or received a new snapshot in place of missed changes.
     Snapshot {
         /// The registry.
         registry: Label,
-        /// Which subscription: a number that the workload gives, once.
+        /// The subscription's ID, a unique number chosen by the workload.
         watch: u64,
         /// The scope.
         scope: Label,
-        /// What it asked to hear of.
+        /// The subscription's filter.
         asked: Asked,
         /// The snapshot.
         rows: Vec<Row>,
     },
-    /// A subscription was told of a change.
+    /// A subscription received a change.
     Heard {
-        /// Which subscription.
+        /// The subscription's ID.
         watch: u64,
         /// The change.
         change: Heard,
     },
-    /// A subscription has nothing more to say for now.
+    /// A subscription has no pending changes.
     Quiet {
-        /// Which subscription.
+        /// The subscription's ID.
         watch: u64,
     },
-    /// A subscription is over.
+    /// A subscription ended.
     Ended {
-        /// Which subscription.
+        /// The subscription's ID.
         watch: u64,
     },
-    /// A process is about to ask for a name.
+    /// A process is about to request a name.
     Wants {
         /// The registry.
         registry: Label,
@@ -115,7 +114,7 @@ pub enum Reading {
         /// The name.
         key: RegistryKey,
     },
-    /// A process is about to let go of a name.
+    /// A process is about to release a name.
     Leaves {
         /// The registry.
         registry: Label,
@@ -127,14 +126,14 @@ pub enum Reading {
 }
 
 impl Reading {
-    /// How such a note begins.
+    /// The prefix of these notes.
     pub const PREFIX: &str = "reading: ";
 
-    /// The reading in a note; `None` for any other note.
+    /// Parses a note. Returns `None` if it lacks the prefix.
     ///
     /// # Errors
     ///
-    /// What is wrong with a note that begins like a reading and is none.
+    /// Returns the parse error if the note has the prefix but is malformed.
     pub fn parse(note: &str) -> Option<Result<Self, String>> {
         let text = note.strip_prefix(Self::PREFIX)?;
         Some(serde_json::from_str(text).map_err(|error| error.to_string()))
@@ -142,7 +141,7 @@ impl Reading {
 }
 
 impl fmt::Display for Reading {
-    /// As a note.
+    /// Formats the value as a note.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = serde_json::to_string(self).map_err(|_| fmt::Error)?;
         write!(f, "{}{text}", Self::PREFIX)

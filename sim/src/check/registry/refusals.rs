@@ -1,4 +1,4 @@
-//! Whoever is refused a name learns who holds it.
+//! Checks that a rejected registration names the actual holder.
 
 use std::collections::BTreeSet;
 
@@ -10,14 +10,14 @@ use super::super::checker::{Checker, Findings};
 use super::views::Views;
 use crate::trace::{Record, TraceEvent};
 
-/// Checks that a refusal tells the truth.
+/// Checks that rejections of registrations are accurate.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `a_refusal_names_the_holder` | a process is refused a name for a holder that the node does not see, and that never held it on another node whose names may be coming in |
-/// | `nobody_is_refused_what_it_holds` | a process is refused a name that it holds itself |
+/// | `a_refusal_names_the_holder` | a rejection names a holder that the node does not see and that never held the name on another node, whose updates may be in flight |
+/// | `nobody_is_refused_what_it_holds` | a process is rejected for a name that it holds itself |
 ///
-/// Bounded by what the nodes see, and what their processes have held.
+/// Memory is bounded by the number of visible registrations and of names ever held.
 #[derive(Default)]
 pub struct Refusals {
     views: Views,
@@ -25,7 +25,7 @@ pub struct Refusals {
 }
 
 impl Refusals {
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {

@@ -1,4 +1,4 @@
-//! What a registry says of its backend and of other nodes fits what it sees.
+//! Checks that a registry's events about its backend and peers match its view.
 
 use std::collections::BTreeMap;
 
@@ -11,15 +11,15 @@ use super::view::View;
 use super::views::Views;
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
-/// Checks the facts that sum something up.
+/// Checks a registry's summary events.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `a_switch_moves_everything` | a switch says that another backend served before, or that another number of registrations of the node moved than it sees |
-/// | `health_changes` | a verdict is changed to what it was, or from what it was not |
-/// | `a_dropped_peer_is_unseen` | a node says that it sees nothing of another one any more, and does |
+/// | `a_switch_moves_everything` | a backend switch reports the wrong previous backend or the wrong number of local registrations |
+/// | `health_changes` | a health change has equal states, or the wrong previous state |
+/// | `a_dropped_peer_is_unseen` | a node reports a peer as dropped but still sees its registrations |
 ///
-/// Bounded by what the nodes see.
+/// Memory is bounded by the number of visible registrations.
 #[derive(Default)]
 pub struct Reports {
     views: Views,
@@ -27,7 +27,7 @@ pub struct Reports {
 }
 
 impl Reports {
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -56,7 +56,7 @@ impl Reports {
             }
         }
         if let RegistryEvent::BackendSwitched { registry, .. } = event {
-            // Another backend has a health of its own.
+            // The new backend has its own health state.
             self.health.remove(&(node, registry.clone()));
         }
         if let RegistryEvent::BackendHealthChanged {

@@ -1,4 +1,4 @@
-//! What one node sees of one registry, as it says.
+//! One node's view of one registry, built from its events.
 
 use std::collections::BTreeMap;
 
@@ -13,11 +13,11 @@ use steadfast::runtime::NodeId;
 pub(super) struct Held {
     pub(super) process: ProcessId,
     pub(super) metadata: Metadata,
-    /// `None` after a switch of the backend, which may number anew.
+    /// `None` after a backend switch, which may renumber revisions.
     pub(super) revision: Option<u64>,
 }
 
-/// A fact that does not fit to those before it.
+/// An event that is inconsistent with earlier ones.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Misfit {
     pub(super) invariant: &'static str,
@@ -33,9 +33,9 @@ fn misfit(invariant: &'static str, detail: String) -> Misfit {
 pub(super) struct View {
     pub(super) backend: Option<Label>,
     scopes: BTreeMap<Label, Keys>,
-    /// By scope and name, in the order in which they came.
+    /// Registrations by scope and name, in insertion order.
     names: BTreeMap<RegistryKey, Vec<Held>>,
-    /// How many registrations each process has.
+    /// Number of registrations per process.
     counts: BTreeMap<ProcessId, usize>,
     /// The latest revision of each node's registrations.
     revisions: BTreeMap<NodeId, u64>,
@@ -49,8 +49,8 @@ impl View {
         }
     }
 
-    /// Takes a fact and says what is wrong with it. The fact holds from here on, so that
-    /// one mistake is not reported again and again.
+    /// Applies an event and returns its inconsistencies. The event takes effect regardless,
+    /// so that one error is not reported repeatedly.
     pub(super) fn apply(&mut self, event: &RegistryEvent) -> Vec<Misfit> {
         use RegistryEvent as E;
         let mut misfits = Vec::new();
@@ -103,22 +103,22 @@ impl View {
         misfits
     }
 
-    /// The registrations of a name, in the order in which they came.
+    /// Returns the registrations of a name, in insertion order.
     pub(super) fn held(&self, key: &RegistryKey) -> &[Held] {
         self.names.get(key).map_or(&[], Vec::as_slice)
     }
 
-    /// Whether the names of a scope have one holder each.
+    /// Returns whether the names in a scope are unique.
     pub(super) fn is_unique(&self, scope: &Label) -> bool {
         self.scopes.get(scope) == Some(&Keys::Unique)
     }
 
-    /// Whether a process has a registration.
+    /// Returns whether a process has a registration.
     pub(super) fn holds(&self, process: ProcessId) -> bool {
         self.counts.contains_key(&process)
     }
 
-    /// The names that a process holds, each once, in order.
+    /// Returns the distinct names that a process holds, in order.
     pub(super) fn keys_of(&self, process: ProcessId) -> Vec<RegistryKey> {
         if !self.holds(process) {
             return Vec::new();
@@ -130,13 +130,13 @@ impl View {
             .collect()
     }
 
-    /// Every registration, in the order of names.
+    /// Returns all registrations, in name order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&RegistryKey, &Held)> {
         let names = self.names.iter();
         names.flat_map(|(key, held)| held.iter().map(move |held| (key, held)))
     }
 
-    /// The registrations of a scope, in the order of names.
+    /// Returns the registrations in a scope, in name order.
     pub(super) fn scope<'a>(
         &'a self,
         scope: &str,
@@ -149,8 +149,9 @@ impl View {
             .flat_map(|(key, held)| held.iter().map(move |held| (key, held)))
     }
 
-    /// The registrations of a node that comes in are numbered one by one and told all at
-    /// once: changes of other nodes' registrations, told before them, may have higher numbers.
+    /// Checks that revisions increase for each owning node. A joining node's registrations
+    /// are numbered one by one but emitted in a batch, so earlier events for other nodes
+    /// may have higher revisions.
     fn advance(
         &mut self,
         key: &RegistryKey,
@@ -273,7 +274,7 @@ impl View {
         }
     }
 
-    /// Another backend takes over: the same registrations, numbered anew.
+    /// Switches the backend, which keeps the registrations but renumbers them.
     fn switch(&mut self, to: &Label) {
         self.backend = Some(to.clone());
         self.revisions.clear();

@@ -1,4 +1,4 @@
-//! What all nodes see, as they say.
+//! The registry views of all nodes, built from their events.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,8 @@ use steadfast::runtime::NodeId;
 use super::view::{Misfit, View};
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
-/// The views of the present incarnations. Bounded by what the nodes see.
+/// The views of the current incarnations. Memory is bounded by the number of visible
+/// registrations.
 #[derive(Default)]
 pub(super) struct Views(BTreeMap<(NodeId, Label), View>);
 
@@ -18,7 +19,7 @@ impl Views {
         Self(BTreeMap::new())
     }
 
-    /// Takes a record and says what is wrong with it.
+    /// Applies a record and returns its inconsistencies.
     pub(super) fn observe(&mut self, record: &Record) -> Vec<Misfit> {
         let Some(node) = record.node else {
             return Vec::new();
@@ -46,7 +47,7 @@ impl Views {
         self.0.get(&(node, registry.clone()))
     }
 
-    /// The registries of a node and what it sees of each.
+    /// Returns a node's registries with their views.
     pub(super) fn of(&self, node: NodeId) -> impl Iterator<Item = (&Label, &View)> {
         let from = (node, Label::from(""));
         let views = self.0.range(from..);
@@ -65,7 +66,7 @@ impl Views {
     }
 }
 
-/// Which registry a fact is about.
+/// Returns the registry that an event refers to.
 pub(super) const fn registry(event: &RegistryEvent) -> &Label {
     use RegistryEvent as E;
     match event {

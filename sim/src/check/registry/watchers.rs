@@ -1,4 +1,4 @@
-//! Whoever watches sees every change once and in order.
+//! Checks that a subscriber receives every change exactly once and in order.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -17,17 +17,17 @@ use super::view::Held;
 use super::views::{Views, registry};
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
-/// Checks what workloads note of their subscriptions as [`Reading`]s against the facts
-/// of the node.
+/// Checks the subscription results that workloads note as [`Reading`]s against the node's
+/// events.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `a_snapshot_is_what_a_scan_finds` | a subscription begins, or begins anew, with other registrations than there are |
-/// | `a_watcher_sees_every_change_once` | a subscription tells of a change that did not happen, not next, or was told before |
-/// | `a_watcher_misses_nothing` | a subscription says that there is nothing more, but changes happened that it did not tell |
+/// | `a_snapshot_is_what_a_scan_finds` | a subscription's initial or resync snapshot differs from the current registrations |
+/// | `a_watcher_sees_every_change_once` | a subscription delivers a change that did not occur, is out of order, or is a duplicate |
+/// | `a_watcher_misses_nothing` | a subscription reports no pending changes although some are undelivered |
 ///
-/// A subscription that ended, or whose node crashed, owes nothing. Bounded by the
-/// changes that subscriptions have still to tell.
+/// A subscription that ended, or whose node crashed, is exempt. Memory is bounded by the
+/// number of undelivered changes.
 #[derive(Default)]
 pub struct Watchers {
     views: Views,
@@ -38,12 +38,12 @@ struct Watch {
     registry: Label,
     scope: Label,
     asked: Asked,
-    /// What it has still to tell, oldest first.
+    /// The undelivered changes, oldest first.
     owed: VecDeque<Heard>,
 }
 
 impl Watchers {
-    /// Nothing seen yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -52,7 +52,8 @@ impl Watchers {
         }
     }
 
-    /// Takes a fact that the views do not show yet.
+    /// Queues an event for matching subscriptions. Must be called before the views apply
+    /// it.
     fn fact(&mut self, node: NodeId, event: &RegistryEvent) {
         let Some(Fact {
             key,
@@ -175,13 +176,13 @@ impl Checker for Watchers {
     }
 }
 
-/// A change of a registration, as announced.
+/// A change to a registration, taken from an event.
 struct Fact<'a> {
     key: &'a RegistryKey,
     process: ProcessId,
-    /// The revision of the registration that went; `None` for one that stays.
+    /// The revision of a removed registration; `None` if it remains.
     revision: Option<u64>,
-    /// The metadata from here on.
+    /// The metadata after the change.
     now: Option<&'a Metadata>,
     change: Heard,
 }

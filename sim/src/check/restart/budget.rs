@@ -1,4 +1,4 @@
-//! Restarts stay within their limits, and none is lost.
+//! Checks that restarts stay within their limits and that none is lost.
 
 use super::super::checker::{Checker, Findings};
 use super::super::clock_tolerance::ClockTolerance;
@@ -7,26 +7,25 @@ use super::restart_counts::RestartCounts;
 use super::restart_rules::RestartRules;
 use crate::trace::{Record, TraceEvent};
 
-/// Checks that supervisors restart what they must and keep to their limits, by counting
-/// again.
+/// Checks that supervisors perform the required restarts within their limits, by counting
+/// the restarts independently.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `the_intensity_is_kept` | a restart is decided although the window is full |
-/// | `the_intensity_is_used_up_first` | a supervisor ends by its intensity although the window has room |
-/// | `restarts_are_counted` | a supervisor states another number of restarts in its window than there are |
-/// | `an_exceeded_intensity_ends_the_supervisor` | a supervisor goes on although its intensity is exceeded |
-/// | `only_failures_are_restarted` | a restart is decided of a child whose end asks for none: temporary, transient after a normal end, stopped on request |
-/// | `no_restart_is_lost` | an idle supervisor leaves a restart that is due undone for a second |
-/// | `a_child_given_up_stays_down` | a restart is decided of a child that used up its own limit and was not started since |
+/// | `the_intensity_is_kept` | a restart is scheduled although the window is full |
+/// | `the_intensity_is_used_up_first` | a supervisor reports its intensity as exceeded although the window has room |
+/// | `restarts_are_counted` | a supervisor reports the wrong number of restarts in its window |
+/// | `an_exceeded_intensity_ends_the_supervisor` | a supervisor keeps running after its intensity is exceeded |
+/// | `only_failures_are_restarted` | a restart is scheduled for a child that is temporary, transient with a normal exit, or stopped on request |
+/// | `no_restart_is_lost` | an idle supervisor does not perform a due restart within a second |
+/// | `a_child_given_up_stays_down` | a restart is scheduled for a child that exceeded its own limit and has not been started since |
 ///
-/// The window slides: a restart that is exactly one period old still counts. It runs on
-/// the node's own clock: while that drifts, both numbers that the drift allows are
-/// accepted. A restart that was found too old once is forgotten, even if the period is
-/// made longer later. A lost restart is found one second of the node's own clock after
-/// the supervisor could have done it: it is due, and no child is being started or
-/// stopped. Nothing is expected of a supervisor that is killed or crashes with its node.
-/// Bounded by the restarts of one period and the children that are listed.
+/// The window is sliding, and a restart that is exactly one period old still counts. It is
+/// measured on the node's clock; under drift, any count that the drift allows is accepted.
+/// A restart that has left the window is forgotten, even if the period is extended later. A
+/// restart counts as lost one second, on the node's clock, after it is due and no child is
+/// starting or stopping. A supervisor that is killed, or whose node crashes, is exempt.
+/// Memory is bounded by the restarts in one period and the number of children.
 pub struct RestartBudget {
     counts: RestartCounts,
     rules: RestartRules,
@@ -35,7 +34,7 @@ pub struct RestartBudget {
 }
 
 impl RestartBudget {
-    /// No supervisor yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {

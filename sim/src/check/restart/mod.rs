@@ -1,4 +1,4 @@
-//! The checker of restarts: counted, needed, and not lost.
+//! Checks that restarts are counted correctly, required, and not lost.
 
 mod budget;
 mod pending_restarts;

@@ -1,4 +1,4 @@
-//! Restarts that supervisors have to make.
+//! Restarts that supervisors still have to perform.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,13 +16,13 @@ use super::restart_rules::is_needed;
 use crate::trace::subject::subject;
 use crate::trace::{Record, TraceEvent};
 
-/// Finds restarts that are lost.
+/// Detects lost restarts.
 ///
-/// A restart is pending for each child whose end asks for one, and for each sibling that
-/// was stopped to be restarted along. It is settled when the child starts, declines, is
-/// given up, removed or stopped on request, or when the supervisor ends. A static
-/// supervisor does one thing at a time, so time counts only while none of its children is
-/// being started or stopped.
+/// A restart is pending for each child whose exit requires one, and for each sibling that
+/// was stopped to restart with it. It is resolved when the child starts, declines to start,
+/// exceeds its limit, is removed or is stopped on request, or when the supervisor exits. A
+/// static supervisor works sequentially, so time counts only while none of its children is
+/// starting or stopping.
 pub(super) struct PendingRestarts {
     supervisors: BTreeMap<ProcessId, Supervisor>,
     due: Deadlines<(ProcessId, Label)>,
@@ -32,9 +32,9 @@ struct Supervisor {
     strategy: Strategy,
     dynamic: bool,
     children: BTreeMap<Label, Child>,
-    /// Counts children, for their order.
+    /// Counter that assigns the children their order.
     added: u64,
-    /// Processes that are being started, or stopped.
+    /// Processes that are starting or stopping.
     busy: BTreeSet<ProcessId>,
     idle_since: u64,
     pending: BTreeMap<Label, PendingRestart>,
@@ -46,34 +46,34 @@ struct Child {
     restart: Restart,
     order: u64,
     process: Option<ProcessId>,
-    /// The record of its latest start.
+    /// Record index of the latest start.
     started: u64,
-    /// The process that was asked to stop last.
+    /// The process most recently requested to stop.
     asked: Option<ProcessId>,
-    /// Its start was stopped; if that was not on request, a failed start is next.
+    /// Whether its start was interrupted. Unless that was on request, a failed start
+    /// follows.
     called_off: bool,
-    /// Its last start failed, and nothing was decided since.
+    /// Whether its last start failed and no restart has been scheduled since.
     start_failed: bool,
 }
 
 struct PendingRestart {
     since: u64,
     delay: Duration,
-    /// The child whose restart it goes along with, until that has come.
+    /// The child whose restart this one waits for, until that restart happens.
     after: Option<Label>,
 }
 
-/// The restart that was decided last.
+/// The most recently scheduled restart.
 struct Decision {
     failed: Label,
     record: u64,
-    /// Whether the siblings that stop next stop because of it.
+    /// Whether the next sibling stops are part of this restart.
     takes_along: bool,
 }
 
 impl PendingRestarts {
-    /// How long an idle supervisor may leave a restart that is due undone, on its
-    /// node's clock.
+    /// Maximum time for an idle supervisor to perform a due restart, on its node's clock.
     const DONE_WITHIN: Duration = Duration::from_secs(1);
 
     pub(super) const fn new() -> Self {
@@ -83,7 +83,7 @@ impl PendingRestarts {
         }
     }
 
-    /// Takes a record, which is not about messages, files or tasks.
+    /// Processes a record. Network, disk and task records are filtered out by the caller.
     pub(super) fn observe(
         &mut self,
         record: &Record,
@@ -168,7 +168,7 @@ impl Supervisor {
         }
     }
 
-    /// Takes an event; answers the children with a new pending restart.
+    /// Applies an event and returns the children with a new pending restart.
     fn take(&mut self, record: &Record, event: &SupervisionEvent) -> Vec<Label> {
         use SupervisionEvent as E;
         let time = record.time;
@@ -227,7 +227,7 @@ impl Supervisor {
         Vec::new()
     }
 
-    /// The last moment at which the restart may still be pending.
+    /// Returns the latest time at which the restart may still be pending.
     fn latest(&self, id: ProcessId, child: &Label, now: u64, clocks: &ClockTolerance) -> u64 {
         let Some(restart) = self.pending.get(child) else {
             return 0;
@@ -265,7 +265,7 @@ impl Supervisor {
         child.restart = restart;
     }
 
-    /// A process is neither being started nor being stopped any more.
+    /// Marks a process as neither starting nor stopping.
     fn rest(&mut self, process: ProcessId, time: u64) {
         if self.busy.remove(&process) && self.busy.is_empty() {
             self.idle_since = time;
@@ -286,7 +286,7 @@ impl Supervisor {
         vec![child.clone()]
     }
 
-    /// A restart is no longer pending; those that waited for it are due now.
+    /// Resolves a pending restart and returns the restarts that were waiting for it.
     fn settled(&mut self, child: &Label, time: u64) -> Vec<Label> {
         self.pending.remove(child);
         let mut released = Vec::new();
@@ -312,8 +312,8 @@ impl Supervisor {
         };
         let asked = child.asked == Some(process);
         if child.process != Some(process) {
-            // It had not started. What that means is told next, unless the start was
-            // called off.
+            // The process had not started. The next event gives the outcome, unless the
+            // start was cancelled.
             child.called_off = asked && self.pending.contains_key(id);
             return if child.called_off {
                 self.settled(id, time)
@@ -334,7 +334,7 @@ impl Supervisor {
         };
         child.start_failed = true;
         let pending = std::mem::take(&mut child.called_off) || self.pending.contains_key(id);
-        // Otherwise it was a start on request, or the first one.
+        // Otherwise this was a requested start or the initial one.
         if pending {
             self.expect(id, time, Duration::ZERO)
         } else {
@@ -347,9 +347,10 @@ impl Supervisor {
         let own_end = child.is_some_and(|child| !std::mem::take(&mut child.start_failed));
         let takes_along = match self.strategy {
             Strategy::OneForOne => false,
-            // Callers get their turn between a failed start and its next try at once.
+            // Pending calls are handled between a failed start and its immediate retry.
             Strategy::OneForAll | Strategy::RestForOne => own_end || !delay.is_zero(),
-            // And while a restart waits they may stop those that do not depend on it.
+            // While a restart is delayed, callers may also stop children that do not depend
+            // on it.
             Strategy::DependentsForOne => own_end && delay.is_zero(),
         };
         self.restart = Some(Decision {
@@ -357,7 +358,7 @@ impl Supervisor {
             record: record.index,
             takes_along,
         });
-        // Siblings that wait for a restart of their own may go along with this one.
+        // Siblings with a pending restart of their own may be included in this one.
         if self.strategy != Strategy::OneForOne && !self.dynamic {
             for (sibling, restart) in &mut self.pending {
                 if sibling != id && restart.after.is_none() {

@@ -1,4 +1,4 @@
-//! How many restarts there were in a supervisor's window.
+//! Counts the restarts in a supervisor's window.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -15,7 +15,7 @@ use super::super::ended::remove_ended;
 use crate::trace::subject::subject;
 use crate::trace::{Record, TraceEvent};
 
-/// Counts restarts again, and holds supervisors to their intensity.
+/// Counts restarts independently and checks them against each supervisor's intensity.
 pub(super) struct RestartCounts {
     supervisors: BTreeMap<ProcessId, Window>,
     due: Deadlines<ProcessId>,
@@ -25,26 +25,26 @@ struct Window {
     intensity: u32,
     period: Duration,
     restarts: VecDeque<Restarted>,
-    /// When the intensity was exceeded.
+    /// The time at which the intensity was exceeded.
     exceeded: Option<u64>,
     stopping: bool,
 }
 
 struct Restarted {
     time: u64,
-    /// Whether the supervisor may have found it too old already.
+    /// Whether the supervisor may already have dropped it from the window.
     let_go: bool,
 }
 
-/// How many restarts there are in the window: at least and at most.
+/// Lower and upper bounds on the number of restarts in the window.
 struct Count {
     least: usize,
     most: usize,
 }
 
 impl RestartCounts {
-    /// How long a supervisor may take to begin its end once its intensity is exceeded,
-    /// on its node's clock.
+    /// Maximum time for a supervisor to start shutting down after its intensity is
+    /// exceeded, on its node's clock.
     const ENDS_WITHIN: Duration = Duration::from_secs(1);
 
     pub(super) const fn new() -> Self {
@@ -54,7 +54,7 @@ impl RestartCounts {
         }
     }
 
-    /// Takes a record, which is not about messages, files or tasks.
+    /// Processes a record. Network, disk and task records are filtered out by the caller.
     pub(super) fn observe(
         &mut self,
         record: &Record,
@@ -150,7 +150,7 @@ impl Window {
         }
     }
 
-    /// A restart was decided.
+    /// Handles a scheduled restart.
     fn restart(
         &mut self,
         clocks: &ClockTolerance,
@@ -176,7 +176,7 @@ impl Window {
         self.restarts.push_back(Restarted { time, let_go });
     }
 
-    /// The supervisor says that the next restart would be one too many.
+    /// Handles a supervisor's report that its intensity is exceeded.
     fn exceed(
         &mut self,
         clocks: &ClockTolerance,
@@ -197,7 +197,7 @@ impl Window {
         before.check(supervisor, stated, findings);
     }
 
-    /// The restarts that are in the window at `now`.
+    /// Counts the restarts in the window at `now`.
     fn count(&mut self, clocks: &ClockTolerance, node: NodeId, now: u64) -> Count {
         let mut count = Count { least: 0, most: 0 };
         let period = self.period;
@@ -217,7 +217,8 @@ impl Window {
 }
 
 impl Count {
-    /// Whether a supervisor states this count, and the present restart, rightly.
+    /// Checks that the supervisor's reported count equals this count plus the current
+    /// restart.
     fn check(&self, supervisor: ProcessId, stated: u32, findings: &mut Findings) {
         let (least, most) = (self.least + 1, self.most + 1);
         if !(least..=most).contains(&(stated as usize)) {

@@ -1,4 +1,4 @@
-//! Which ends ask for a restart.
+//! The rules for which exits require a restart.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use super::super::ended::remove_ended;
 use crate::trace::subject::subject;
 use crate::trace::{Record, TraceEvent};
 
-/// Holds supervisors to restarting only what asks for it.
+/// Checks that supervisors restart only children that require it.
 #[derive(Default)]
 pub(super) struct RestartRules {
     supervisors: BTreeMap<ProcessId, BTreeMap<Label, Child>>,
@@ -20,7 +20,7 @@ pub(super) struct RestartRules {
 
 struct Child {
     restart: Restart,
-    /// Why what happened to it last asks for no restart; `None` if it does.
+    /// The reason that the child needs no restart; `None` if it needs one.
     content: Option<&'static str>,
     asked: Option<ProcessId>,
     given_up: bool,
@@ -33,7 +33,7 @@ impl RestartRules {
         }
     }
 
-    /// Takes a record, which is not about messages, files or tasks.
+    /// Processes a record. Network, disk and task records are filtered out by the caller.
     pub(super) fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let TraceEvent::Core(Event::Supervision(event)) = &record.event {
             self.supervision(event, findings);
@@ -129,8 +129,9 @@ impl Child {
     }
 }
 
-/// OTP's rule, told again and not taken from core: permanent children always,
-/// transient ones after an abnormal end, temporary ones never.
+/// Returns whether an exit requires a restart, by OTP's rule: always for permanent
+/// children, after an abnormal exit for transient ones, and never for temporary ones.
+/// Deliberately reimplemented rather than taken from core.
 pub(in crate::check) const fn is_needed(restart: Restart, reason: &ExitReason) -> bool {
     match (restart, reason) {
         (Restart::Temporary, _)

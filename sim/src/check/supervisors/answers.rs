@@ -1,4 +1,4 @@
-//! Whether an answer was right at some moment of its call.
+//! Checks that a supervisor's response was valid at some instant during the call.
 
 use std::collections::BTreeSet;
 
@@ -13,30 +13,31 @@ use super::note::{
 };
 use super::view::{Child, View};
 
-/// What happened next, and how the supervisor was after it.
+/// An event and the supervisor's state after it.
 #[derive(Debug, Clone)]
 pub(super) struct Step {
-    /// `None` for what it was when the call began, and for the start of a process.
+    /// `None` for the state at the start of the call, and for a process spawn.
     pub(super) event: Option<SupervisionEvent>,
     pub(super) view: View,
     pub(super) max_children: Option<usize>,
 }
 
-/// A call, and everything that its supervisor did until the answer.
+/// A call and all of the supervisor's steps up to its response.
 pub(super) struct Dialogue<'a> {
     pub(super) asked: &'a Call,
     pub(super) steps: &'a [Step],
     pub(super) rules: &'a SupervisorRules,
-    /// Why the supervisor has ended, if it has.
+    /// The supervisor's exit reason, if it has exited.
     pub(super) ended: Option<&'a ExitReason>,
-    /// Whether it was killed: it answers nobody from then on, and its end is known later.
+    /// Whether the supervisor was killed. It then stops responding, and its exit is
+    /// recorded later.
     pub(super) killed: bool,
-    /// Records from this one on are of the time of the call.
+    /// Record index of the start of the call.
     pub(super) since: u64,
 }
 
 impl Dialogue<'_> {
-    /// Whether the answer is right; says why it is not.
+    /// Checks a response and returns the reason if it is invalid.
     pub(super) fn judge(&self, answer: &Answer) -> Result<(), String> {
         let right = match answer {
             Answer::Refused(refusal) => self.may_refuse(refusal),
@@ -72,7 +73,7 @@ impl Dialogue<'_> {
     }
 
     fn happened(&self, mut is_it: impl FnMut(&SupervisionEvent) -> bool) -> bool {
-        // The first step is what was before the call.
+        // The first step is the state before the call.
         let events = self.steps.iter().skip(1);
         events
             .filter_map(|step| step.event.as_ref())
@@ -101,13 +102,12 @@ impl Dialogue<'_> {
         }
     }
 
-    /// Whether a supervisor in this state takes a new child.
+    /// Returns whether a supervisor in this state accepts a new child.
     fn accepts(&self, view: &View, id: &Label, significant: bool) -> bool {
         (!significant || view.auto_shutdown != AutoShutdown::Never) && self.has_siblings(view, id)
     }
 
-    /// Whether those are there that a child depends on, before it, and those that are its
-    /// peers.
+    /// Returns whether a child's dependencies precede it and its peers exist.
     fn has_siblings(&self, view: &View, id: &Label) -> bool {
         let Some((_, rule)) = self.rules.children.iter().find(|(known, _)| known == id) else {
             return true;
@@ -118,7 +118,7 @@ impl Dialogue<'_> {
         rule.depends_on.iter().all(is_earlier) && rule.peers.iter().all(|id| place(id).is_some())
     }
 
-    /// Whether this child has started as this process meanwhile.
+    /// Returns whether the requested child started as this process during the call.
     fn has_started(&self, now: ProcessId) -> bool {
         let (Call::StartChild {
             id, wrong: false, ..
@@ -183,7 +183,7 @@ impl Dialogue<'_> {
         }
     }
 
-    /// Whether no child that must be restarted with this one runs on.
+    /// Returns whether the child's whole restart group was restarted or stopped.
     fn group_has_restarted(&self, id: &Label) -> bool {
         let Some(last) = self.steps.last().map(|step| &step.view) else {
             return false;
@@ -195,15 +195,15 @@ impl Dialogue<'_> {
             matches!(event, SupervisionEvent::ChildIgnored { child, .. }
                 | SupervisionEvent::ChildRemoved { child, .. } if child == id)
         });
-        // The strategy may have changed meanwhile.
+        // The strategy may have changed during the call.
         let strategies: BTreeSet<_> = self.steps.iter().map(|step| step.view.strategy).collect();
         let group = |strategy| along(last, strategy, self.rules, id);
         let old = |id: &Label| {
             let child = last.child(id);
             child.is_some_and(|child| child.started.is_some_and(|(index, _)| index < self.since))
         };
-        // One that waits for the restart of another child starts with that one, perhaps just
-        // now.
+        // A child that waits for another's restart starts with it, possibly at this
+        // instant.
         let waits = last.child(id).is_some_and(|child| child.started.is_none());
         (started || ignored || waits)
             && strategies
@@ -211,7 +211,7 @@ impl Dialogue<'_> {
                 .any(|strategy| !group(strategy).iter().any(old))
     }
 
-    /// Whether the child that was asked for was not there at some time.
+    /// Returns whether the requested child was absent at some point during the call.
     fn may_be_missing(&self) -> bool {
         match self.asked {
             Call::TerminateProcess(process) => {
@@ -232,7 +232,7 @@ impl Dialogue<'_> {
         }
     }
 
-    /// Whether the spec or the settings were wrong at some time.
+    /// Returns whether the spec or the settings were invalid at some point during the call.
     fn may_be_invalid(&self) -> bool {
         match self.asked {
             Call::StartChild {
@@ -248,7 +248,7 @@ impl Dialogue<'_> {
             } => {
                 let never = *auto_shutdown == AutoShutdown::Never;
                 let significant = |view: &View| view.children.iter().any(|child| child.significant);
-                // An upgrade looks at the ties of all children again.
+                // An upgrade revalidates the dependencies and peers of all children.
                 let torn = |view: &View| {
                     let present = view.children.iter().map(|child| &child.id);
                     let mut all = present.chain(children);
@@ -295,17 +295,18 @@ impl Dialogue<'_> {
                 self.killed || self.ended.is_some() || last.is_some_and(|view| view.stopped)
             }
             Refusal::Stopping => last.is_some_and(|view| view.stopping) || self.ended.is_some(),
-            // When it may come is looked at elsewhere.
+            // The timing is checked elsewhere.
             Refusal::TimedOut(_) => true,
-            // Callers are outside of the supervisor, and few.
+            // Callers are few and run outside the supervisor, so neither overload nor
+            // deadlock can occur.
             Refusal::NotTaken => false,
             Refusal::NotFound => self.may_be_missing(),
             Refusal::Running(process) => at_some_time(&|view, id| {
                 let running = view.child(id).and_then(|child| child.process);
                 running.is_some() && (process.is_none() || running == *process)
             }),
-            // A child that a restart is starting counts as present, too.
-            // Also one that runs, while others are stopped for the restart of them all.
+            // A child that is being restarted counts as present, as does a running child
+            // while its siblings are stopped for a group restart.
             Refusal::Present | Refusal::Restarting => at_some_time(&|view, id| {
                 let child = view.child(id);
                 child.is_some_and(|child| !child.runs() || view.is_busy())
@@ -322,7 +323,7 @@ impl Dialogue<'_> {
                     matches!(event, SupervisionEvent::ChildStartFailed { child, reason, .. }
                         if is_it(child) && reason == why)
                 });
-                // Or it was stopped before it had started.
+                // The child may also have been stopped before it finished starting.
                 let removed = |event: &SupervisionEvent| matches!(event, SupervisionEvent::ChildRemoved { child, .. } if is_it(child));
                 failed_so || *why == ExitReason::SHUTDOWN && self.happened(removed)
             }
@@ -335,15 +336,15 @@ impl Dialogue<'_> {
     }
 }
 
-/// Whether a child in events is the one with this id; those of a dynamic supervisor have a
-/// number behind it.
+/// Returns whether a child name from an event refers to `id`. Children of a dynamic
+/// supervisor have a numeric suffix.
 pub(super) fn is_called(child: &str, id: &str) -> bool {
     child
         .strip_prefix(id)
         .is_some_and(|rest| rest.is_empty() || rest.starts_with('#'))
 }
 
-/// The children that are restarted when this one is, without itself.
+/// Returns the other children that restart together with `id`.
 pub(super) fn along(
     view: &View,
     strategy: Strategy,

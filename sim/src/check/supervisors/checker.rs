@@ -1,4 +1,4 @@
-//! The checker of specs and answers.
+//! The checker for supervisor specs and responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,32 +22,32 @@ use super::view::View;
 use crate::trace::subject::subject;
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
-/// Checks supervisors against what the workload notes of them, as [`SupervisorNote`]s: their
-/// specs, and all calls with their answers.
+/// Checks supervisors against the specs, calls and responses that the workload records as
+/// [`SupervisorNote`]s.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `an_answer_is_right` | at no moment of the call the answer was what the events say |
-/// | `an_answer_comes_in_time` | a call timed out before its limit, or a question was not answered at once |
-/// | `a_delay_is_what_the_spec_says` | a restart is to wait for another time than the back-off gives |
-/// | `a_restart_waits_for_its_delay` | a child is restarted before its delay is over |
-/// | `a_child_keeps_its_own_limit`, `a_child_uses_its_own_limit` | a child is restarted above its own limit, or given up below it |
-/// | `a_child_starts_when_it_says_so` | a start counts as done that was to be acknowledged and was not |
-/// | `a_start_has_its_time`, `a_start_keeps_to_its_limit` | a start is given up before its limit, or goes on after it |
-/// | `a_child_waits_for_what_it_needs` | a child starts although the restart of one that it comes after is due |
-/// | `dependents_are_restarted`, `only_dependents_are_restarted` | a child that depends on a restarted one runs on, or another one is stopped |
+/// | `an_answer_is_right` | a response matches the events at no instant during the call |
+/// | `an_answer_comes_in_time` | a call times out early, or a read-only call times out at all |
+/// | `a_delay_is_what_the_spec_says` | a restart delay differs from the configured backoff |
+/// | `a_restart_waits_for_its_delay` | a child restarts before its delay has elapsed |
+/// | `a_child_keeps_its_own_limit`, `a_child_uses_its_own_limit` | a child restarts above its own limit, or is given up below it |
+/// | `a_child_starts_when_it_says_so` | a start that requires an acknowledgement completes without one |
+/// | `a_start_has_its_time`, `a_start_keeps_to_its_limit` | a start is aborted before its timeout, or continues after it |
+/// | `a_child_waits_for_what_it_needs` | a child starts while the restart of a child that it follows is pending |
+/// | `dependents_are_restarted`, `only_dependents_are_restarted` | a dependent of a restarted child keeps running, or an unrelated child is stopped |
 /// | `no_more_children_than_allowed` | a dynamic supervisor adds a child above its maximum |
-/// | `a_supervisor_ends_for_a_reason` | one stops although nobody asked it to, no limit was exceeded, and its children do not end it |
-/// | `peers_end_together` | a child goes on for two seconds after a peer has ended for good |
-/// | `it_stops_when_all_have_ended` | one goes on although its last child has ended, which is to end it |
-/// | `a_note_can_be_read` | a note begins like one for this checker and is none |
+/// | `a_supervisor_ends_for_a_reason` | a supervisor stops without a request, an exceeded limit or a child exit that requires it |
+/// | `peers_end_together` | a child keeps running for two seconds after a peer has exited permanently |
+/// | `it_stops_when_all_have_ended` | a supervisor that must stop with its last child keeps running |
+/// | `a_note_can_be_read` | a note has this checker's prefix but is malformed |
 ///
-/// Nothing is said of supervisors whose spec was not noted. Bounded by the children of the
-/// others, and by what they do during a call.
+/// Supervisors without a recorded spec are not checked. Memory is bounded by the children
+/// of the checked supervisors and their events during a call.
 pub struct Supervisors {
     rules: BTreeMap<(NodeId, Label), SupervisorRules>,
     supervisors: BTreeMap<ProcessId, Supervisor>,
-    /// The supervisor of each open call.
+    /// The supervisor of each pending call.
     calls: BTreeMap<u64, ProcessId>,
     clocks: ClockTolerance,
     stopping: bool,
@@ -58,7 +58,7 @@ struct Call {
     limit: Duration,
     record: u64,
     time: u64,
-    /// How many steps there were before it.
+    /// Index of the last step before the call.
     from: usize,
 }
 
@@ -68,23 +68,23 @@ struct Supervisor {
     max_children: Option<usize>,
     view: View,
     conduct: Conduct,
-    /// What it did since the first of the open calls began.
+    /// The steps since the start of the oldest pending call.
     steps: Vec<Step>,
     calls: BTreeMap<u64, Call>,
-    /// Whether something has happened that ends it.
+    /// Whether the supervisor has a reason to stop.
     has_cause: bool,
     killed: bool,
-    /// Whether all its children have started once, or failed to.
+    /// Whether every child has had its initial start attempt.
     has_begun: bool,
-    /// The child with whose end it must stop next.
+    /// The child whose exit requires the supervisor to stop next.
     last_ended: Option<Label>,
     ended: Option<ExitReason>,
-    /// Processes whose peer has ended for good, and when.
+    /// Processes whose peer has exited permanently, with the time of that exit.
     without_peer: BTreeMap<ProcessId, u64>,
 }
 
 impl Supervisors {
-    /// Nothing noted yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -190,7 +190,7 @@ impl Supervisors {
         }
     }
 
-    /// An incarnation is over: nothing that it was asked is answered any more.
+    /// Removes the supervisors and pending calls of a terminated incarnation.
     fn forget(&mut self, node: NodeId) {
         self.supervisors.retain(|process, _| process.node != node);
         self.calls.retain(|_, process| process.node != node);
@@ -298,7 +298,7 @@ impl Supervisor {
         let Some(call) = self.calls.remove(&call) else {
             return;
         };
-        // Who waits in vain for a supervisor to stop kills it.
+        // A stop call that times out kills the supervisor.
         let kills = |stop: &Call| {
             let earliest = clocks.earliest(id.node, stop.time, record.time, stop.limit);
             stop.asked == SupervisorCall::Stop && record.time >= earliest
@@ -321,7 +321,7 @@ impl Supervisor {
         ) = answer
         {
             if let SupervisorCall::RestartGroup(_) = call.asked {
-                // It goes on without its caller.
+                // The restart continues after the caller has timed out.
                 self.conduct.group_restarts();
             }
             let earliest = clocks.earliest(id.node, call.time, record.time, call.limit);
@@ -343,7 +343,7 @@ impl Supervisor {
         }
     }
 
-    /// Remembers what has happened for the calls that are open.
+    /// Records a step for the pending calls.
     fn step(&mut self, event: Option<&SupervisionEvent>) {
         self.steps.push(Step {
             event: event.cloned(),
@@ -372,7 +372,7 @@ impl Supervisor {
         }
     }
 
-    /// The children that callers are starting.
+    /// Returns the children that pending calls are starting.
     fn asked_for(&self) -> BTreeSet<Label> {
         let calls = self.calls.values();
         calls
@@ -436,7 +436,7 @@ impl Supervisor {
         }
     }
 
-    /// Whether the peers of a child that has ended for good end, too.
+    /// Checks that the peers of a permanently exited child exit too.
     fn peers(
         &mut self,
         record: &Record,
@@ -469,7 +469,8 @@ impl Supervisor {
         else {
             return;
         };
-        // While others are started or stopped, what is done to all may come first.
+        // While other children are starting or stopping, a group action may take
+        // precedence.
         let known = self.view.child(ended).filter(|known| known.runs());
         if self.view.stopping
             || self.view.is_busy()
@@ -491,7 +492,7 @@ impl Supervisor {
         }
     }
 
-    /// Whether it ends when it must, and only then.
+    /// Checks that the supervisor stops if and only if it must.
     fn ending(&mut self, event: &SupervisionEvent, node_stops: bool, findings: &mut Findings) {
         use SupervisionEvent as E;
         let path = &self.path;
@@ -510,9 +511,9 @@ impl Supervisor {
                 self.has_cause = true;
                 self.last_ended = None;
             }
-            // The first start of a child that fails ends the supervisor.
+            // A failed initial start of a child stops the supervisor.
             E::ChildStartFailed { .. } => self.has_cause |= !self.has_begun,
-            // What belongs to the end of the last child.
+            // These events are part of the last child's exit.
             E::ChildRemoved { child, .. } | E::ChildLimitExceeded { child, .. } if own(child) => {}
             E::SupervisorStarted { .. }
             | E::SupervisorReconfigured { .. }
@@ -547,7 +548,7 @@ impl Supervisor {
             intensity, period, ..
         } = event
         {
-            // Several callers may be asking.
+            // Several calls may be pending.
             let reconfigured = self.calls.values().find_map(|call| {
                 if let SupervisorCall::Reconfigure {
                     max_children,

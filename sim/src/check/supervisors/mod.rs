@@ -1,4 +1,4 @@
-//! Supervisors against their specs, and their answers against what they do.
+//! Checks supervisors against their specs, and their responses against their events.
 
 mod answers;
 mod checker;

@@ -1,4 +1,4 @@
-//! What a workload says about supervisors: their specs, and calls with their answers.
+//! Notes that a workload records about supervisors: specs, calls and responses.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,42 +8,42 @@ use steadfast::Label;
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::supervision::{AutoShutdown, ChildCount, ChildInfo, Strategy};
 
-/// A back-off: the n-th restart in a row waits for `base * factor^(n - 1)`, at most for `cap`,
-/// and for up to the part `jitter` less.
+/// Backoff settings. The n-th consecutive restart waits `base * factor^(n - 1)`, at most
+/// `cap`, reduced by up to the fraction `jitter`.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct BackoffRules {
-    /// The first wait.
+    /// The initial delay.
     pub base: Duration,
-    /// The factor from each wait to the next.
+    /// The multiplier between consecutive delays.
     pub factor: f64,
-    /// The longest wait.
+    /// The maximum delay.
     pub cap: Duration,
-    /// The part that may be taken off.
+    /// The maximum fraction by which a delay is reduced.
     pub jitter: f64,
-    /// After a child has run for this long, its next wait is `base` again.
+    /// The uptime after which a child's delay resets to `base`.
     pub reset_after: Duration,
 }
 
-/// A restart limit: at most so many restarts within any period.
+/// A restart limit: at most `intensity` restarts within any `period`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LimitRules {
-    /// How many.
+    /// Maximum number of restarts.
     pub intensity: u32,
-    /// The period.
+    /// The length of the window.
     pub period: Duration,
 }
 
-/// What the spec of a child says and no event does.
+/// The settings of a child spec that do not appear in events.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ChildRules {
     /// Whether it is a supervisor.
     pub supervisor: bool,
-    /// Its own back-off.
+    /// The child's own backoff.
     pub backoff: Option<BackoffRules>,
-    /// Its own restart limit.
+    /// The child's own restart limit.
     pub limit: Option<LimitRules>,
-    /// How long it has to acknowledge its start, if it must.
+    /// The timeout for acknowledging its start, if an acknowledgement is required.
     pub acknowledged: Option<Duration>,
     /// The siblings that it depends on.
     pub depends_on: Vec<Label>,
@@ -51,30 +51,30 @@ pub struct ChildRules {
     pub peers: Vec<Label>,
 }
 
-/// What the spec of a supervisor says and no event does.
+/// The settings of a supervisor spec that do not appear in events.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct SupervisorRules {
-    /// The back-off for children without one of their own.
+    /// The default backoff for children.
     pub backoff: Option<BackoffRules>,
-    /// Whether it ends when all its children have.
+    /// Whether it stops when all its children have exited.
     pub stops_when_all_ended: bool,
-    /// How many children a dynamic supervisor may have.
+    /// Maximum number of children of a dynamic supervisor.
     pub max_children: Option<usize>,
-    /// Its children by id, in the order in which they start.
+    /// The children by ID, in start order.
     pub children: Vec<(Label, ChildRules)>,
 }
 
 /// A call to a supervisor.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum SupervisorCall {
-    /// `start_child`, with a spec that is right or wrong.
+    /// `start_child`, with a valid or invalid spec.
     StartChild {
-        /// The id.
+        /// The child's ID.
         id: Label,
         /// Whether it is significant.
         significant: bool,
-        /// Whether the spec must be refused.
+        /// Whether the spec is invalid and must be rejected.
         wrong: bool,
     },
     /// `restart_child`.
@@ -95,60 +95,60 @@ pub enum SupervisorCall {
     CountChildren,
     /// `child_supervisor` or `child_dynamic_supervisor`.
     FindSupervisor(Label),
-    /// `reconfigure`, or `upgrade` with new specs of these children.
+    /// `reconfigure`, or `upgrade` with new specs for some children.
     Reconfigure {
         /// The new strategy.
         strategy: Strategy,
-        /// The new limit.
+        /// The new restart limit.
         limit: LimitRules,
-        /// The new auto-shutdown.
+        /// The new auto-shutdown policy.
         auto_shutdown: AutoShutdown,
-        /// The new maximum of children, of a dynamic supervisor.
+        /// The new maximum number of children, for a dynamic supervisor.
         max_children: Option<usize>,
         /// The children that get a new spec.
         children: Vec<Label>,
-        /// Whether the settings must be refused.
+        /// Whether the settings are invalid and must be rejected.
         wrong: bool,
     },
     /// `stop`.
     Stop,
 }
 
-/// Why a call had no effect, or no answer.
+/// The error that a call returned.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum SupervisorRefusal {
-    /// The supervisor has ended.
+    /// The supervisor has exited.
     Gone,
     /// The supervisor is stopping.
     Stopping,
-    /// No answer came within this time.
+    /// The call timed out after this duration.
     TimedOut(Duration),
-    /// Too many calls, or one that would wait for itself.
+    /// The supervisor is overloaded, or the call would deadlock.
     NotTaken,
     /// There is no such child.
     NotFound,
-    /// The child runs, perhaps as this process.
+    /// The child is running, as this process if known.
     Running(Option<ProcessId>),
-    /// The child is there without a process.
+    /// The child exists but has no process.
     Present,
     /// The child is being restarted.
     Restarting,
-    /// The spec or the settings are wrong.
+    /// The spec or the settings are invalid.
     Invalid,
-    /// The child did not want to run.
+    /// The child declined to start.
     Ignored,
-    /// A child, by default the one that was asked for, did not start.
+    /// A child failed to start. `None` means the requested child.
     Failed(Option<Label>, ExitReason),
-    /// There are as many children as this.
+    /// The supervisor has reached this maximum number of children.
     MaxChildren(usize),
-    /// The supervisor was killed because it took longer than this.
+    /// The supervisor was killed because it did not stop within this duration.
     Killed(Duration),
 }
 
-/// What a supervisor answered.
+/// A supervisor's response to a call.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum SupervisorAnswer {
-    /// It is done.
+    /// The call succeeded.
     Done,
     /// The child has started as this process.
     Started(ProcessId),
@@ -156,57 +156,57 @@ pub enum SupervisorAnswer {
     Children(Vec<ChildInfo>),
     /// One child.
     Child(ChildInfo),
-    /// How many children there are.
+    /// The child counts.
     Count(ChildCount),
-    /// The supervisor that was looked for is this process.
+    /// The process of the requested supervisor.
     Found(ProcessId),
-    /// The supervisor has ended with this reason.
+    /// The supervisor exited with this reason.
     Ended(ExitReason),
-    /// It was not done.
+    /// The call failed.
     Refused(SupervisorRefusal),
 }
 
-/// What a workload notes for [`Supervisors`](super::Supervisors).
+/// A note that a workload records for [`Supervisors`](super::Supervisors).
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum SupervisorNote {
-    /// Supervisors with this path have this spec, at every start.
+    /// Declares the spec of every supervisor that starts with this path.
     Spec {
-        /// The path of their processes.
+        /// The supervisor's process path.
         path: Label,
         /// The spec.
         rules: SupervisorRules,
     },
-    /// A child acknowledges its start; noted right before it does.
+    /// A child is about to acknowledge its start.
     Ready(ProcessId),
-    /// A call begins.
+    /// A call starts.
     Called {
-        /// The number of the call: each has another.
+        /// A unique ID for the call.
         call: u64,
         /// The supervisor.
         supervisor: ProcessId,
-        /// What is asked for.
+        /// The request.
         asked: SupervisorCall,
-        /// How long the caller waits.
+        /// The call's timeout.
         limit: Duration,
     },
-    /// The answer of a call has come; noted at that instant.
+    /// A call returns. Must be recorded at the same instant.
     Answered {
-        /// The number of the call.
+        /// The call's ID.
         call: u64,
-        /// The answer.
+        /// The response.
         answer: SupervisorAnswer,
     },
 }
 
 impl SupervisorNote {
-    /// How such a note begins.
+    /// The prefix of these notes.
     pub const PREFIX: &str = "supervisor: ";
 
-    /// What a note says; `None` for any other note.
+    /// Parses a note. Returns `None` if it lacks the prefix.
     ///
     /// # Errors
     ///
-    /// What is wrong with a note that begins like this and cannot be read.
+    /// Returns the parse error if the note has the prefix but is malformed.
     pub fn parse(note: &str) -> Option<Result<Self, String>> {
         let text = note.strip_prefix(Self::PREFIX)?;
         Some(serde_json::from_str(text).map_err(|error| error.to_string()))
@@ -214,7 +214,7 @@ impl SupervisorNote {
 }
 
 impl fmt::Display for SupervisorNote {
-    /// As a note.
+    /// Formats the value as a note.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = serde_json::to_string(self).map_err(|_| fmt::Error)?;
         write!(f, "{}{text}", Self::PREFIX)

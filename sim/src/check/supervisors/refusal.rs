@@ -1,4 +1,4 @@
-//! Errors of calls to supervisors, as a workload notes them.
+//! Conversions from supervisor call errors to their noted form.
 
 use steadfast::supervision::{
     DeleteChildError, ReconfigureError, RestartChildError, RestartGroupError, StartChildError,
@@ -13,7 +13,7 @@ impl From<SupervisorCallError> for SupervisorRefusal {
             SupervisorCallError::Gone => Self::Gone,
             SupervisorCallError::Stopping => Self::Stopping,
             SupervisorCallError::TimedOut { limit } => Self::TimedOut(limit),
-            // An error that is new here is one that the checker does not expect.
+            // Unknown error variants map to one that the checker never accepts.
             SupervisorCallError::Overloaded { .. } | SupervisorCallError::WouldDeadlock | _ => {
                 Self::NotTaken
             }

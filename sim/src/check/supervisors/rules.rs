@@ -1,4 +1,4 @@
-//! Whether a supervisor follows the parts of its spec that no event tells.
+//! Checks the parts of a supervisor's spec that do not appear in events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,37 +14,37 @@ use super::answers::{along, is_called};
 use super::note::{BackoffRules, ChildRules, LimitRules, SupervisorRules};
 use super::view::View;
 
-/// How far the time of a decision and that of its event may lie apart, in nanoseconds.
+/// Allowed difference between the time of a decision and that of its event, in nanoseconds.
 const SAME_TIME: u64 = 100_000;
 
-/// What happened to a child, as far as its rules need it.
+/// The part of a child's history that its rules depend on.
 #[derive(Default)]
 struct Past {
-    /// How many restarts in a row there may have been: more than one number if a clock
-    /// leaves open whether the child ran for long enough to begin anew.
+    /// The possible numbers of consecutive restarts. There are several if clock faults make
+    /// it unclear whether the child ran long enough to reset its backoff.
     in_a_row: BTreeSet<u32>,
-    /// When its last process had started; `None` if that failed to.
+    /// The start time of its last process; `None` if that start failed.
     started: Option<u64>,
-    /// Restarts that count for its own limit.
+    /// The times of the restarts that count towards its own limit.
     restarts: Vec<u64>,
-    /// A restart that was decided and has not begun: when, and how long it is to wait.
+    /// A scheduled restart that has not begun: the time of scheduling and the delay.
     due: Option<(u64, Duration)>,
-    /// A restart that waited when the supervisor got other settings may still come, and takes
-    /// along whom the new strategy says.
+    /// Whether a restart was delayed when the supervisor was reconfigured. It may still
+    /// happen, with the group defined by the new strategy.
     waits: bool,
-    /// When its present process was spawned.
+    /// The time at which its current process was spawned.
     spawned: u64,
 }
 
-/// The restart that was decided last.
+/// The most recently scheduled restart.
 struct Decision {
     failed: Label,
     record: u64,
-    /// Whether its group is stopped next and nothing comes in between.
+    /// Whether its group is stopped next, with nothing in between.
     at_once: bool,
 }
 
-/// What the rules need to know of a moment.
+/// The context in which an event is checked.
 pub(super) struct Moment<'a> {
     pub(super) supervisor: ProcessId,
     pub(super) record: u64,
@@ -53,11 +53,11 @@ pub(super) struct Moment<'a> {
     pub(super) rules: &'a SupervisorRules,
     /// Children that callers are starting.
     pub(super) asked_for: &'a BTreeSet<Label>,
-    /// Whether a caller restarts a group.
+    /// Whether a group restart call is pending.
     pub(super) group_asked_for: bool,
 }
 
-/// Follows one supervisor.
+/// Tracks one supervisor's compliance with its spec.
 #[derive(Default)]
 pub(super) struct Conduct {
     children: BTreeMap<Label, Past>,
@@ -66,19 +66,20 @@ pub(super) struct Conduct {
 }
 
 impl Conduct {
-    /// A child is about to acknowledge its start.
+    /// Records that a child is about to acknowledge its start.
     pub(super) fn is_ready(&mut self, process: ProcessId) {
         self.ready.insert(process);
     }
 
-    /// The restart of a group takes children along, whatever they wait for.
+    /// Clears all pending delays, because a group restart includes children regardless of
+    /// them.
     pub(super) fn group_restarts(&mut self) {
         for past in self.children.values_mut() {
             past.due = past.due.map(|(since, _)| (since, Duration::ZERO));
         }
     }
 
-    /// A process is spawned for a child.
+    /// Handles the spawn of a child's process.
     pub(super) fn spawned(
         &mut self,
         moment: &Moment<'_>,
@@ -123,7 +124,7 @@ impl Conduct {
         }
     }
 
-    /// Takes an event. `view` is how the supervisor was before it.
+    /// Applies an event. `view` is the supervisor's state before it.
     pub(super) fn take(
         &mut self,
         moment: &Moment<'_>,
@@ -187,7 +188,7 @@ impl Conduct {
         }
     }
 
-    /// The restart that was decided for this child has come to its end without it.
+    /// Clears the child's scheduled restart, which finished without starting it.
     fn over(&mut self, child: &Label) {
         self.decision.take_if(|last| last.failed == *child);
     }
@@ -320,7 +321,7 @@ impl Conduct {
 }
 
 impl Past {
-    /// How many restarts there were within the period of a limit: at least and at most.
+    /// Returns lower and upper bounds on the number of restarts within a limit's period.
     fn count(&self, moment: &Moment<'_>, limit: LimitRules) -> (u32, u32) {
         let (mut least, mut most) = (0, 0);
         for restart in &self.restarts {
@@ -333,8 +334,8 @@ impl Past {
         (least, most)
     }
 
-    /// Counts one more restart in a row. Says how long it had to wait if it does not wait for
-    /// that long, and nothing otherwise.
+    /// Counts another consecutive restart. Returns a description of the expected delay if
+    /// `delay` is wrong, and an empty string otherwise.
     fn delays(
         &mut self,
         moment: &Moment<'_>,
@@ -372,7 +373,7 @@ impl Past {
         };
         let waits = delay.as_secs_f64();
         let fits = |(least, most): (f64, f64)| {
-            // Rounding to nanoseconds, and that of products.
+            // Allow for rounding to nanoseconds and for floating-point error.
             let error = 1e-7 + most * 1e-9;
             (least - error..=most + error).contains(&waits)
         };
@@ -386,14 +387,14 @@ impl Past {
     }
 }
 
-/// How long a restart waits without jitter, in seconds: `base * factor^(n - 1)`, at most `cap`.
+/// Returns the delay without jitter, in seconds: `base * factor^(n - 1)`, at most `cap`.
 fn longest(backoff: &BackoffRules, in_a_row: u32) -> f64 {
     let power = i32::try_from(in_a_row).unwrap_or(i32::MAX) - 1;
     let delay = backoff.base.as_secs_f64() * backoff.factor.powi(power);
     delay.min(backoff.cap.as_secs_f64())
 }
 
-/// What the spec says of a child.
+/// Returns the rules for a child.
 fn rule<'a>(rules: &'a SupervisorRules, child: &str) -> Option<&'a ChildRules> {
     let mut children = rules.children.iter();
     let found = children.find(|(id, _)| is_called(child, id));

@@ -1,4 +1,4 @@
-//! The end of significant children ends their supervisor, and nothing else does.
+//! Checks that only the exits of significant children trigger auto-shutdown.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,16 +14,16 @@ use super::view::{Outlook, View};
 use crate::trace::subject::subject;
 use crate::trace::{Record, TraceEvent};
 
-/// Checks that supervisors shut down with their significant children as their settings say.
+/// Checks that supervisors follow their auto-shutdown policy.
 ///
-/// | invariant | does not hold when |
+/// | invariant | violated when |
 /// |---|---|
-/// | `significant_children_end_their_supervisor` | a supervisor that does nothing else goes on although a significant child, or the last one, has ended for good |
-/// | `only_significant_children_end_their_supervisor` | a supervisor shuts down because of another child, of one that still runs, or too early |
+/// | `significant_children_end_their_supervisor` | an idle supervisor keeps running after a significant child (or the last one, by policy) has exited permanently |
+/// | `only_significant_children_end_their_supervisor` | a supervisor shuts down too early, or because of a child that is not significant or is still running |
 ///
-/// While a supervisor starts or stops other children, the end of a child may be overtaken by
-/// what it does to all of them: such ends are not judged. Bounded by the children of static
-/// supervisors.
+/// While a supervisor is starting or stopping other children, a group action may supersede
+/// a child's exit, so such exits are not checked. Memory is bounded by the number of
+/// children of static supervisors.
 #[derive(Default)]
 pub struct Significance {
     supervisors: BTreeMap<ProcessId, Supervisor>,
@@ -31,14 +31,14 @@ pub struct Significance {
 
 struct Supervisor {
     view: View,
-    /// Processes that are being started or stopped.
+    /// Processes that are starting or stopping.
     busy: BTreeSet<ProcessId>,
-    /// The child that has ended last, and whether that must end the supervisor.
+    /// The last child that exited, and whether its exit must stop the supervisor.
     verdict: Option<(Label, bool)>,
 }
 
 impl Significance {
-    /// No supervisor yet.
+    /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
         Self {
@@ -64,7 +64,7 @@ impl Significance {
 }
 
 impl Supervisor {
-    /// Looks at what follows an end.
+    /// Checks the event that follows an exit.
     fn judge(&mut self, id: ProcessId, event: &SupervisionEvent, findings: &mut Findings) {
         use SupervisionEvent as E;
         if let (
@@ -119,7 +119,7 @@ impl Supervisor {
                     self.ended_for_good(child);
                 }
             }
-            // Its start may have failed, or it ended by itself.
+            // The child either failed to start or exited on its own.
             E::ChildLimitExceeded { child, .. } => self.ended_for_good(child),
             E::SupervisorStopping { .. } => {
                 self.view.auto_shutdown = AutoShutdown::Never;
@@ -140,7 +140,8 @@ impl Supervisor {
         }
     }
 
-    /// A child has ended and is not restarted. Judged only if nothing else is going on.
+    /// Handles a child that exited and is not restarted. Checked only if the supervisor is
+    /// idle.
     fn ended_for_good(&mut self, ended: &Label) {
         let significant = |id: &Label| self.view.child(id).is_some_and(|child| child.significant);
         let others = self.view.children.iter();
@@ -152,7 +153,7 @@ impl Supervisor {
                 let others: Vec<_> = others
                     .map(|child| (child.process.is_some(), child.outlook))
                     .collect();
-                // Whether its restart is still to come is not in the events.
+                // The events do not show whether that child will still be restarted.
                 if others.contains(&(false, Outlook::Undecided)) {
                     return;
                 }

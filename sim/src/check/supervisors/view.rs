@@ -1,4 +1,4 @@
-//! A supervisor as its events show it.
+//! A model of a supervisor, built from its events.
 
 use std::time::Duration;
 
@@ -11,16 +11,16 @@ use steadfast::supervision::{
 
 use super::super::restart::is_needed;
 
-/// What is known of a child without a process.
+/// The state of a child that has no process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Outlook {
-    /// It stays so until someone starts it, or a sibling's restart does.
+    /// Stopped until a caller or a sibling's restart starts it.
     Stopped,
-    /// It is about to be restarted or given up.
+    /// About to be restarted or given up.
     Undecided,
-    /// It has ended, and not in a way that asks for a restart.
+    /// Exited in a way that requires no restart.
     Over,
-    /// Its supervisor waits for the end of a delay.
+    /// Waiting for its restart delay to elapse.
     Waits,
 }
 
@@ -32,7 +32,7 @@ pub(super) struct Child {
     pub(super) shutdown: ShutdownPolicy,
     pub(super) significant: bool,
     pub(super) process: Option<ProcessId>,
-    /// The record and the time of the start of its process, once it has started.
+    /// The record index and time at which its process finished starting.
     pub(super) started: Option<(u64, u64)>,
     pub(super) starts: u64,
     pub(super) stopping: bool,
@@ -40,7 +40,7 @@ pub(super) struct Child {
 }
 
 impl Child {
-    /// Whether a supervisor with this child may describe it so.
+    /// Returns whether `info` is a valid description of this child.
     pub(super) fn fits(&self, info: &ChildInfo) -> bool {
         let status = match (self.process, self.outlook) {
             (Some(_), _) if self.stopping => ChildStatus::Stopping,
@@ -48,7 +48,7 @@ impl Child {
             (Some(_), _) => ChildStatus::Starting,
             (None, Outlook::Stopped) => ChildStatus::Stopped,
             (None, Outlook::Waits) => ChildStatus::Restarting,
-            // Until its end has been looked at, it counts as being restarted.
+            // The child counts as restarting until its exit has been handled.
             (None, _) if info.status == ChildStatus::Stopped => info.status,
             (None, _) => ChildStatus::Restarting,
         };
@@ -59,27 +59,27 @@ impl Child {
             && info.status == status
     }
 
-    /// Whether this process has started and was not asked to stop.
+    /// Returns whether the child has started and has not been requested to stop.
     pub(super) const fn runs(&self) -> bool {
         self.process.is_some() && self.started.is_some() && !self.stopping
     }
 }
 
-/// The children of a supervisor and its settings at one moment.
+/// A snapshot of a supervisor's children and settings.
 #[derive(Debug, Clone)]
 pub(super) struct View {
     pub(super) strategy: Strategy,
     pub(super) auto_shutdown: AutoShutdown,
     pub(super) dynamic: bool,
     pub(super) stopping: bool,
-    /// It has stopped all children and takes no calls; its exit follows.
+    /// Whether it has stopped all children and accepts no calls. Its exit follows.
     pub(super) stopped: bool,
-    /// In the order in which they start.
+    /// The children, in start order.
     pub(super) children: Vec<Child>,
 }
 
 impl View {
-    /// A supervisor that has not begun.
+    /// Creates the view of a supervisor that has not started.
     pub(super) const fn new() -> Self {
         Self {
             strategy: Strategy::OneForOne,
@@ -91,24 +91,24 @@ impl View {
         }
     }
 
-    /// Whether no child has a process.
+    /// Returns `true` if no child has a process.
     pub(super) fn has_no_process(&self) -> bool {
         self.children.iter().all(|child| child.process.is_none())
     }
 
-    /// Whether a child is being started or stopped.
+    /// Returns `true` if a child is starting or stopping.
     pub(super) fn is_busy(&self) -> bool {
         let mut children = self.children.iter();
         children.any(|child| child.process.is_some() && !child.runs())
     }
 
-    /// Whether no child has a process or is about to get one.
+    /// Returns `true` if no child has a process or is about to get one.
     pub(super) fn is_over(&self) -> bool {
         let over = |child: &Child| matches!(child.outlook, Outlook::Stopped | Outlook::Over);
         self.has_no_process() && self.children.iter().all(over)
     }
 
-    /// A supervisor that begins. `None` for any other event.
+    /// Creates a view from a `SupervisorStarted` event. Returns `None` for any other event.
     pub(super) const fn begin(event: &SupervisionEvent) -> Option<Self> {
         if let SupervisionEvent::SupervisorStarted {
             strategy,
@@ -137,13 +137,13 @@ impl View {
         self.children.iter_mut().find(|child| &*child.id == id)
     }
 
-    /// The child whose process this is.
+    /// Returns the child that runs as `process`.
     pub(super) fn of_process(&self, process: ProcessId) -> Option<&Child> {
         let mut children = self.children.iter();
         children.find(|child| child.process == Some(process))
     }
 
-    /// A process was spawned for a child.
+    /// Records that a process was spawned for a child.
     pub(super) fn spawned(&mut self, id: &str, process: ProcessId) {
         if let Some(child) = self.child_mut(id) {
             child.process = Some(process);
@@ -152,7 +152,7 @@ impl View {
         }
     }
 
-    /// Takes an event that was recorded at this place and time.
+    /// Applies an event with the given record index and time.
     pub(super) fn take(&mut self, (index, time): (u64, u64), event: &SupervisionEvent) {
         use SupervisionEvent as E;
         let alone = self.dynamic || self.strategy == Strategy::OneForOne;
@@ -232,7 +232,7 @@ impl View {
         self.end_waits();
     }
 
-    /// Restarts that wait may be called off without an event.
+    /// Marks delayed restarts as undecided, because they may be cancelled without an event.
     fn end_waits(&mut self) {
         let waiting = self.children.iter_mut();
         for child in waiting.filter(|child| child.outlook == Outlook::Waits) {
