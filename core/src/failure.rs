@@ -1,10 +1,10 @@
-//! Failures with an identity, which must be settled.
+//! Tracked errors that must be settled.
 //!
-//! Whatever the runtime hands to core code as a failure (a send that was refused,
-//! a storage error, a task that panicked, a deadline that passed) becomes a
-//! [`Failure`]. It is settled in one of three ways: given back to the caller,
-//! escalated as an exit reason, or reported as an incident. One that is dropped
-//! unsettled reports itself, so no error disappears in silence.
+//! Every error that this crate receives from the runtime (a rejected send, a storage error,
+//! a task panic, an expired deadline) is wrapped in a [`Failure`]. A failure is *settled*
+//! in one of three ways: returned to the caller, escalated as an exit reason, or reported
+//! as an incident. Dropping an unsettled failure emits an event, so no error is lost
+//! silently.
 
 use std::error::Error;
 use std::fmt;
@@ -17,34 +17,34 @@ use crate::runtime::{NodeId, RequestError, SendError};
 use crate::types::{ErrorCause, ExitReason, ProcessId};
 pub use crate::types::{FailureId, Settlement, Severity};
 
-/// Where a failure announces its fate. Implemented by the node.
+/// The sink for failure events. Implemented by the node.
 pub(crate) trait FailureBook: Send + Sync {
-    /// Announces a fact.
+    /// Emits an event.
     fn announce(&self, event: Event);
 
-    /// Announces an incident, of which the log may know already.
+    /// Emits an incident. `known` indicates whether it has already been logged.
     fn report(&self, incident: Event, known: Known);
 }
 
-/// What the log knows of an incident before it is reported.
+/// The extent to which an incident has already been logged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Known {
-    /// Nothing.
+    /// Not logged yet.
     New,
-    /// All that it says is that this peer cannot be reached, which the log need not repeat.
+    /// The incident only means that this peer is unreachable, so repeats can be suppressed.
     Unreachable(NodeId),
-    /// Everything: an event before it said the same.
+    /// An earlier event logged the same information.
     Logged,
 }
 
-/// Shared with the process that holds the failure: set while its future is being
-/// dropped from outside, so that what it held is not called swallowed.
+/// A flag shared with the process that holds the failure. It is set while the process's
+/// future is dropped externally, so that the failures it holds do not count as swallowed.
 pub(crate) type EndedFlag = Arc<AtomicBool>;
 
 struct Book {
     id: FailureId,
     what: Label,
-    /// The peer, if it is only that it cannot be reached.
+    /// The unreachable peer, if that is the only cause of the failure.
     peer: Option<NodeId>,
     ended: Option<EndedFlag>,
     book: Arc<dyn FailureBook>,
@@ -53,8 +53,8 @@ struct Book {
 /// An error of type `E` that must be settled.
 ///
 /// Settle it with [`into_error`](Self::into_error), [`escalate`](Self::escalate) or
-/// [`report`](Self::report). Returning it from the body of a process, or turning it
-/// into an [`ExitReason`] with `?`, escalates it.
+/// [`report`](Self::report). Returning it from a process body, or converting it into an
+/// [`ExitReason`] with `?`, escalates it.
 #[must_use = "a failure must be settled: give it back, escalate it or report it"]
 pub struct Failure<E> {
     error: E,
@@ -89,7 +89,8 @@ impl<E: Error + 'static> Failure<E> {
         }
     }
 
-    /// Turns it into an exit reason with its cause chain. Settles the failure.
+    /// Settles the failure by converting it into an exit reason that includes its cause
+    /// chain.
     #[must_use]
     pub fn escalate(mut self) -> ExitReason {
         self.settle(Settlement::Escalated);
@@ -98,19 +99,20 @@ impl<E: Error + 'static> Failure<E> {
 }
 
 impl<E> Failure<E> {
-    /// The error.
+    /// Returns the underlying error.
     pub const fn error(&self) -> &E {
         &self.error
     }
 
-    /// The identity; `None` once settled, which only a settling method can see.
+    /// Returns the failure's id, or `None` once it is settled. Only the settling methods
+    /// can observe `None`.
     #[must_use]
     pub fn id(&self) -> Option<FailureId> {
         self.open.as_ref().map(|open| open.id)
     }
 
-    /// Takes the error out, to be returned to the caller as a plain value.
-    /// Settles the failure: from here on the caller answers for it.
+    /// Settles the failure and returns the underlying error, which the caller is then
+    /// responsible for handling.
     pub fn into_error(mut self) -> E
     where
         E: Clone,
@@ -119,7 +121,7 @@ impl<E> Failure<E> {
         self.error.clone()
     }
 
-    /// As [`into_error`](Self::into_error).
+    /// Deprecated alias of [`into_error`](Self::into_error).
     #[deprecated(note = "renamed to `into_error`")]
     pub fn give_back(self) -> E
     where
@@ -128,7 +130,7 @@ impl<E> Failure<E> {
         self.into_error()
     }
 
-    /// Reports it as an incident. Settles the failure.
+    /// Settles the failure by reporting it as an incident.
     pub fn report(self, severity: Severity) {
         self.report_as(severity, |open| match open.peer {
             Some(peer) => Known::Unreachable(peer),
@@ -136,7 +138,8 @@ impl<E> Failure<E> {
         });
     }
 
-    /// As [`report`](Self::report), after an event that said the same to the log.
+    /// Like [`report`](Self::report), for a failure that an earlier event has already
+    /// logged.
     pub(crate) fn report_logged(self, severity: Severity) {
         self.report_as(severity, |_| Known::Logged);
     }
@@ -163,7 +166,7 @@ impl<E> Failure<E> {
     }
 }
 
-/// The peer that an error says cannot be reached, if it says nothing else.
+/// Returns the peer if `error` only means that the peer is unreachable.
 fn unreachable_peer(error: &(dyn Error + 'static)) -> Option<NodeId> {
     if let Some(SendError::Unreachable { peer }) = error.downcast_ref() {
         return Some(*peer);

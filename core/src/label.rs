@@ -1,4 +1,4 @@
-//! Short text that many events share: names of tasks, children and services.
+//! Shared strings for the names of tasks, children and services.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -8,12 +8,12 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Immutable text that is cheap to clone.
+/// An immutable string that is cheap to clone.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Label(Arc<str>);
 
 impl Label {
-    /// The text.
+    /// Returns the label as a string slice.
     #[must_use]
     pub fn as_str(&self) -> &str {
         &self.0
@@ -21,8 +21,8 @@ impl Label {
 }
 
 impl Ord for Label {
-    /// By the bytes of the text. Trees compare one and the same label with itself most of
-    /// the time, since their keys share it: that needs no look at the text.
+    /// Compares bytewise. Tree keys often share one allocation, so pointer equality is
+    /// checked first.
     fn cmp(&self, other: &Self) -> Ordering {
         if Arc::ptr_eq(&self.0, &other.0) {
             return Ordering::Equal;

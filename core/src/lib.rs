@@ -1,7 +1,20 @@
-//! Supervised coordination that never orphans a task and never silently swallows
-//! an error.
+//! OTP-style supervision, a process registry, and distributed locks and leader election for
+//! async Rust.
 //!
-//! Start with [`System`], the builder for a whole node:
+//! Steadfast provides the building blocks of a fault-tolerant service:
+//!
+//! - [Supervision trees](supervision) that restart failed [processes](process), with the
+//!   semantics of Erlang/OTP.
+//! - A [registry] that maps names to processes, on one node or across a cluster.
+//! - [Coordination](coordination) primitives such as locks, elections and barriers, on top of
+//!   an in-memory, Raft or etcd [store].
+//! - An abstract [runtime], so that the same code runs on tokio in production and under a
+//!   deterministic simulator in tests.
+//!
+//! # Example
+//!
+//! [`System`] assembles and runs a whole node. This program starts one supervised worker,
+//! which registers a name, and then looks that name up:
 //!
 //! ```
 //! use std::time::Duration;
@@ -22,33 +35,72 @@
 //! }
 //! ```
 //!
-//! Everything is written against an abstract [`runtime`]: tokio in production, a
-//! deterministic simulator under test (`steadfast-sim`). Code that names no runtime, as
-//! `Context` above, runs on both.
+//! # Guarantees
 //!
-//! | wanted | module |
+//! Two invariants hold throughout the crate, and the simulator checks both:
+//!
+//! 1. **No orphaned tasks.** Every task has a parent, and none outlives its parent.
+//! 2. **No swallowed errors.** Every failure received from the runtime is returned to the
+//!    caller, escalated as an exit reason, or reported as an incident. See [`failure`].
+//!
+//! # A tour of Steadfast
+//!
+//! Most programs start with [`System::builder`] and import common items from the
+//! [`prelude`]. The modules below can also be used directly.
+//!
+//! ## Processes and supervision
+//!
+//! A *process* is an async task with an id, a parent and an exit reason. It is not an
+//! operating-system process. Its body is an async function that takes a [`Context`], and it
+//! runs on a [`Node`].
+//!
+//! - [`process`] provides links, monitors, exit signals and bounded, typed mailboxes.
+//! - [`supervision`] provides static and dynamic supervisors, with restart strategies,
+//!   restart limits and backoff.
+//! - [`supervision::tasks`] runs short-lived tasks that return a value, with timeouts and
+//!   bounded concurrency.
+//! - [`boot`] starts services in dependency order and runs their health checks.
+//!
+//! ## Names and membership
+//!
+//! - [`registry`] maps names and groups to processes. A registration is removed when its
+//!   process exits. Backends range from a node-local table to an eventually consistent or
+//!   strongly consistent cluster-wide registry.
+//! - [`membership`] tracks which nodes are alive, using the SWIM protocol.
+//!
+//! ## Distributed coordination
+//!
+//! - [`coordination`] provides mutexes, read-write locks, semaphores, leader elections,
+//!   barriers and counters. Locks are held under a [`Session`](coordination::Session) and
+//!   carry a [`FencingToken`](coordination::FencingToken), which lets a resource reject a
+//!   stale holder.
+//! - [`store`] is the underlying key-value store, with revisions, leases, transactions and
+//!   watches. It runs in memory, replicated with Raft, or on an etcd cluster.
+//!
+//! ## Observability
+//!
+//! - [`event`] defines the structured events that the crate emits.
+//! - [`telemetry`] logs those events through `tracing`, with stable names.
+//! - [`status`] exposes the state of a node as data, or over HTTP with health probes and
+//!   Prometheus metrics.
+//!
+//! ## Runtimes and simulation
+//!
+//! Tasks, time, randomness, the network and storage are accessed through the traits in
+//! [`runtime`]. The `steadfast-sim` crate implements them in a deterministic simulator that
+//! injects crashes, partitions, clock drift and disk faults, and replays a failing run from
+//! its seed. Code that does not name a runtime type, like `shop` above, runs unchanged on
+//! both.
+//!
+//! # Feature flags
+//!
+//! | feature | enables |
 //! |---|---|
-//! | processes that are restarted when they fail | [`supervision`]; [`boot`] for services with dependencies and health |
-//! | names for processes | [`registry`]; [`membership`] says which nodes are there |
-//! | locks, elections, barriers, counters | [`coordination`], over a [`store`] |
-//! | links, monitors, mailboxes | [`process`] |
-//! | what happened, as data or in logs | [`event`], [`telemetry`] |
-//! | what a node is doing, as data or over HTTP | [`status`] |
-//!
-//! Two promises hold for everything in this crate, and the simulator checks both:
-//!
-//! 1. **No orphans.** Every task has a parent and none outlives it.
-//! 2. **No swallowed errors.** Every failure that the runtime hands over is given
-//!    back to the caller, escalated as an exit reason, or reported as an incident;
-//!    see [`failure`].
-//!
-//! | feature | what it adds |
-//! |---|---|
-//! | `tokio` (default) | the runtime for production, [`runtime::tokio`](runtime) |
-//! | `tls` | connections between nodes over TLS |
-//! | `raft` | the store that several nodes replicate, `store::RaftStore` |
-//! | `http` | the status of a node for browsers, probes and Prometheus: [`SystemBuilder::http`] |
-//! | `etcd` | the client of real clusters for [`store::etcd`]; building it needs `protoc` |
+//! | `tokio` (default) | The production runtime, [`runtime::tokio`](runtime). |
+//! | `raft` | `store::RaftStore`, a store replicated across several nodes. |
+//! | `tls` | TLS for connections between nodes. Implies `tokio`. |
+//! | `http` | A status page, probes and Prometheus metrics; see [`SystemBuilder::http`]. Implies `tokio`. |
+//! | `etcd` | The client that connects [`store::etcd`] to a real cluster. Building it requires `protoc`. |
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! Durations in configuration files: whole milliseconds.
+//! Serializes durations in configuration files as whole milliseconds.
 
 use std::time::Duration;
 

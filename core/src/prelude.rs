@@ -1,6 +1,6 @@
-//! What most programs name, to be imported at once: `use steadfast::prelude::*;`.
+//! Re-exports of commonly used items: `use steadfast::prelude::*;`.
 //!
-//! Names that the standard library has, too, such as `Mutex`, are not among them.
+//! Names that clash with the standard library, such as `Mutex`, are not included.
 
 pub use crate::coordination::{Election, LockGuard, Session};
 pub use crate::process::{Address, Context, ExitReason, FullPolicy, Mailbox, Node, ProcessId};

@@ -45,7 +45,8 @@ async fn observe(
     };
     let answer = match task.poll_for(check.limit).await {
         Some(answer) => answer,
-        // Given in time, it may still be on its way, if the node has stood still.
+        // If the node was paused, the check may have finished in time with its result still
+        // undelivered.
         None => match timeout(context.runtime(), check.limit, task.kill()).await {
             Ok(Ok(Some(answer))) => Ok(answer),
             Ok(_) | Err(_) => {

@@ -1,4 +1,4 @@
-//! Errors of the boot.
+//! Boot errors.
 
 use std::time::Duration;
 
@@ -6,8 +6,8 @@ use crate::label::Label;
 use crate::process::{ExitReason, SpawnError, ends_a_process};
 use crate::supervision::SpecError;
 
-/// A set of services cannot be put in order. Nothing was started; a retry with the
-/// same declaration cannot help.
+/// An error computing the start order. Nothing was started, and retrying with the same spec
+/// will not help.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PlanError {
@@ -31,21 +31,22 @@ pub enum PlanError {
         /// The phase.
         phase: Label,
     },
-    /// A service needs one that was not declared.
+    /// A service depends on an undeclared service.
     #[error("service `{service}` depends on the unknown service `{dependency}`")]
     UnknownDependency {
         /// The service.
         service: Label,
-        /// The service that it needs.
+        /// The dependency.
         dependency: Label,
     },
     /// Services depend on each other in a cycle.
     #[error("dependency cycle: {}", .path.join(" -> "))]
     Cycle {
-        /// The cycle: each service needs the next, and the last is the first again.
+        /// The cycle. Each service depends on the next, and the last entry repeats the
+        /// first.
         path: Vec<Label>,
     },
-    /// A service needs one that starts in a later phase.
+    /// A service depends on one that starts in a later phase.
     #[error(
         "service `{service}` of phase `{phase}` depends on `{dependency}` of the later phase \
          `{dependency_phase}`"
@@ -55,126 +56,126 @@ pub enum PlanError {
         service: Label,
         /// Its phase.
         phase: Label,
-        /// The service that it needs.
+        /// The dependency.
         dependency: Label,
-        /// The phase of that one.
+        /// The dependency's phase.
         dependency_phase: Label,
     },
 }
 
-/// The options of a health check are wrong.
+/// Invalid health check options.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HealthCheckError {
-    /// The interval is zero: the check would run without a pause.
+    /// The interval is zero, so the check would run continuously.
     #[error("the interval is zero")]
     ZeroInterval,
-    /// The time limit is zero: every run would fail.
+    /// The timeout is zero, so every run would fail.
     #[error("the time limit is zero")]
     ZeroLimit,
-    /// The number of failures or successes that changes the status is zero.
+    /// The failure threshold or the success threshold is zero.
     #[error("the number of failures or successes that changes the status is zero")]
     ZeroThreshold,
 }
 
-/// A declaration of services is wrong. Nothing was started; a retry with the same
-/// declaration cannot help.
+/// An invalid boot spec. Nothing was started, and retrying with the same spec will not
+/// help.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BootSpecError {
-    /// The services have no start order; the source says why.
+    /// The services have no valid start order.
     #[error("the services cannot be put in order")]
     Plan(#[from] PlanError),
-    /// A service is temporary: it would never be restarted. Use a task of another service for
-    /// such work.
+    /// A service is temporary, so it would never be restarted. Run such work as a task of
+    /// another service.
     #[error("service `{service}` is temporary, but must be permanent or transient")]
     TemporaryService {
         /// The service.
         service: Label,
     },
-    /// The options of a service's health check are wrong; the source says which.
+    /// A service's health check has invalid options.
     #[error("the health check of service `{service}` is wrong")]
     HealthCheck {
         /// The service.
         service: Label,
-        /// What is wrong with it.
+        /// The error in the options.
         source: HealthCheckError,
     },
-    /// The child spec of a service, or a restart limit, is wrong; the source says what.
+    /// A service's child spec or a restart limit is invalid.
     #[error("the specs of the services are wrong")]
     Supervision(#[from] SpecError),
 }
 
-/// The services could not be started. Nothing is left running.
+/// An error starting the services. No process is left running.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BootError {
-    /// The declaration is wrong; the source says what. A retry cannot help.
+    /// The spec is invalid. Retrying will not help.
     #[error("the declaration of the services is wrong")]
     Invalid(#[from] BootSpecError),
-    /// A service failed to start; those that had started were stopped in reverse order. A
-    /// retry may help, depending on the reason.
+    /// A service failed to start, and the services already started were stopped in reverse
+    /// order. A retry may succeed, depending on the reason.
     #[error("service `{service}` failed to start: {reason}")]
     ServiceFailed {
         /// The service.
         service: Label,
-        /// Why.
+        /// The service's exit reason.
         reason: ExitReason,
     },
-    /// The boot was ended before all services had started.
+    /// The boot was terminated before all services had started.
     #[error("the boot ended before it was complete: {0}")]
     Ended(ExitReason),
-    /// The node refused to start the process; the source says why.
+    /// The node could not spawn the boot's process.
     #[error("the process of the boot was refused")]
     Spawn(#[from] SpawnError),
 }
 
-/// There is no such service. No effect; a retry cannot help.
+/// The service does not exist. The call had no effect, and retrying will not help.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("no service is called `{service}`")]
 pub struct UnknownService {
-    /// The name that was asked for.
+    /// The requested name.
     pub service: Label,
 }
 
-/// A service could not be restarted on request.
+/// An error restarting a service.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RestartServiceError {
-    /// There is no such service. No effect; a retry cannot help.
+    /// The service does not exist. The call had no effect, and retrying will not help.
     #[error(transparent)]
     Unknown(#[from] UnknownService),
-    /// The boot is not complete, is stopping or has ended. No effect; a retry helps
-    /// once it is complete.
+    /// The boot is incomplete, stopping or stopped. The call had no effect. Retry once the
+    /// boot is complete.
     #[error("the services are not all up")]
     NotRunning,
-    /// Too many requests are waiting. No effect; a retry may help.
+    /// Too many requests are queued. The call had no effect, and a retry may succeed.
     #[error("{limit} restarts are waiting already")]
     Overloaded {
-        /// How many may wait.
+        /// The capacity of the queue.
         limit: usize,
     },
-    /// The service, or one that depends on it, was stopped and failed to start again. It is
-    /// restarted within the restart limits; a retry is not needed.
+    /// The service or one of its dependents was stopped and failed to start again. The
+    /// supervisor retries within the restart limits, so the caller need not.
     #[error("service `{service}` failed to start again: {reason}")]
     Failed {
-        /// The one that failed.
+        /// The service that failed.
         service: Label,
-        /// Why.
+        /// The service's exit reason.
         reason: ExitReason,
     },
-    /// No answer within the limit. The restart is cancelled, unless it has begun.
+    /// The request timed out. The restart is cancelled, unless it has begun.
     #[error("no answer within {limit:?}")]
     TimedOut {
-        /// The limit.
+        /// The timeout.
         limit: Duration,
     },
-    /// The boot ended during the restart.
+    /// The boot stopped during the restart.
     #[error("the boot ended during the restart")]
     Interrupted,
-    /// The calling service is itself starting or stopping, and would wait for itself. If the
-    /// restart includes the caller, it goes on; otherwise it has no effect, and a retry helps
-    /// once the caller has acknowledged its start.
+    /// The calling service is starting or stopping, so waiting would deadlock. A restart
+    /// that includes the caller proceeds. Otherwise the call had no effect; retry after the
+    /// caller has acknowledged its start.
     #[error("the service that asks is itself about to start or to stop")]
     WouldDeadlock,
 }

@@ -14,9 +14,9 @@ use crate::process::ExitReason;
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
 use crate::supervision::{RestartGroupError, StopError, SupervisorCallError, SupervisorRef};
 
-/// A handle to the services of a node. Cheap to clone; dropping it stops nothing.
+/// A handle to a node's services. Cheap to clone. Dropping it does not stop them.
 ///
-/// It stays valid when a supervisor above the boot restarts it.
+/// The handle remains valid when a parent supervisor restarts the boot.
 #[derive(Clone)]
 pub struct BootRef<R: Runtime = AnyRuntime>(Arc<SharedState>, PhantomData<fn() -> R>);
 
@@ -25,23 +25,23 @@ impl<R: Runtime> BootRef<R> {
         Self(shared, PhantomData)
     }
 
-    /// The same boot, for code that does not name the type of the runtime.
+    /// Returns a handle with the runtime type erased.
     #[must_use]
     pub fn erased(&self) -> BootRef {
         BootRef::new(self.0.clone())
     }
 
-    /// The status of all services at one time. Does not wait for any process.
+    /// Returns a consistent snapshot of all services, without waiting for any process.
     #[must_use]
     pub fn status(&self) -> BootStatus {
         self.0.status()
     }
 
-    /// The status of one service.
+    /// Returns the status of one service.
     ///
     /// # Errors
     ///
-    /// [`UnknownService`], with the name.
+    /// Returns [`UnknownService`] if no service has this name.
     pub fn service(&self, name: &str) -> Result<ServiceStatus, UnknownService> {
         let service = self.0.service(name);
         service.ok_or_else(|| UnknownService {
@@ -49,16 +49,19 @@ impl<R: Runtime> BootRef<R> {
         })
     }
 
-    /// The start order of the services.
+    /// Returns the start order of the services.
     #[must_use]
     pub fn plan(&self) -> BootPlan {
         self.0.with_table(|table| table.plan().clone())
     }
 
-    /// Restarts a service and all that depend on it: stops them in reverse order and starts
-    /// them in order, also if they did not run. Returns once all have started, after `limit`
-    /// at the latest. Services that need another one whose restart still waits start with that
-    /// one, and are not waited for. Does not count for restart limits.
+    /// Restarts a service and its dependents, and waits up to `limit` for all of them to
+    /// start.
+    ///
+    /// They are stopped in reverse order and started in order, even if they were not
+    /// running. A service that also depends on another service with a pending restart
+    /// starts with that one, and is not waited for. This does not count against restart
+    /// limits.
     ///
     /// # Errors
     ///
@@ -75,16 +78,19 @@ impl<R: Runtime> BootRef<R> {
         restart_service(&self.0, name.into(), limit).await
     }
 
-    /// The supervisor above the services and their checks, for example to print its
-    /// [`tree`](SupervisorRef::tree). `None` before the boot has begun.
+    /// Returns the top supervisor of the services and their checks, for example to print
+    /// its [`tree`](SupervisorRef::tree). Returns `None` before the boot has begun.
     #[must_use]
     pub fn supervisor(&self) -> Option<SupervisorRef<R>> {
         self.0.top().map(|top| top.cast())
     }
 
-    /// Stops the services in reverse order, each by its own shutdown policy, and waits until
-    /// all have ended; kills everything after `limit`. Returns why the boot ended. A boot
-    /// below a supervisor is restarted if its spec says so.
+    /// Stops the services in reverse order, waits for them to exit, and returns the boot's
+    /// exit reason.
+    ///
+    /// Each service is stopped according to its own shutdown policy, and everything is
+    /// killed after `limit`. A nested boot is then restarted if its restart policy requires
+    /// it.
     ///
     /// # Errors
     ///
@@ -92,7 +98,7 @@ impl<R: Runtime> BootRef<R> {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future leaves the services stopping, without a limit.
+    /// If the future is dropped, the shutdown continues without a timeout.
     pub async fn stop(&self, limit: Duration) -> Result<ExitReason, StopError> {
         match self.0.top() {
             Some(top) => top.stop(limit).await,
@@ -125,7 +131,7 @@ fn restart_service(
                 service: child,
                 reason,
             },
-            // A service leaves its supervisor only together with it.
+            // A service is removed only when its supervisor exits.
             RestartGroupError::NotFound
             | RestartGroupError::Call(SupervisorCallError::Gone | SupervisorCallError::Stopping) => {
                 RestartServiceError::Interrupted

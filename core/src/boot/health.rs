@@ -1,4 +1,4 @@
-//! Health checks of services, and how results become a status.
+//! Service health checks, and the derivation of a status from their results.
 
 use std::fmt;
 use std::future::Future;
@@ -15,18 +15,18 @@ use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
 /// The result of a health check that did not fail.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Health {
-    /// The service works.
+    /// The service is working normally.
     Good,
-    /// The service works with restrictions, which this text describes.
+    /// The service is working with the described restrictions.
     Degraded(Label),
 }
 
 type CheckAnswer = BoxFuture<'static, Result<Health, ExitReason>>;
 
-/// Makes the body of a check for each run.
+/// Creates the body of a check for each run.
 pub(super) type CheckBody = Arc<dyn Fn(Context, ProcessId) -> CheckAnswer + Send + Sync>;
 
-/// How many equal results in a row change the status.
+/// The numbers of consecutive results that change the status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Thresholds {
     pub(super) failures_to_unhealthy: u32,
@@ -35,8 +35,8 @@ pub(super) struct Thresholds {
 
 /// A periodic health check of one service.
 ///
-/// Each run is a task with a time limit. One that panics or takes too long has failed; the
-/// next run follows after the interval.
+/// Each run is a task with a timeout. A run that panics or times out counts as a failure,
+/// and the next run follows after the interval.
 #[derive(Clone)]
 pub struct HealthCheck<R: Runtime = AnyRuntime> {
     pub(super) interval: Duration,
@@ -47,12 +47,14 @@ pub struct HealthCheck<R: Runtime = AnyRuntime> {
 }
 
 impl<R: Runtime> HealthCheck<R> {
-    /// A check that runs once all services have started, and again `interval` after the end
-    /// of each run. `body` is an async function that takes the context of the check's own
-    /// process and the process of the service. It is not called while the service is down.
+    /// Creates a check that runs once all services have started, and then `interval` after
+    /// each run finishes.
     ///
-    /// By default a run may take 5 s, 3 failures in a row make the service unhealthy, and 1
-    /// success makes it healthy again.
+    /// `body` is an async function that takes the context of the check's own process and
+    /// the service's process id. It is not called while the service is down.
+    ///
+    /// By default the timeout is 5 s, 3 consecutive failures make the service unhealthy,
+    /// and 1 success makes it healthy again.
     pub fn new<B, F, E>(interval: Duration, body: B) -> Self
     where
         B: Fn(Context<R>, ProcessId) -> F + Send + Sync + 'static,
@@ -75,28 +77,28 @@ impl<R: Runtime> HealthCheck<R> {
         }
     }
 
-    /// How long one run may take.
+    /// Sets the timeout of one run.
     #[must_use]
     pub fn limit(mut self, limit: Duration) -> Self {
         self.limit = limit;
         self
     }
 
-    /// How many runs in a row must fail before the service is unhealthy.
+    /// Sets the number of consecutive failures that make the service unhealthy.
     #[must_use]
     pub fn failures_to_unhealthy(mut self, failures: u32) -> Self {
         self.thresholds.failures_to_unhealthy = failures;
         self
     }
 
-    /// How many runs in a row must succeed before an unhealthy service is healthy again.
+    /// Sets the number of consecutive successes that make an unhealthy service healthy.
     #[must_use]
     pub fn successes_to_healthy(mut self, successes: u32) -> Self {
         self.thresholds.successes_to_healthy = successes;
         self
     }
 
-    /// The same for another type of runtime: see [`Node::cast`](crate::process::Node).
+    /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
     pub(super) fn cast<S: Runtime>(self) -> HealthCheck<S> {
         let Self {
             interval,
@@ -147,14 +149,14 @@ impl<R: Runtime> fmt::Debug for HealthCheck<R> {
 pub(super) enum Observation {
     Good,
     Degraded(Label),
-    /// It failed, panicked or took too long; the text says which.
+    /// The check failed, panicked or timed out, as described.
     Failed(Label),
 }
 
-/// Turns the results of checks of one process into its status.
+/// Derives the health status of one process from its check results.
 ///
-/// Good and degraded apply at once. It takes several failures in a row to become unhealthy,
-/// and several successes in a row to recover.
+/// Transitions between good and degraded apply immediately. Becoming unhealthy and
+/// recovering each require their threshold of consecutive results.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Tracker {
     thresholds: Thresholds,
@@ -165,7 +167,7 @@ pub(super) struct Tracker {
 }
 
 impl Tracker {
-    /// A service that has started counts as healthy until a check says otherwise.
+    /// Creates a tracker. A started service is healthy until its checks indicate otherwise.
     pub(super) fn new(thresholds: Thresholds) -> Self {
         Self {
             thresholds,

@@ -1,17 +1,17 @@
-//! Starts the services of a node in order: phases, dependencies, health checks.
+//! Ordered startup of a node's services, with phases, dependencies and health checks.
 //!
-//! A [`BootSpec`] declares the services. [`Boot::start`] checks the declaration, starts the
-//! services one after the other, restarts a service that fails together with all that depend
-//! on it, and stops everything in reverse order.
+//! A [`BootSpec`] declares the services. [`Boot::start`] validates it and starts the
+//! services one at a time. A failed service is restarted together with its dependents, and
+//! shutdown runs in reverse order.
 //!
-//! | what | when |
+//! | event | behavior |
 //! |---|---|
 //! | start | by phase, within a phase after all dependencies, then by declaration |
-//! | stop | in reverse, each service by its own deadline |
+//! | stop | in reverse order, each service with its own shutdown timeout |
 //! | restart | the service and its dependents: stopped in reverse, started in order |
-//! | failed start in the boot | everything stopped in reverse, the error names the service |
-//! | failed start in a restart | repeated, until the restart limit ends the boot |
-//! | restart limit of a service exceeded | the service stays down, those that depend on it go on |
+//! | start fails during the boot | all services are stopped in reverse order, and the error names the service |
+//! | start fails during a restart | retried until the restart limit stops the boot |
+//! | a service exceeds its own restart limit | the service stays down, and its dependents keep running |
 //!
 //! ```
 //! use std::time::Duration;
@@ -41,10 +41,10 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! Each service may have a [`HealthCheck`]. A [`BootRef`] gives the status of the services at
-//! any time. Each change of a service's health is announced once, as
-//! [`BootEvent::HealthChanged`](crate::event::BootEvent::HealthChanged), except while
-//! everything is being stopped.
+//! Each service can have a [`HealthCheck`]. A [`BootRef`] returns the current status of the
+//! services. Each change in a service's health is emitted once as
+//! [`BootEvent::HealthChanged`](crate::event::BootEvent::HealthChanged), except during
+//! shutdown.
 
 mod checker;
 mod error;

@@ -14,7 +14,7 @@ pub struct PlannedService {
     pub name: Label,
     /// The phase in which it starts.
     pub phase: Label,
-    /// The services that it needs, in the order of declaration, without duplicates.
+    /// The service's dependencies, in declaration order and without duplicates.
     pub dependencies: Vec<Label>,
 }
 
@@ -29,12 +29,12 @@ pub struct BootPlan {
 }
 
 impl BootPlan {
-    /// Plans the start of `services`, given in the order of their declaration.
+    /// Computes the start order of `services`, which are given in declaration order.
     ///
     /// # Errors
     ///
-    /// See [`PlanError`]; of several things that are wrong, the first in the order
-    /// of its variants, then of the declaration.
+    /// See [`PlanError`]. If there are several problems, returns the first in variant
+    /// order, then in declaration order.
     pub fn new(phases: Vec<Label>, services: Vec<PlannedService>) -> Result<Self, PlanError> {
         let graph = Graph::new(&phases, &services)?;
         if let Some(path) = graph.cycle() {
@@ -51,32 +51,32 @@ impl BootPlan {
         Ok(Self { phases, services })
     }
 
-    /// The phases, in order. A phase may be empty.
+    /// Returns the phases in order. A phase can be empty.
     #[must_use]
     pub fn phases(&self) -> &[Label] {
         &self.phases
     }
 
-    /// The services in start order; they stop in reverse.
+    /// Returns the services in start order. They stop in reverse order.
     #[must_use]
     pub fn services(&self) -> &[PlannedService] {
         &self.services
     }
 
-    /// The names of the services in start order.
+    /// Returns the service names in start order.
     #[must_use]
     pub fn order(&self) -> Vec<Label> {
         let services = self.services.iter();
         services.map(|service| service.name.clone()).collect()
     }
 
-    /// The services that need `name`, directly or through others, in start order.
-    /// Empty for an unknown name.
+    /// Returns the transitive dependents of `name` in start order, or an empty list if the
+    /// name is unknown.
     #[must_use]
     pub fn dependents(&self, name: &str) -> Vec<Label> {
         let mut touched = BTreeSet::from([name]);
         let mut dependents = Vec::new();
-        // A service comes after what it needs, so that one pass finds all.
+        // A service comes after its dependencies, so one pass is enough.
         for service in &self.services {
             let mut needs = service.dependencies.iter();
             if needs.any(|needed| touched.contains(needed.as_str())) {
@@ -96,11 +96,11 @@ fn without_repeats(mut service: PlannedService) -> PlannedService {
     service
 }
 
-/// The dependencies, with services as indices into the declaration.
+/// The dependency graph. Services are identified by their declaration index.
 struct Graph {
-    /// The place of the phase of each service.
+    /// The phase index of each service.
     phases: Vec<usize>,
-    /// What each service needs.
+    /// The dependencies of each service.
     needs: Vec<Vec<usize>>,
 }
 
@@ -108,7 +108,7 @@ struct Graph {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Visit {
     No,
-    /// It is on the path that is being searched.
+    /// On the current search path.
     Open,
     Done,
 }
@@ -152,7 +152,8 @@ impl Graph {
         Ok(Self { phases, needs })
     }
 
-    /// The first cycle: each service needs the next, and the last is the first again.
+    /// Returns the first cycle. Each service depends on the next, and the last entry
+    /// repeats the first.
     fn cycle(&self) -> Option<Vec<usize>> {
         let mut visits = vec![Visit::No; self.needs.len()];
         for root in 0..self.needs.len() {
@@ -160,8 +161,8 @@ impl Graph {
                 continue;
             }
             visits[root] = Visit::Open;
-            // Each service on the path, and how many of its needs were searched. Not
-            // recursive, since a long chain would overflow the stack.
+            // Each service on the path, with the number of its dependencies already
+            // visited. Iterative, because a long chain would overflow the stack.
             let mut path = vec![(root, 0)];
             while let Some((place, searched)) = path.last_mut() {
                 let Some(next) = self.needs[*place].get(*searched).copied() else {
@@ -204,7 +205,8 @@ impl Graph {
         Ok(())
     }
 
-    /// The places in start order. There is no cycle and no need of a later phase.
+    /// Returns the service indices in start order. Requires that there is no cycle and no
+    /// dependency on a later phase.
     fn order(&self) -> Vec<usize> {
         let mut missing = Vec::with_capacity(self.needs.len());
         let mut needed_by = vec![Vec::new(); self.needs.len()];

@@ -1,7 +1,7 @@
 //! The state of the services of one boot.
 //!
-//! Without side effects: takes the events of the services' supervisor and the results of
-//! health checks, and returns the events of the boot that follow from them.
+//! The table performs no side effects. It consumes supervisor events and health check
+//! results, and returns the resulting boot events.
 
 use std::collections::BTreeMap;
 
@@ -13,28 +13,28 @@ use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
 use crate::runtime::Timestamp;
 
-/// What the plan does not say about a service.
+/// Per-service settings that are not part of the plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ServiceRules {
-    /// Whether it has finished when it ends normally.
+    /// Whether a normal exit means that the service has finished.
     pub(super) transient: bool,
     pub(super) thresholds: Thresholds,
 }
 
 struct Service {
-    /// Its place in the plan.
+    /// The service's index in the plan.
     place: usize,
     rules: ServiceRules,
     state: ServiceState,
     process: Option<ProcessId>,
     since: Timestamp,
     tracker: Tracker,
-    /// Why it does not run.
+    /// The reason the service is not running.
     absence: Label,
-    /// The health in its last event, once it has run.
+    /// The last recorded health, once the service has run.
     told: Option<HealthStatus>,
     starts: u64,
-    /// The number of the event with its last start, and with its last end.
+    /// The sequence numbers of the events for its last start and its last exit.
     started: u64,
     ended: u64,
 }
@@ -43,16 +43,16 @@ pub(super) struct ServiceTable {
     plan: BootPlan,
     services: BTreeMap<Label, Service>,
     state: BootState,
-    /// How many services, in the order of the plan, have started for the first time.
+    /// The number of services, in plan order, that have completed their first start.
     begun: usize,
-    /// How many phases have begun.
+    /// The number of phases that have begun.
     phases: usize,
     failed: Option<(Label, ExitReason)>,
     steps: u64,
 }
 
 impl ServiceTable {
-    /// `rules` in start order.
+    /// Creates a table. `rules` must be in start order.
     pub(super) fn new(plan: BootPlan, rules: Vec<ServiceRules>) -> Self {
         let services = plan.services().iter().zip(rules).enumerate();
         let service = |(place, (planned, rules)): (usize, (&PlannedService, _))| {
@@ -69,7 +69,7 @@ impl ServiceTable {
         }
     }
 
-    /// The boot starts, perhaps again: forgets everything about an earlier start.
+    /// Begins a boot, resetting any state from a previous one.
     pub(super) fn begin(&mut self) -> Vec<BootEvent> {
         for service in self.services.values_mut() {
             *service = Service::new(service.place, service.rules);
@@ -129,8 +129,8 @@ impl ServiceTable {
         facts
     }
 
-    /// Handles the result of a health check of this process. Ignored if the service has another
-    /// process by now.
+    /// Records a health check result for `process`. Ignored if the service has since
+    /// changed its process.
     pub(super) fn record(
         &mut self,
         name: &Label,
@@ -147,7 +147,7 @@ impl ServiceTable {
         facts
     }
 
-    /// The supervisor of the services was killed, and all services with it.
+    /// Marks all services as stopped after their supervisor was killed.
     pub(super) fn close(&mut self) {
         self.state = BootState::Stopped;
         for service in self.services.values_mut() {
@@ -166,12 +166,12 @@ impl ServiceTable {
         self.state
     }
 
-    /// Which service failed to start, if that ended the boot.
+    /// Returns the service whose failed start aborted the boot, if any.
     pub(super) const fn failed(&self) -> Option<&(Label, ExitReason)> {
         self.failed.as_ref()
     }
 
-    /// The process of a service that runs.
+    /// Returns the process of a running service.
     pub(super) fn process(&self, name: &str) -> Option<ProcessId> {
         self.services.get(name)?.process
     }
@@ -248,7 +248,7 @@ impl ServiceTable {
             return;
         };
         if service.process != Some(process) {
-            // It had not started, so it has not stopped either.
+            // The service had not started, so there is no stop to report.
             return;
         }
         let finished = service.rules.transient && !expected && !reason.is_abnormal();
@@ -279,7 +279,7 @@ impl ServiceTable {
         }
     }
 
-    /// The first dependency of a service that was restarted while the service was down.
+    /// Returns the first dependency that was restarted while the service was down.
     fn restarted_dependency(&self, name: &Label) -> Option<Label> {
         let service = self.services.get(name).filter(|known| known.starts > 0)?;
         let planned = self.plan.services().get(service.place)?;
@@ -290,8 +290,8 @@ impl ServiceTable {
         planned.dependencies.iter().find(restarted).cloned()
     }
 
-    /// Announces a change of a service's health, but not before its first start, nor while all
-    /// services are being stopped.
+    /// Records an event if a service's health changed, except before its first start and
+    /// during shutdown.
     fn tell_health(&mut self, name: &Label, facts: &mut Vec<BootEvent>) {
         let quiet = !matches!(self.state, BootState::Starting | BootState::Running);
         let Some(service) = self.services.get_mut(name).filter(|_| !quiet) else {
@@ -310,7 +310,7 @@ impl ServiceTable {
         }
     }
 
-    /// Continues with the plan if this was the first start of its next service.
+    /// Advances the plan if this was the first start of its next service.
     fn first_start_done(&mut self, name: &Label, facts: &mut Vec<BootEvent>) {
         let next = self.plan.services().get(self.begun);
         if self.state == BootState::Starting && next.is_some_and(|next| next.name == *name) {
@@ -319,7 +319,8 @@ impl ServiceTable {
         }
     }
 
-    /// Begins the phases up to that of the next service; after the last service, all.
+    /// Begins all phases up to that of the next service, or all remaining phases after the
+    /// last service.
     fn begin_phases(&mut self, facts: &mut Vec<BootEvent>) {
         let phases = self.plan.phases();
         let next = self.plan.services().get(self.begun);

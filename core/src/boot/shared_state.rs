@@ -1,4 +1,4 @@
-//! What the processes of a boot and its handles share.
+//! State shared between a boot's processes and its handles.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -36,12 +36,12 @@ impl SharedState {
         })
     }
 
-    /// The supervisor at the top of the boot.
+    /// Returns the boot's top supervisor.
     pub(super) fn top(&self) -> Option<SupervisorRef> {
         self.parts().top.clone()
     }
 
-    /// The supervisor of the services.
+    /// Returns the supervisor of the services.
     pub(super) fn services(&self) -> Option<SupervisorRef> {
         self.parts().services.clone()
     }
@@ -77,16 +77,17 @@ impl SharedState {
         self.change(context, |table| table.record(name, process, observation));
     }
 
-    /// Changes the state of the services and announces the events that follow.
+    /// Updates the service table and emits the resulting events.
     fn change(&self, context: &Context, change: impl FnOnce(&mut ServiceTable) -> Vec<BootEvent>) {
         let mut table = self.table();
         for fact in change(&mut table) {
-            // Under the lock, so that events have the order of the changes.
+            // Emit under the lock, so that events are ordered like the updates.
             context.announce(&Event::Boot(fact));
         }
     }
 
-    /// Notices that the supervisor was killed: then it has not announced its end.
+    /// Closes the table if the supervisor was killed, in which case it emitted no stop
+    /// event.
     fn notice_end(&self) {
         let (node, services) = {
             let parts = self.parts();
@@ -118,7 +119,7 @@ impl SharedState {
     }
 }
 
-/// Records the supervisor at the top.
+/// A listener that records the top supervisor.
 pub(super) struct TopFollower(pub(super) Arc<SharedState>);
 
 impl Listener for TopFollower {
@@ -131,7 +132,7 @@ impl Listener for TopFollower {
     fn heard(&self, _context: &Context, _event: &SupervisionEvent) {}
 }
 
-/// Records the supervisor of the services, and what it announces.
+/// A listener that records the supervisor of the services and handles its events.
 pub(super) struct ServicesFollower(pub(super) Arc<SharedState>);
 
 impl Listener for ServicesFollower {

@@ -21,9 +21,11 @@ pub struct ServiceSpec<R: Runtime = AnyRuntime> {
 }
 
 impl<R: Runtime> ServiceSpec<R> {
-    /// A service that starts in `phase`. Its name is the id of `child`, which must be
-    /// permanent or transient. It counts as started when its child spec says so:
-    /// once its process exists, or once it [acknowledges](ChildSpec::acknowledged).
+    /// Creates a service that starts in `phase`.
+    ///
+    /// Its name is the id of `child`, which must be permanent or transient. Depending on
+    /// the child spec, it counts as started once its process is spawned or once it
+    /// [acknowledges](ChildSpec::acknowledged) its start.
     pub fn new(phase: impl Into<Label>, child: ChildSpec<R>) -> Self {
         Self {
             child,
@@ -33,8 +35,8 @@ impl<R: Runtime> ServiceSpec<R> {
         }
     }
 
-    /// The services that this one needs, from the same or an earlier phase. It starts after
-    /// them, stops before them, and is restarted with them.
+    /// Sets the service's dependencies, which must be in the same or an earlier phase. The
+    /// service starts after them, stops before them, and is restarted with them.
     #[must_use]
     pub fn depends_on<I>(mut self, dependencies: I) -> Self
     where
@@ -52,13 +54,13 @@ impl<R: Runtime> ServiceSpec<R> {
         self
     }
 
-    /// The name.
+    /// Returns the service's name.
     #[must_use]
     pub const fn name(&self) -> &Label {
         self.child.id()
     }
 
-    /// The same for another type of runtime: see [`Node::cast`](crate::process::Node).
+    /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
     fn cast<S: Runtime>(self) -> ServiceSpec<S> {
         let Self {
             child,
@@ -111,8 +113,8 @@ impl<R: Runtime> fmt::Debug for ServiceSpec<R> {
 
 /// The services of a node and the phases in which they start.
 ///
-/// By default 1 restart in 5 s is allowed, without a back-off, as for a supervisor. Services
-/// that are restarted because they depend on another do not count.
+/// As for a supervisor, the default is 1 restart in 5 s with no backoff. Restarts of
+/// dependents do not count against the limit.
 #[derive(Clone)]
 pub struct BootSpec<R: Runtime = AnyRuntime> {
     pub(super) phases: Vec<Label>,
@@ -146,23 +148,24 @@ impl<R: Runtime> BootSpec<R> {
         self
     }
 
-    /// Allows `intensity` restarts within any `period`, of all services together. One more
-    /// ends the boot. A service can also have a limit of its own: [`ChildSpec::limit`].
+    /// Allows `intensity` restarts within any `period`, for all services combined.
+    /// Exceeding the limit stops the boot. To limit a single service, use
+    /// [`ChildSpec::limit`].
     #[must_use]
     pub fn intensity(mut self, intensity: u32, period: Duration) -> Self {
         self.limit = RestartLimit { intensity, period };
         self
     }
 
-    /// How long to wait before a restart, for services without a back-off of their
-    /// own. Dependents are stopped before the wait.
+    /// Sets the restart backoff for services that do not set their own. Dependents are
+    /// stopped before the delay.
     #[must_use]
     pub fn backoff(mut self, backoff: Backoff) -> Self {
         self.backoff = Some(backoff);
         self
     }
 
-    /// The start order.
+    /// Computes the start order.
     ///
     /// # Errors
     ///
@@ -172,7 +175,7 @@ impl<R: Runtime> BootSpec<R> {
         BootPlan::new(self.phases.clone(), services.collect())
     }
 
-    /// The same for another type of runtime: see [`Node::cast`](crate::process::Node).
+    /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
     pub(super) fn cast<S: Runtime>(self) -> BootSpec<S> {
         let Self {
             phases,
@@ -190,7 +193,7 @@ impl<R: Runtime> BootSpec<R> {
         }
     }
 
-    /// Checks the whole declaration and returns the start order.
+    /// Validates the spec and returns the start order.
     pub(super) fn check(&self) -> Result<BootPlan, BootSpecError> {
         let plan = self.plan()?;
         self.services.iter().try_for_each(ServiceSpec::validate)?;

@@ -32,16 +32,15 @@ use crate::supervision::{ChildSpec, Restart, StartError, Strategy, Supervisor, S
 pub enum Boot {}
 
 impl Boot {
-    /// Starts all services at the top of a node, one after the other, and returns
-    /// once the last one has started.
+    /// Starts a top-level boot, and returns once all services have started in order.
     ///
     /// # Errors
     ///
-    /// See [`BootError`]; nothing is left running.
+    /// See [`BootError`]. On error, no process is left running.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future stops what was started, in reverse.
+    /// Dropping the future stops the services already started, in reverse order.
     pub async fn start<R: Runtime>(
         node: &Node<R>,
         name: impl Into<Label>,
@@ -51,8 +50,8 @@ impl Boot {
         Ok(BootRef::new(shared))
     }
 
-    /// The spec of a child that starts all services below another supervisor, and the handle
-    /// of the boot. The child has started once the last service has; if one fails, its start
+    /// Returns the child spec and the handle of a boot nested under another supervisor. The
+    /// child's start completes once all services have started, and fails if any of them
     /// fails.
     ///
     /// # Errors
@@ -88,7 +87,7 @@ fn start(
             (Err(StartError::ChildFailed { reason, .. } | StartError::Exited(reason)), None) => {
                 Err(BootError::Ended(reason))
             }
-            // The supervisor has no init function that could say so.
+            // Not expected: the supervisor has no init function that could decline.
             (Err(error @ StartError::Ignored), _) => {
                 Err(BootError::Ended(ExitReason::error(&error)))
             }
@@ -96,7 +95,7 @@ fn start(
     })
 }
 
-/// The supervision tree of a boot.
+/// Builds the supervision tree of a boot.
 fn assemble(spec: BootSpec) -> Result<(SupervisorSpec, Arc<SharedState>), BootSpecError> {
     let plan = spec.check()?;
     let declared = spec.services.into_iter();
@@ -138,8 +137,8 @@ fn assemble(spec: BootSpec) -> Result<(SupervisorSpec, Arc<SharedState>), BootSp
     }
     services.validate()?;
 
-    // The end of any part ends the boot: it is nothing without its services, and the health
-    // checks do not fail.
+    // Any exit stops the boot: it is useless without its services, and the health check
+    // processes are not expected to fail.
     let mut top = SupervisorSpec::new(Strategy::OneForAll)
         .intensity(0, Duration::from_secs(1))
         .listener(Arc::new(TopFollower(shared.clone())))

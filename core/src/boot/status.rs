@@ -12,31 +12,32 @@ use crate::process::ProcessId;
 /// The state of a boot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum BootState {
-    /// It was not started yet.
+    /// The boot has not started.
     Waiting,
-    /// Its services are being started.
+    /// The services are starting.
     Starting,
     /// All services have started.
     Running,
-    /// Its services are being stopped: on request, because one failed to start, or because
-    /// of too many restarts.
+    /// The services are stopping: on request, because one failed to start, or because the
+    /// restart limit was exceeded.
     Stopping,
-    /// It has ended.
+    /// The boot has stopped.
     Stopped,
 }
 
 /// The state of a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ServiceState {
-    /// It has not been started yet.
+    /// The service has not started.
     Waiting,
-    /// It runs.
+    /// The service is running.
     Running,
-    /// It does not run: it is being restarted, was stopped, or exceeded its restart limit.
+    /// The service is being restarted, was stopped, or exceeded its restart limit.
     Down,
-    /// It is transient and has ended normally.
+    /// The service is transient and exited normally.
     Finished,
-    /// It declined to start, with [`Context::ignore`](crate::process::Context::ignore).
+    /// The service declined to start, with
+    /// [`Context::ignore`](crate::process::Context::ignore).
     Ignored,
 }
 
@@ -47,18 +48,19 @@ pub struct ServiceStatus {
     pub name: Label,
     /// The phase in which it starts.
     pub phase: Label,
-    /// What it is doing.
+    /// The lifecycle state.
     pub state: ServiceState,
-    /// Its process, while it runs.
+    /// The service's process, while it is running.
     pub process: Option<ProcessId>,
-    /// What its health check says, healthy if it has none. Unhealthy before it has started
-    /// and while it is down; healthy if it has finished or declined to start.
+    /// The status from the health check, or healthy if there is none. A service is
+    /// unhealthy before it starts and while it is down, and healthy if it has finished or
+    /// declined to start.
     pub health: HealthStatus,
     /// The reason for its health status.
     pub detail: Label,
-    /// How often it has started successfully in this boot.
+    /// The number of successful starts in this boot.
     pub starts: u64,
-    /// How long its process has been running.
+    /// The uptime of the current process.
     pub running_for: Option<Duration>,
 }
 
@@ -74,7 +76,7 @@ pub struct BootStatus {
 }
 
 impl BootStatus {
-    /// The worst health of all services; unhealthy while the boot is not running.
+    /// Returns the worst health of all services, or unhealthy if the boot is not running.
     #[must_use]
     pub fn overall(&self) -> HealthStatus {
         match self.state {

@@ -1,87 +1,87 @@
-//! Facts about barriers.
+//! Barrier events.
 
 use serde::{Deserialize, Serialize};
 
 use crate::label::Label;
 use crate::types::{LeaseId, Revision};
 
-/// What became of a barrier or of a participant.
+/// A state change of a barrier or a participant.
 ///
-/// In every fact `barrier` is its name. A generation is the revision of the store at
-/// which it began: generations of one barrier strictly increase.
+/// `barrier` is the barrier's name. A generation is identified by the store revision at
+/// which it began, so the generations of a barrier strictly increase.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BarrierEvent {
-    /// A barrier is held: whoever waits at it is blocked.
+    /// A barrier was set, and blocks its waiters.
     Held {
         /// The barrier.
         barrier: Label,
-        /// Who holds it.
+        /// The holder's session.
         session: LeaseId,
         /// The generation that begins.
         generation: Revision,
     },
-    /// A barrier is held no more.
+    /// A barrier was lifted.
     Lifted {
         /// The barrier.
         barrier: Label,
         /// The generation that ends.
         generation: Revision,
     },
-    /// A participant is counted.
+    /// A participant arrived and was counted.
     Arrived {
         /// The barrier.
         barrier: Label,
-        /// Who.
+        /// The participant's session.
         session: LeaseId,
         /// The generation.
         generation: Revision,
-        /// How many are there, this one included.
+        /// The number of participants that have arrived, including this one.
         arrived: u64,
-        /// How many are expected.
+        /// The number of participants expected.
         expected: u64,
     },
-    /// A participant goes on, because all are there, or because the barrier that it waited
-    /// for is held no more.
+    /// A participant passed, because all participants arrived or the barrier was lifted.
     Passed {
         /// The barrier.
         barrier: Label,
-        /// Who.
+        /// The participant's session.
         session: LeaseId,
-        /// The generation that was waited for; [`Revision::NONE`] if nobody held the barrier.
+        /// The generation that was awaited, or [`Revision::NONE`] if the barrier was not
+        /// set.
         generation: Revision,
     },
-    /// A participant that had passed a double barrier has left it.
+    /// A participant left a double barrier that it had passed.
     Left {
         /// The barrier.
         barrier: Label,
-        /// Who.
+        /// The participant's session.
         session: LeaseId,
         /// The generation.
         generation: Revision,
     },
-    /// A participant is not counted any more: its time ran out, or it gave up.
+    /// A participant withdrew after a timeout or cancellation, and is not counted.
     Withdrawn {
         /// The barrier.
         barrier: Label,
-        /// Who.
+        /// The participant's session.
         session: LeaseId,
-        /// The generation, if it is known that it was counted.
+        /// The generation, if the participant is known to have been counted.
         generation: Option<Revision>,
     },
-    /// A generation was ended before all were there; who waits is told.
+    /// A generation was reset before all participants arrived. Its waiters are notified.
     Reset {
         /// The barrier.
         barrier: Label,
         /// The generation that ends.
         generation: Revision,
     },
-    /// A participant was refused.
+    /// A participant was rejected.
     Refused {
         /// The barrier.
         barrier: Label,
-        /// Who.
+        /// The participant's session.
         session: LeaseId,
-        /// Why.
+        /// The reason.
         why: Label,
     },
 }

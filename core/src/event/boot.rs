@@ -1,27 +1,27 @@
-//! Facts about boot and health.
+//! Boot and health events.
 
 use serde::{Deserialize, Serialize};
 
 use crate::label::Label;
 use crate::types::{ExitReason, ProcessId};
 
-/// How healthy a service is.
+/// The health of a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum HealthStatus {
-    /// It answers and is well.
+    /// The service is working normally.
     Healthy,
-    /// It answers and says that it works with limits.
+    /// The service reports that it is working with reduced capability.
     Degraded,
-    /// It does not answer in time, fails its check, or is not running.
+    /// The service is not running, or its health check failed or timed out.
     Unhealthy,
 }
 
-/// Boot and health of the services of a node.
+/// A change in the boot or health of a node's services.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BootEvent {
-    /// The order of all services was decided; `order` is the start order.
+    /// The start order of the services was determined.
     Planned {
-        /// Service names.
+        /// The service names, in start order.
         order: Vec<Label>,
     },
     /// A phase begins.
@@ -29,7 +29,7 @@ pub enum BootEvent {
         /// The phase.
         phase: Label,
     },
-    /// A service runs.
+    /// A service started.
     ServiceStarted {
         /// The service.
         service: Label,
@@ -41,31 +41,31 @@ pub enum BootEvent {
         /// The service.
         service: Label,
     },
-    /// A service is restarted because one that it depends on was.
+    /// A service was restarted because one of its dependencies was.
     DependentRestarted {
         /// The service.
         service: Label,
-        /// The one it depends on.
+        /// The dependency that was restarted.
         dependency: Label,
     },
-    /// A health check changed its verdict.
+    /// The health status of a service changed.
     HealthChanged {
         /// The service.
         service: Label,
-        /// The verdict before.
+        /// The previous status.
         from: HealthStatus,
-        /// The verdict now.
+        /// The new status.
         to: HealthStatus,
-        /// What the check said.
+        /// The detail reported by the check.
         detail: Label,
     },
-    /// All phases are up.
+    /// All phases have started.
     Completed,
-    /// The boot was given up; everything started is stopped again.
+    /// The boot failed, and the services already started are stopped.
     Failed {
         /// The service that failed.
         service: Label,
-        /// Why.
+        /// The service's exit reason.
         reason: ExitReason,
     },
 }

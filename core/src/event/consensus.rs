@@ -1,4 +1,4 @@
-//! Facts about agreements on a value.
+//! Consensus events.
 
 use std::time::Duration;
 
@@ -7,47 +7,47 @@ use serde::{Deserialize, Serialize};
 use crate::label::Label;
 use crate::types::Revision;
 
-/// What became of a proposal. In every fact `instance` is the name of what is being
-/// agreed on; values are shown as text, shortened if they are long.
+/// A state change of a proposal. `instance` is the name of the consensus instance. Values
+/// are rendered as text and truncated if long.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConsensusEvent {
-    /// A value is proposed.
+    /// A value was proposed.
     Proposed {
         /// The instance.
         instance: Label,
         /// The value.
         value: Label,
     },
-    /// A proposer, or whoever asked, learned what is agreed on, for good.
+    /// A proposer or reader observed the final decided value.
     Committed {
         /// The instance.
         instance: Label,
-        /// The value agreed on, whoever proposed it.
+        /// The decided value, which may come from another proposer.
         value: Label,
-        /// Its place in the log of the store.
+        /// The value's position in the store's log.
         index: Revision,
-        /// How long that took.
+        /// The duration of the operation.
         took: Duration,
     },
-    /// A proposal certainly came to nothing.
+    /// A proposal definitely failed.
     Aborted {
         /// The instance.
         instance: Label,
         /// The value, which was not and will not be chosen by this proposal.
         value: Label,
-        /// Why.
+        /// The reason.
         why: Label,
     },
-    /// A proposer stopped waiting.
+    /// A proposer timed out.
     TimedOut {
         /// The instance.
         instance: Label,
         /// The value.
         value: Label,
-        /// How long it waited.
+        /// The time spent waiting.
         waited: Duration,
-        /// Whether the value may have been chosen by this proposal, or may yet be. If not,
-        /// it certainly was not and will not.
+        /// Whether the outcome is indeterminate. If `false`, this proposal did not and will
+        /// not choose the value.
         pending: bool,
     },
 }

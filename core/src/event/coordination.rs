@@ -1,4 +1,4 @@
-//! Facts about coordination: sessions, and what is done under them.
+//! Coordination and session events.
 
 use std::time::Duration;
 
@@ -12,52 +12,52 @@ use super::lock::LockEvent;
 use crate::label::Label;
 use crate::types::{LeaseId, ProcessId, SessionEnd};
 
-/// What a node does in coordination with others, by recipe.
+/// A coordination event, grouped by recipe.
 ///
-/// Whoever takes part does so under a session, which every fact names by its lease:
-/// it is unique in the store. A token is the revision of the store at which a place
-/// was entered: of two places of one name the later one has the higher token.
+/// Each participant acts under a session, which events identify by its lease id, unique
+/// within the store. A token is the store revision at which a queue entry was created, so a
+/// later entry for the same name has a higher token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CoordinationEvent {
-    /// About the session of a participant.
+    /// A session event.
     Session(SessionEvent),
-    /// About a lock of any kind.
+    /// An event of any kind of lock.
     Lock(LockEvent),
-    /// About an election.
+    /// An election event.
     Election(ElectionEvent),
-    /// About a barrier, single or double.
+    /// A barrier or double barrier event.
     Barrier(BarrierEvent),
-    /// About a counter.
+    /// A counter event.
     Counter(CounterEvent),
-    /// About an agreement on a value.
+    /// A consensus event.
     Consensus(ConsensusEvent),
 }
 
-/// The life of a session.
+/// A session lifecycle event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SessionEvent {
-    /// A session begins.
+    /// A session was opened.
     Opened {
-        /// Its lease.
+        /// The session's lease.
         session: LeaseId,
-        /// Whoever renews the lease.
+        /// The process that renews the lease.
         process: ProcessId,
         /// The coordinator.
         coordinator: Label,
-        /// For how long its holder may rely on it after a renewal.
+        /// The time for which the holder can rely on the session after a renewal.
         ttl: Duration,
     },
-    /// A session cannot be relied on any more. What was held under it is lost, which
-    /// was announced before.
+    /// A session ended. Everything held under it is lost, and those losses were emitted
+    /// first.
     Ended {
-        /// Its lease.
+        /// The session's lease.
         session: LeaseId,
-        /// Why.
+        /// The reason.
         end: SessionEnd,
     },
-    /// The store has confirmed that the session is gone, with everything under it.
+    /// The store confirmed the removal of the session and everything held under it.
     Removed {
-        /// Its lease.
+        /// The session's lease.
         session: LeaseId,
     },
 }

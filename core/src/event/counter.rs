@@ -1,33 +1,33 @@
-//! Facts about counters.
+//! Counter events.
 
 use serde::{Deserialize, Serialize};
 
 use crate::label::Label;
 use crate::types::Revision;
 
-/// What became of an operation on a counter. In every fact `counter` is its name.
+/// The outcome of a counter operation. `counter` is the counter's name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CounterEvent {
-    /// Something was added, and that is certain.
+    /// An addition definitely succeeded.
     Added {
         /// The counter.
         counter: Label,
-        /// What was added.
+        /// The amount added.
         by: i64,
-        /// The value from here on.
+        /// The new value.
         value: i64,
-        /// The state of the store from here on.
+        /// The store revision after the change.
         revision: Revision,
     },
-    /// The value was replaced, and that is certain.
+    /// The value was definitely replaced.
     Stored {
         /// The counter.
         counter: Label,
-        /// The value before, if there was one.
+        /// The previous value, if any.
         from: Option<i64>,
-        /// The value from here on.
+        /// The new value.
         to: i64,
-        /// The state of the store from here on.
+        /// The store revision after the change.
         revision: Revision,
     },
     /// The value was read.
@@ -36,21 +36,23 @@ pub enum CounterEvent {
         counter: Label,
         /// The value.
         value: i64,
-        /// The state of the store.
+        /// The store revision of the read.
         revision: Revision,
     },
-    /// An addition or a replacement may have happened or may yet happen, once.
+    /// The outcome of an addition or replacement is indeterminate. It may have been applied
+    /// or may still be, at most once.
     Unknown {
         /// The counter.
         counter: Label,
-        /// What may have been added; by a replacement, the difference that it would make.
+        /// The amount that may have been added. For a replacement, the difference that it
+        /// would make.
         by: i64,
     },
-    /// An operation certainly did not happen.
+    /// An operation definitely failed.
     Refused {
         /// The counter.
         counter: Label,
-        /// Why.
+        /// The reason.
         why: Label,
     },
 }

@@ -1,4 +1,4 @@
-//! Facts about elections.
+//! Election events.
 
 use std::time::Duration;
 
@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 use crate::label::Label;
 use crate::types::{FencingToken, LeaseId, LossCause, Revision};
 
-/// What became of a candidate or of a leader, or what an observer saw.
+/// A state change of a candidate or leader, or an observer's view of an election.
 ///
-/// In every fact `election` is its name. A term is the token of the leader's place:
-/// terms of one election strictly increase. A session leads from `Elected` or
-/// `Resumed` to `Resigned` or `Lost`.
+/// `election` is the election's name. A term is the token of the leader's queue entry, so
+/// the terms of an election strictly increase. A session leads from `Elected` or `Resumed`
+/// until `Resigned` or `Lost`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ElectionEvent {
-    /// A session stands as a candidate.
+    /// A session became a candidate.
     Campaigned {
         /// The election.
         election: Label,
@@ -22,85 +22,86 @@ pub enum ElectionEvent {
         session: LeaseId,
         /// The term that it would lead.
         term: FencingToken,
-        /// How many are before it.
+        /// The number of candidates ahead of it.
         ahead: u64,
     },
-    /// A candidate leads.
+    /// A candidate became the leader.
     Elected {
         /// The election.
         election: Label,
         /// The leader.
         session: LeaseId,
-        /// Its term.
+        /// The leader's term.
         term: FencingToken,
-        /// How long the campaign took.
+        /// The duration of the campaign.
         waited: Duration,
     },
-    /// A leader goes on under another session.
+    /// A leader resumed its leadership under another session.
     Resumed {
         /// The election.
         election: Label,
         /// The leader.
         session: LeaseId,
-        /// Its term, as before.
+        /// The term, which is unchanged.
         term: FencingToken,
     },
-    /// The leader replaced what it says of itself.
+    /// The leader replaced its published value.
     Proclaimed {
         /// The election.
         election: Label,
         /// The leader.
         session: LeaseId,
-        /// Its term.
+        /// The leader's term.
         term: FencingToken,
     },
-    /// A campaign came to nothing.
+    /// A campaign failed.
     Refused {
         /// The election.
         election: Label,
         /// The candidate.
         session: LeaseId,
-        /// Why.
+        /// The reason.
         why: Label,
     },
-    /// A candidacy, or a leadership that was given up, is withdrawn in the background.
+    /// A candidacy or an abandoned leadership is being withdrawn in the background.
     Withdrawn {
         /// The election.
         election: Label,
         /// The candidate.
         session: LeaseId,
-        /// Its term, if it is known that there is a place.
+        /// The term, if a queue entry is known to exist.
         term: Option<FencingToken>,
     },
-    /// The leader let go. Announced before the store is asked to remove its place.
+    /// The leader resigned. Emitted before the request to remove its queue entry is sent to
+    /// the store.
     Resigned {
         /// The election.
         election: Label,
-        /// Who led.
+        /// The former leader.
         session: LeaseId,
-        /// Its term.
+        /// The leader's term.
         term: FencingToken,
-        /// For how long it led.
+        /// The duration of the leadership.
         led: Duration,
     },
-    /// The leadership cannot be relied on any more, though the leader did not let go.
+    /// The leader lost its leadership without resigning.
     Lost {
         /// The election.
         election: Label,
-        /// Who led.
+        /// The former leader.
         session: LeaseId,
-        /// Its term.
+        /// The leader's term.
         term: FencingToken,
-        /// For how long it led.
+        /// The duration of the leadership.
         led: Duration,
-        /// Why.
+        /// The reason.
         cause: LossCause,
     },
-    /// The store has confirmed that the place of a candidate or leader is gone.
+    /// The store confirmed the removal of a candidate's or leader's queue entry.
     Removed {
         /// The election.
         election: Label,
-        /// Who had it.
+        /// The session that owned the entry.
         session: LeaseId,
         /// The term, if it was known.
         term: Option<FencingToken>,
@@ -109,11 +110,11 @@ pub enum ElectionEvent {
     Observed {
         /// The election.
         election: Label,
-        /// Which observer of its node.
+        /// The observer's number on its node.
         observer: u64,
-        /// The term; `None` if nobody leads.
+        /// The term, or `None` if there is no leader.
         term: Option<FencingToken>,
-        /// The state of the store that this is about.
+        /// The store revision of the observation.
         revision: Revision,
     },
 }

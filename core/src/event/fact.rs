@@ -1,4 +1,4 @@
-//! A fact, whatever it is about.
+//! The top-level event type.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,23 +11,23 @@ use super::registry::RegistryEvent;
 use super::store::StoreEvent;
 use super::supervision::SupervisionEvent;
 
-/// A fact, by domain.
+/// An event, grouped by domain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
-    /// About one process.
+    /// A process event.
     Process(ProcessEvent),
-    /// About a supervisor and its children.
+    /// An event of a supervisor or its children.
     Supervision(SupervisionEvent),
-    /// About the boot of a node's services.
+    /// A boot or health event of a node's services.
     Boot(BootEvent),
-    /// About who is in the cluster, as one node sees it.
+    /// A change in the emitting node's view of the cluster.
     Membership(MembershipEvent),
-    /// About a registry, as the announcing node sees it.
+    /// A change in the emitting node's view of a registry.
     Registry(RegistryEvent),
-    /// About sessions, locks, elections and what else is done under sessions.
+    /// An event of a session, lock, election or other coordination recipe.
     Coordination(CoordinationEvent),
-    /// About the log of a replicated store, as the announcing node has it.
+    /// A change in the emitting node's copy of a replicated store's log.
     Store(StoreEvent),
-    /// About a failure and how it was settled.
+    /// The creation or settlement of a failure.
     Failure(FailureEvent),
 }

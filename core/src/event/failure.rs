@@ -1,43 +1,44 @@
-//! Facts about failures.
+//! Failure events.
 
 use serde::{Deserialize, Serialize};
 
 use crate::label::Label;
 use crate::types::{FailureId, ProcessId, Settlement, Severity};
 
-/// The books of failures: what was delivered must be settled.
+/// Error accounting: every delivered failure must be settled.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FailureEvent {
-    /// The runtime handed a failure to core code.
+    /// The runtime delivered a failure to this crate's code.
     Delivered {
         /// The failure.
         failure: FailureId,
-        /// The process it was handed to, if it was a process.
+        /// The process that received it, if any.
         process: Option<ProcessId>,
-        /// What failed, with its causes.
+        /// The error message, with its causes.
         what: Label,
     },
-    /// The failure was dealt with.
+    /// The failure was settled.
     Settled {
         /// The failure.
         failure: FailureId,
-        /// How.
+        /// The kind of settlement.
         how: Settlement,
     },
-    /// The failure was dropped without being dealt with: a swallowed error.
+    /// The failure was dropped without being settled: a swallowed error.
     Dropped {
         /// The failure.
         failure: FailureId,
-        /// What failed, with its causes.
+        /// The error message, with its causes.
         what: Label,
     },
-    /// An incident: a failure that was reported, or a fact worth an operator's eye.
+    /// An incident: a reported failure, or another condition that needs an operator's
+    /// attention.
     Incident {
-        /// How bad it is.
+        /// The severity.
         severity: Severity,
-        /// The failure behind it, if there is one.
+        /// The underlying failure, if any.
         failure: Option<FailureId>,
-        /// What happened.
+        /// A description of the incident.
         what: Label,
     },
 }

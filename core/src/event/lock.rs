@@ -1,4 +1,4 @@
-//! Facts about locks.
+//! Lock events.
 
 use std::time::Duration;
 
@@ -7,128 +7,129 @@ use serde::{Deserialize, Serialize};
 use crate::label::Label;
 use crate::types::{FencingToken, LeaseId, LockKind, LossCause};
 
-/// What became of a request for a lock, or of a lock that is held.
+/// A state change of a lock request or a held lock.
 ///
-/// In every fact `lock` is its name, `kind` which sort of lock it is and how much of
-/// it is asked for, and `session` who asks. A lock is held from `Granted` to
-/// `Released` or `Lost`; the place in the line is gone at `Removed` at the latest.
+/// `lock` is the lock's name, `kind` is the lock type and the amount requested, and
+/// `session` is the requester. A lock is held from `Granted` until `Released` or `Lost`.
+/// Its queue entry is gone by `Removed` at the latest.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LockEvent {
-    /// A session asks for a lock.
+    /// A session requested a lock.
     Requested {
         /// The lock.
         lock: Label,
-        /// What is asked for.
+        /// The kind of lock requested.
         kind: LockKind,
-        /// Who asks.
+        /// The requesting session.
         session: LeaseId,
     },
-    /// The request has a place in the line.
+    /// The request entered the queue.
     Queued {
         /// The lock.
         lock: Label,
-        /// What is asked for.
+        /// The kind of lock requested.
         kind: LockKind,
-        /// Who asks.
+        /// The requesting session.
         session: LeaseId,
         /// The token that a grant will have.
         token: FencingToken,
-        /// How many places are before it.
+        /// The number of entries ahead of it.
         ahead: u64,
     },
-    /// The lock is held from here on.
+    /// The lock was granted.
     Granted {
         /// The lock.
         lock: Label,
-        /// What is held.
+        /// The kind of lock held.
         kind: LockKind,
-        /// Who holds it.
+        /// The holder's session.
         session: LeaseId,
-        /// Its token.
+        /// The fencing token.
         token: FencingToken,
-        /// How long the request took.
+        /// The time from request to grant.
         waited: Duration,
-        /// How many places the line had, this one included, when it was last looked at.
+        /// The last observed queue length, including this entry.
         queue: u64,
     },
-    /// The request came to nothing.
+    /// The request failed.
     Refused {
         /// The lock.
         lock: Label,
-        /// What was asked for.
+        /// The kind of lock requested.
         kind: LockKind,
-        /// Who asked.
+        /// The requesting session.
         session: LeaseId,
-        /// Why.
+        /// The reason.
         why: Label,
     },
-    /// The request, or what was held, is given up in the background: its place may
-    /// stay in the line for a moment.
+    /// The request or the held lock is being withdrawn in the background. Its entry may
+    /// briefly remain in the queue.
     Withdrawn {
         /// The lock.
         lock: Label,
-        /// What was asked for.
+        /// The kind of lock requested.
         kind: LockKind,
-        /// Who asked.
+        /// The requesting session.
         session: LeaseId,
-        /// The token, if it is known that there is a place.
+        /// The token, if a queue entry is known to exist.
         token: Option<FencingToken>,
     },
-    /// The holder of a write lock goes on as a reader.
+    /// A write lock was downgraded to a read lock.
     Downgraded {
         /// The lock.
         lock: Label,
-        /// What is held from here on.
+        /// The kind of lock held after the downgrade.
         kind: LockKind,
-        /// Who holds it.
+        /// The holder's session.
         session: LeaseId,
-        /// Its token, as before.
+        /// The token, which is unchanged.
         token: FencingToken,
     },
-    /// Someone asked the holder to let go, and it learned that.
+    /// The holder received a request to release the lock.
     RevocationRequested {
         /// The lock.
         lock: Label,
-        /// What is held.
+        /// The kind of lock held.
         kind: LockKind,
-        /// Who holds it.
+        /// The holder's session.
         session: LeaseId,
-        /// Its token.
+        /// The fencing token.
         token: FencingToken,
     },
-    /// The holder let go. Announced before the store is asked to remove the place.
+    /// The holder released the lock. Emitted before the request to remove its queue entry
+    /// is sent to the store.
     Released {
         /// The lock.
         lock: Label,
-        /// What was held.
+        /// The kind of lock held.
         kind: LockKind,
-        /// Who held it.
+        /// The former holder.
         session: LeaseId,
-        /// Its token.
+        /// The fencing token.
         token: FencingToken,
-        /// For how long it was held.
+        /// The time for which the lock was held.
         held: Duration,
     },
-    /// The lock cannot be relied on any more, though its holder did not let go.
+    /// The holder lost the lock without releasing it.
     Lost {
         /// The lock.
         lock: Label,
-        /// What was held.
+        /// The kind of lock held.
         kind: LockKind,
-        /// Who held it.
+        /// The former holder.
         session: LeaseId,
-        /// Its token.
+        /// The fencing token.
         token: FencingToken,
-        /// For how long it was held.
+        /// The time for which the lock was held.
         held: Duration,
-        /// Why.
+        /// The reason.
         cause: LossCause,
     },
-    /// The store has confirmed that the place is gone.
+    /// The store confirmed the removal of the queue entry.
     Removed {
         /// The lock.
         lock: Label,
-        /// Who had the place.
+        /// The session that owned the entry.
         session: LeaseId,
         /// The token, if it was known.
         token: Option<FencingToken>,

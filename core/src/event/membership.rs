@@ -1,58 +1,57 @@
-//! Facts about the cluster.
+//! Cluster membership events.
 
 use serde::{Deserialize, Serialize};
 
 use crate::types::{Member, NodeId};
 
-/// Who is in the cluster, as the announcing node sees it. Views of different nodes
-/// differ for a while, and a member that is alive may be taken for dead.
+/// A change in the emitting node's view of the cluster. Views of different nodes can differ
+/// temporarily, and a live member can be declared dead.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MembershipEvent {
-    /// Another node is a member from here on. For each node, this alternates with
-    /// `MemberDown` and `MemberLeft`. An incarnation that is older than one named before
-    /// comes up only if it runs and the later one has gone, which is an incident.
+    /// Another node became a member. For each node, this alternates with `MemberDown` and
+    /// `MemberLeft`. An incarnation older than one reported earlier comes up only if it is
+    /// running and the later one is gone, which is an incident.
     MemberUp {
         /// The member.
         member: Member,
     },
-    /// A member that is up does not answer, or others say so. It stays a member
-    /// while it may still refute that.
+    /// A member is not responding, according to this node or others. It remains a member
+    /// while it can still refute the suspicion.
     MemberSuspected {
         /// The member.
         member: Member,
     },
-    /// A suspected member has shown that it lives.
+    /// A suspected member proved that it is alive.
     MemberRefuted {
         /// The member.
         member: Member,
     },
-    /// A member that was up is taken for dead, or a newer incarnation of its node has
-    /// taken its place.
+    /// A member was declared dead, or replaced by a newer incarnation of its node.
     MemberDown {
         /// The member.
         member: Member,
     },
-    /// A member that was up has left of its own accord.
+    /// A member left gracefully.
     MemberLeft {
         /// The member.
         member: Member,
     },
-    /// This node was taken for dead, or its membership was started again, and goes on
-    /// under a renewed identity. Its incarnation stays.
+    /// This node was declared dead or its membership was restarted, and it continues with a
+    /// renewed identity. Its incarnation is unchanged.
     IdentityRenewed {
         /// This node.
         member: Member,
-        /// Counts the renewals within the incarnation, from 1.
+        /// The number of renewals in this incarnation, starting at 1.
         generation: u32,
     },
-    /// This node has left. It knows of no other member until it joins again.
+    /// This node left the cluster. It has no known members until it rejoins.
     Departed {
         /// This node.
         member: Member,
     },
-    /// A message of another cluster was refused. Announced once for each peer.
+    /// A message from another cluster was rejected. Emitted once per peer.
     ForeignCluster {
-        /// Who sent it.
+        /// The sender.
         peer: NodeId,
     },
 }

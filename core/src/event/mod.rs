@@ -1,9 +1,9 @@
-//! The closed vocabulary of facts that core announces.
+//! The structured events that this crate emits.
 //!
-//! Every fact is announced twice: to the runtime's
-//! [`Observer`](crate::runtime::Observer) and through `tracing`. Checkers and
-//! traces read only this; nothing looks into private state. The vocabulary is
-//! closed on purpose: a new fact must break every place that should think about it.
+//! Every event is sent to both the runtime's [`Observer`](crate::runtime::Observer) and
+//! `tracing`. Simulation checkers and traces read only these events, never private state.
+//! The enums are deliberately exhaustive, so that adding an event causes a compile error in
+//! every `match` that must handle it.
 
 mod barrier;
 mod boot;

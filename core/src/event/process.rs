@@ -1,35 +1,35 @@
-//! Facts about processes.
+//! Process events.
 
 use serde::{Deserialize, Serialize};
 
 use crate::label::Label;
 use crate::types::{ExitReason, ProcessId};
 
-/// Life and death of processes.
+/// A process lifecycle event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ProcessEvent {
-    /// A process exists from here on.
+    /// A process was spawned.
     Spawned {
         /// The process.
         process: ProcessId,
-        /// Its parent; `None` for the root of a node.
+        /// The parent, or `None` for a top-level process.
         parent: Option<ProcessId>,
         /// Names from the root down, joined by `/`.
         path: Label,
     },
-    /// A process, and everything below it, has ended. Announced once per process,
-    /// after its destructors ran and before any link, monitor or supervisor is told.
+    /// A process and all its descendants have exited. Emitted once per process, after its
+    /// destructors have run and before any link, monitor or supervisor is notified.
     Exited {
         /// The process.
         process: ProcessId,
-        /// Why.
+        /// The exit reason.
         reason: ExitReason,
     },
-    /// A bounded mailbox dropped a message by its stated policy.
+    /// A full mailbox dropped a message according to its policy.
     MessageDiscarded {
         /// The process that owns the mailbox.
         process: ProcessId,
-        /// How many messages this mailbox has discarded so far.
+        /// The total number of messages that this mailbox has discarded.
         discarded: u64,
     },
 }

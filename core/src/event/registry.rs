@@ -1,4 +1,4 @@
-//! Facts about registries.
+//! Registry events.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,36 +6,36 @@ use super::boot::HealthStatus;
 use crate::label::Label;
 use crate::types::{Cause, Incarnation, Key, Keys, Metadata, NodeId, ProcessId, Rule};
 
-/// What a node sees of a registry. `registry` is always the name of the registry.
+/// A change in a node's view of a registry. `registry` is the registry's name.
 ///
-/// Every change of an entry that the node sees is announced once, also those of
-/// processes of other nodes; facts about one name come in the order of its changes.
+/// Every entry change that the node sees is emitted once, including changes for processes
+/// on other nodes. The events for one name are in the order of its changes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RegistryEvent {
-    /// A registry begins to serve, or begins again after its node's restart.
+    /// A registry started serving, initially or after its node restarted.
     RegistryStarted {
         /// The registry.
         registry: Label,
         /// The kind of its backend.
         backend: Label,
     },
-    /// A scope exists from here on.
+    /// A scope was opened.
     ScopeOpened {
         /// The registry.
         registry: Label,
         /// The scope.
         scope: Label,
-        /// What its keys are.
+        /// Whether the scope's names are unique or groups.
         keys: Keys,
     },
-    /// A scope is gone; its entries went before.
+    /// A scope was closed, after its entries were removed.
     ScopeClosed {
         /// The registry.
         registry: Label,
         /// The scope.
         scope: Label,
     },
-    /// A process holds a name, or has joined a group once more.
+    /// A process registered a name or joined a group.
     NameRegistered {
         /// The registry.
         registry: Label,
@@ -43,12 +43,12 @@ pub enum RegistryEvent {
         key: Key,
         /// The holder.
         process: ProcessId,
-        /// What is known of it.
+        /// The registration's metadata.
         metadata: Metadata,
-        /// The revision of the entry, on the announcing node.
+        /// The revision of the entry on the emitting node.
         revision: u64,
     },
-    /// The metadata of a holder were replaced.
+    /// A registration's metadata was replaced.
     NameUpdated {
         /// The registry.
         registry: Label,
@@ -56,47 +56,47 @@ pub enum RegistryEvent {
         key: Key,
         /// The holder.
         process: ProcessId,
-        /// What is known of it now.
+        /// The new metadata.
         metadata: Metadata,
-        /// The revision of the entry from here on.
+        /// The new revision of the entry.
         revision: u64,
     },
-    /// A registration is gone. That of a process of this node that ended is announced
-    /// before its `Exited`.
+    /// A registration was removed. For a local process that exited, this is emitted before
+    /// its `Exited` event.
     NameUnregistered {
         /// The registry.
         registry: Label,
         /// The name.
         key: Key,
-        /// Who held it.
+        /// The former holder.
         process: ProcessId,
         /// The last revision of the entry.
         revision: u64,
-        /// Why.
+        /// The reason.
         cause: Cause,
     },
-    /// A process asked for a name and learned that another one holds it.
+    /// A registration was rejected because another process holds the name.
     NameRefused {
         /// The registry.
         registry: Label,
         /// The name.
         key: Key,
-        /// Who asked.
+        /// The requesting process.
         process: ProcessId,
-        /// Who holds it.
+        /// The current holder.
         holder: ProcessId,
     },
-    /// A process of this node lost a name that a process of another node holds too.
+    /// A local process lost a name conflict with a process on another node.
     ConflictLost {
         /// The registry.
         registry: Label,
         /// The name.
         key: Key,
-        /// Who keeps the name.
+        /// The process that keeps the name.
         winner: ProcessId,
-        /// Who lost it: a process of this node, which is told.
+        /// The local process that lost the name. It is notified.
         loser: ProcessId,
-        /// Which rule decided.
+        /// The rule that decided the conflict.
         rule: Rule,
     },
     /// A user's resolver failed, and the default rule was used instead.
@@ -105,10 +105,10 @@ pub enum RegistryEvent {
         registry: Label,
         /// The name in conflict.
         key: Key,
-        /// The text of its panic.
+        /// The panic message.
         what: Label,
     },
-    /// This node has taken over a whole snapshot of another node's entries.
+    /// This node applied a full snapshot of another node's entries.
     PeerSynced {
         /// The registry.
         registry: Label,
@@ -116,10 +116,10 @@ pub enum RegistryEvent {
         peer: NodeId,
         /// Its incarnation.
         peer_incarnation: Incarnation,
-        /// How many entries the snapshot had.
+        /// The number of entries in the snapshot.
         entries: u64,
     },
-    /// The entries of another node are no longer seen.
+    /// Another node's entries were removed from this node's view.
     PeerDropped {
         /// The registry.
         registry: Label,
@@ -127,50 +127,49 @@ pub enum RegistryEvent {
         peer: NodeId,
         /// Its incarnation.
         peer_incarnation: Incarnation,
-        /// How many entries went.
+        /// The number of entries removed.
         entries: u64,
     },
-    /// Whoever watches was too slow: what was queued for it is replaced by a fresh
-    /// snapshot.
+    /// A watcher fell behind, and its queued changes were replaced by a fresh snapshot.
     WatcherResynced {
         /// The registry.
         registry: Label,
-        /// How many batches it did not get.
+        /// The number of batches missed.
         missed: u64,
     },
-    /// Another backend has taken over everything.
+    /// The registry switched to another backend.
     BackendSwitched {
         /// The registry.
         registry: Label,
-        /// The kind of the backend before.
+        /// The kind of the previous backend.
         from: Label,
-        /// The kind of the backend now.
+        /// The kind of the new backend.
         to: Label,
-        /// How many entries moved.
+        /// The number of entries migrated.
         entries: u64,
     },
-    /// A switch did not happen; the backend before goes on.
+    /// A backend switch failed, and the previous backend stays active.
     SwitchRefused {
         /// The registry.
         registry: Label,
-        /// The kind of the backend that goes on.
+        /// The kind of the active backend.
         from: Label,
-        /// The kind of the backend that was wanted.
+        /// The kind of the requested backend.
         to: Label,
-        /// Why.
+        /// The reason.
         why: Label,
     },
-    /// A check of the backend changed its verdict.
+    /// The health status of the backend changed.
     BackendHealthChanged {
         /// The registry.
         registry: Label,
         /// The kind of the backend.
         backend: Label,
-        /// The verdict before.
+        /// The previous status.
         from: HealthStatus,
-        /// The verdict now.
+        /// The new status.
         to: HealthStatus,
-        /// What the check said.
+        /// The detail reported by the check.
         detail: Label,
     },
 }

@@ -1,4 +1,4 @@
-//! Facts about the log that a replicated store agrees on.
+//! Events of a replicated store's Raft log.
 
 use std::collections::BTreeSet;
 
@@ -7,89 +7,88 @@ use serde::{Deserialize, Serialize};
 use crate::label::Label;
 use crate::types::NodeId;
 
-/// A place in the log, in the words of Raft.
+/// A position in the Raft log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LogPosition {
     /// The term of the leader that wrote the entry.
     pub term: u64,
-    /// The leader: a term may have several, of which the one of the highest number is
-    /// the latest.
+    /// The leader. A term can have several, of which the one with the highest id is the
+    /// latest.
     pub leader: NodeId,
-    /// The number of the entry, without gaps.
+    /// The entry's index. Indices are contiguous.
     pub index: u64,
 }
 
 /// An entry of the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogEntry {
-    /// Where it is.
+    /// The entry's position.
     pub at: LogPosition,
-    /// A hash of what it says: equal entries have equal ones.
+    /// A hash of the entry's content. Equal entries have equal hashes.
     pub content: u64,
-    /// If it changes who decides: the sets of voters, of each of which a majority is
-    /// needed from this entry on. Two sets while one takes the place of the other.
+    /// For a membership change, the voter sets that apply from this entry on. A majority of
+    /// each set is required. There are two sets during joint consensus.
     pub voters: Option<Vec<BTreeSet<NodeId>>>,
 }
 
-/// What one node did with its part of the log. In every fact `store` is the name of the
-/// store's files.
+/// A change in one node's copy of the log. `store` is the name of the store's files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StoreEvent {
-    /// The node read its part from its disk.
+    /// The node loaded its log from disk.
     Opened {
         /// The store.
         store: Label,
-        /// The latest term that it had voted in; 0 if none.
+        /// The latest term in which the node had voted, or 0 if none.
         term: u64,
         /// The last entry that its snapshot includes.
         snapshot: Option<LogPosition>,
         /// The entries of its log.
         entries: Vec<LogEntry>,
     },
-    /// The node gave its vote of a term, on its disk.
+    /// The node persisted its vote for a term.
     Voted {
         /// The store.
         store: Label,
         /// The term.
         term: u64,
-        /// For whom.
+        /// The candidate that received the vote.
         candidate: NodeId,
     },
-    /// The node leads, by the votes of a majority.
+    /// The node was elected leader by a majority.
     Led {
         /// The store.
         store: Label,
         /// The term.
         term: u64,
     },
-    /// Entries are on the node's disk.
+    /// Entries were persisted on the node's disk.
     Stored {
         /// The store.
         store: Label,
         /// The entries, in order.
         entries: Vec<LogEntry>,
     },
-    /// Entries are being taken off the node's disk, since a leader wrote others.
+    /// Entries that conflict with a leader's log are being removed from the node's disk.
     Truncated {
         /// The store.
         store: Label,
-        /// From this index on.
+        /// The first index removed.
         since: u64,
     },
-    /// A snapshot of another node took the place of everything up to an entry.
+    /// A snapshot from another node replaced the log up to an entry.
     Installed {
         /// The store.
         store: Label,
         /// The last entry that the snapshot includes.
         last: LogPosition,
     },
-    /// The node took entries to be committed, and applied them.
+    /// The node applied entries that it considers committed.
     Applied {
         /// The store.
         store: Label,
-        /// The index of the first.
+        /// The index of the first entry.
         since: u64,
-        /// The last.
+        /// The position of the last entry.
         last: LogPosition,
     },
 }

@@ -1,4 +1,4 @@
-//! Facts about supervisors and their children.
+//! Supervision events.
 
 use std::time::Duration;
 
@@ -7,26 +7,26 @@ use serde::{Deserialize, Serialize};
 use crate::label::Label;
 use crate::types::{AutoShutdown, ExitReason, ProcessId, Restart, ShutdownPolicy, Strategy};
 
-/// What supervisors do. `supervisor` is always the supervising process and
-/// `child` the id within it.
+/// An action of a supervisor. `supervisor` is the supervising process, and `child` is the
+/// child's id within it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SupervisionEvent {
-    /// A supervisor begins, with these limits.
+    /// A supervisor started with these settings.
     SupervisorStarted {
         /// The supervisor.
         supervisor: ProcessId,
-        /// Which siblings a failure takes along.
+        /// The restart strategy.
         strategy: Strategy,
         /// Restarts allowed within `period`.
         intensity: u32,
         /// The sliding window of `intensity`.
         period: Duration,
-        /// When the end of significant children ends the supervisor.
+        /// The auto-shutdown policy.
         auto_shutdown: AutoShutdown,
-        /// Whether children are added in no order (a dynamic supervisor).
+        /// Whether this is a dynamic supervisor, whose children are unordered.
         dynamic: bool,
     },
-    /// A live supervisor took over new limits.
+    /// A running supervisor's settings changed.
     SupervisorReconfigured {
         /// The supervisor.
         supervisor: ProcessId,
@@ -39,31 +39,31 @@ pub enum SupervisionEvent {
         /// As in `SupervisorStarted`.
         auto_shutdown: AutoShutdown,
     },
-    /// A child is in the supervisor's list from here on, at position `index`
-    /// (0 starts first). Specs of one supervisor keep their relative order.
-    /// Announced again, at the same position, when an upgrade changes the spec.
+    /// A child was added at position `index` (0 starts first). A supervisor's children keep
+    /// their relative order. Emitted again, with the same position, when an upgrade changes
+    /// the spec.
     ChildAdded {
         /// The supervisor.
         supervisor: ProcessId,
         /// The child.
         child: Label,
-        /// Its position at this moment.
+        /// The child's current position.
         index: u32,
-        /// When it is restarted.
+        /// The restart policy.
         restart: Restart,
-        /// How it is stopped.
+        /// The shutdown policy.
         shutdown: ShutdownPolicy,
-        /// Whether its end counts for auto-shutdown.
+        /// Whether the child's exit counts for auto-shutdown.
         significant: bool,
     },
-    /// A child left the supervisor's list.
+    /// A child was removed.
     ChildRemoved {
         /// The supervisor.
         supervisor: ProcessId,
         /// The child.
         child: Label,
     },
-    /// A child has started (and acknowledged, where its spec asks for that).
+    /// A child started, and acknowledged its start if its spec requires that.
     ChildStarted {
         /// The supervisor.
         supervisor: ProcessId,
@@ -71,26 +71,27 @@ pub enum SupervisionEvent {
         child: Label,
         /// Its process.
         process: ProcessId,
-        /// Starts of this child so far, this one included.
+        /// The number of starts of this child, including this one.
         starts: u64,
     },
-    /// A start did not succeed.
+    /// A child failed to start.
     ChildStartFailed {
         /// The supervisor.
         supervisor: ProcessId,
         /// The child.
         child: Label,
-        /// Why.
+        /// The exit reason.
         reason: ExitReason,
     },
-    /// A child's start answered that it does not want to run.
+    /// A child declined to start.
     ChildIgnored {
         /// The supervisor.
         supervisor: ProcessId,
         /// The child.
         child: Label,
     },
-    /// The supervisor has seen the end of a child's process. Exactly once per process.
+    /// The supervisor observed the exit of a child's process. Emitted exactly once per
+    /// process.
     ChildExited {
         /// The supervisor.
         supervisor: ProcessId,
@@ -98,31 +99,31 @@ pub enum SupervisionEvent {
         child: Label,
         /// Its process.
         process: ProcessId,
-        /// Why.
+        /// The exit reason.
         reason: ExitReason,
-        /// Whether the supervisor itself had asked for it.
+        /// Whether the supervisor requested the exit.
         expected: bool,
     },
-    /// A restart was decided; it counts against the limits from here on.
+    /// A restart was scheduled, and counts against the restart limits.
     RestartScheduled {
         /// The supervisor.
         supervisor: ProcessId,
         /// The child whose failure caused it.
         child: Label,
-        /// How long the supervisor waits first.
+        /// The delay before the restart.
         delay: Duration,
         /// Restarts in the supervisor's window, this one included.
         in_window: u32,
     },
-    /// A restart that was scheduled will not come: the child was stopped on request
-    /// before it was up. Siblings that wait to be started with it start without it.
+    /// A scheduled restart was cancelled, because the child was stopped on request before
+    /// it started. Siblings waiting for it start without it.
     RestartCancelled {
         /// The supervisor.
         supervisor: ProcessId,
         /// The child.
         child: Label,
     },
-    /// The supervisor asks a child to stop.
+    /// The supervisor began stopping a child.
     ChildStopping {
         /// The supervisor.
         supervisor: ProcessId,
@@ -130,7 +131,7 @@ pub enum SupervisionEvent {
         child: Label,
         /// Its process.
         process: ProcessId,
-        /// How it is stopped.
+        /// The shutdown policy.
         shutdown: ShutdownPolicy,
     },
     /// A child did not stop in time and is killed.
@@ -142,39 +143,40 @@ pub enum SupervisionEvent {
         /// Its process.
         process: ProcessId,
     },
-    /// A child used up its own limit and is given up, alone.
+    /// A child exceeded its own restart limit and is not restarted. Its siblings are
+    /// unaffected.
     ChildLimitExceeded {
         /// The supervisor.
         supervisor: ProcessId,
         /// The child.
         child: Label,
-        /// Restarts in the child's window, the refused one included.
+        /// Restarts in the child's window, including the rejected one.
         in_window: u32,
     },
-    /// The supervisor's limit is used up: it stops its children and ends.
+    /// The supervisor exceeded its restart limit, and will stop its children and exit.
     IntensityExceeded {
         /// The supervisor.
         supervisor: ProcessId,
-        /// The child whose failure was one too many.
+        /// The child whose failure exceeded the limit.
         child: Label,
-        /// Restarts in the window, the refused one included.
+        /// Restarts in the window, including the rejected one.
         in_window: u32,
     },
-    /// Significant children have ended: the supervisor stops the rest and ends.
+    /// Significant children exited, so the supervisor will stop the others and exit.
     AutoShutdown {
         /// The supervisor.
         supervisor: ProcessId,
-        /// The child whose end decided it.
+        /// The child whose exit triggered the shutdown.
         child: Label,
     },
-    /// The supervisor begins to stop its children, in reverse order.
+    /// The supervisor began stopping its children in reverse order.
     SupervisorStopping {
         /// The supervisor.
         supervisor: ProcessId,
-        /// Why.
+        /// The exit reason.
         reason: ExitReason,
     },
-    /// All children are gone; the supervisor ends next.
+    /// All children have exited, and the supervisor is about to exit.
     SupervisorStopped {
         /// The supervisor.
         supervisor: ProcessId,

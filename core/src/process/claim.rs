@@ -1,11 +1,11 @@
-//! What only one process of a node may use at a time.
+//! Exclusive claims on a node's named resources.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::label::Label;
 
-/// The names that are taken on one node.
+/// The resource names that are claimed on one node.
 #[derive(Clone, Default)]
 pub(super) struct Claims(Arc<Mutex<BTreeSet<Label>>>);
 
@@ -24,7 +24,7 @@ impl Claims {
     }
 }
 
-/// The right to use what has this name, for as long as it exists.
+/// An exclusive claim on a named resource, released on drop.
 pub(crate) struct Claim {
     claims: Claims,
     name: Label,

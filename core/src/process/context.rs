@@ -1,4 +1,4 @@
-//! What a process knows of itself and may do.
+//! The API available to a running process.
 
 use std::error::Error;
 use std::fmt;
@@ -19,7 +19,7 @@ use crate::runtime::{AnyRuntime, NodeId, Port, Runtime, SendError};
 use crate::types::ProcessId;
 use crate::types::{ExitReason, IntoExit};
 
-/// How a process is started.
+/// Options for spawning a process.
 #[derive(Debug, Clone)]
 pub struct ProcessSpec {
     pub(super) name: Label,
@@ -30,7 +30,7 @@ pub struct ProcessSpec {
 }
 
 impl ProcessSpec {
-    /// A process under this name, which need not be unique.
+    /// Creates a spec with the given name, which need not be unique.
     pub fn new(name: impl Into<Label>) -> Self {
         Self {
             name: name.into(),
@@ -41,42 +41,42 @@ impl ProcessSpec {
         }
     }
 
-    /// Whether exit signals reach the process as [`Signal`]s instead of ending it.
+    /// Sets whether exit signals are delivered as [`Signal`]s instead of terminating the
+    /// process.
     #[must_use]
     pub const fn trap_exit(mut self, trap_exit: bool) -> Self {
         self.trap_exit = trap_exit;
         self
     }
 
-    /// Whether this is a system process: one that keeps its node in the cluster, as
-    /// consensus does. If it is not said, it is what its parent is.
+    /// Sets whether this is a system process: one that keeps its node in the cluster, such
+    /// as consensus. By default this is inherited from the parent.
     ///
-    /// The production runtime runs system processes on a thread of their own, so that no
-    /// other process can hold them up by blocking its thread or computing for long. They
-    /// must do neither themselves.
+    /// The production runtime runs system processes on a dedicated thread, so that blocking
+    /// or CPU-bound processes cannot stall them. System processes must not block or run
+    /// long computations themselves.
     #[must_use]
     pub const fn system(mut self, system: bool) -> Self {
         self.system = Some(system);
         self
     }
 
-    /// Links the process to another before it runs, as OTP's `spawn_link` does: no
-    /// end of either can fall between the start and the link.
+    /// Atomically links the process to another at spawn, like OTP's `spawn_link`.
     pub(crate) const fn link(mut self, other: ProcessId) -> Self {
         self.link = Some(other);
         self
     }
 
-    /// On whose behalf the process works, nearest first.
+    /// Sets the caller chain, nearest first.
     pub(crate) fn callers(mut self, callers: Arc<[ProcessId]>) -> Self {
         self.callers = Some(callers);
         self
     }
 }
 
-/// A process's own view: its identity, its node, its signals.
+/// A process's handle to its own identity, node and signals.
 ///
-/// A context belongs to the body of its process; do not move it into another.
+/// A context belongs to the body of its process. Do not move it into another process.
 pub struct Context<R: Runtime = AnyRuntime> {
     node: Node<R>,
     process: ProcessId,
@@ -86,7 +86,7 @@ pub struct Context<R: Runtime = AnyRuntime> {
 }
 
 impl<R: Runtime> Context<R> {
-    /// How many [`callers`](Self::callers) are kept.
+    /// The maximum length of [`callers`](Self::callers).
     pub const CALLERS_MAX: usize = 16;
 
     pub(super) const fn new(
@@ -105,7 +105,7 @@ impl<R: Runtime> Context<R> {
         }
     }
 
-    /// The same for another type of runtime: see [`Node::cast`].
+    /// Casts to another runtime type. See [`Node::cast`].
     pub(crate) fn cast<S: Runtime>(self) -> Context<S> {
         let Self {
             node,
@@ -127,59 +127,62 @@ impl<R: Runtime> Context<R> {
         &self.control
     }
 
-    /// The identity of this process.
+    /// Returns the id of this process.
     pub const fn id(&self) -> ProcessId {
         self.process
     }
 
-    /// The node that it runs on.
+    /// Returns the node that this process runs on.
     pub const fn node(&self) -> &Node<R> {
         &self.node
     }
 
-    /// The runtime of that node.
+    /// Returns the node's runtime.
     pub fn runtime(&self) -> &R {
         self.node.runtime()
     }
 
-    /// Waits for this long by the clock of the node, which is simulated in simulations.
+    /// Sleeps for `duration` on the node's clock, which is virtual under simulation.
     pub async fn sleep(&self, duration: Duration) {
         self.runtime().sleep(duration).await;
     }
 
-    /// Names from the root down to this process.
+    /// Returns the path of this process: the names from the root down to it.
     pub const fn path(&self) -> &Label {
         &self.path
     }
 
-    /// On whose behalf this process works: who asked for it, then who asked for
-    /// that one, and so on, at most [`CALLERS_MAX`](Self::CALLERS_MAX). Empty
-    /// unless the process is a task. Elixir's `$callers`.
+    /// Returns the caller chain, like Elixir's `$callers`: the process that started this
+    /// task, then that process's caller, and so on.
+    ///
+    /// The chain has at most [`CALLERS_MAX`](Self::CALLERS_MAX) entries, and is empty
+    /// unless the process is a task.
     #[must_use]
     pub fn callers(&self) -> &[ProcessId] {
         self.callers.as_deref().unwrap_or(&[])
     }
 
-    /// Tells the supervisor that the start is done. Only needed for children whose
-    /// spec asks for an acknowledgement; the first answer counts.
+    /// Notifies the supervisor that startup is complete. Required only if the child's spec
+    /// requests an acknowledgement. Only the first acknowledgement has an effect.
     pub fn ready(&self) {
         self.control.answer_start(Start::Ready(None));
     }
 
-    /// As [`ready`](Self::ready), with something for whoever started the child.
+    /// Like [`ready`](Self::ready), but passes `info` to the caller that started the child.
     pub fn ready_with(&self, info: StartInfo) {
         self.control.answer_start(Start::Ready(Some(info)));
     }
 
-    /// Tells the supervisor that this process does not want to run. Return the
-    /// answer from the body.
+    /// Notifies the supervisor that this process declines to start. The body should return
+    /// the resulting exit reason.
     #[must_use]
     pub fn ignore(&self) -> ExitReason {
         self.control.answer_start(Start::Ignored);
         ExitReason::Normal
     }
 
-    /// Whether exit signals arrive as [`Signal`]s from now on. Answers what held before.
+    /// Sets whether exit signals are delivered as [`Signal`]s, and returns the previous
+    /// setting.
     pub fn trap_exit(&self, trap: bool) -> bool {
         self.control.set_trap(trap)
     }
@@ -188,22 +191,22 @@ impl<R: Runtime> Context<R> {
     ///
     /// # Cancel safety
     ///
-    /// Cancel-safe: a dropped call takes no signal.
+    /// This method is cancel safe: dropping the future does not consume a signal.
     pub async fn signal(&self) -> Signal {
         std::future::poll_fn(|context| self.control.poll_signal(context.waker())).await
     }
 
-    /// The next signal if one is there.
+    /// Returns the next signal, if one is queued.
     pub fn try_signal(&self) -> Option<Signal> {
         self.control.try_signal()
     }
 
-    /// Waits until this process is asked to exit, for processes that trap exits.
-    /// Other signals that arrive meanwhile are dropped.
+    /// Waits for an exit signal and returns its reason. For processes that trap exits.
+    /// Other signals received while waiting are discarded.
     ///
     /// # Cancel safety
     ///
-    /// Cancel-safe: a dropped call loses no exit request.
+    /// This method is cancel safe: dropping the future does not consume an exit signal.
     pub async fn exit_requested(&self) -> ExitReason {
         loop {
             if let Signal::Exit { reason, .. } = self.signal().await {
@@ -212,9 +215,11 @@ impl<R: Runtime> Context<R> {
         }
     }
 
-    /// Ties this process to another: when one ends, the other gets an exit signal.
-    /// Linking twice is linking once. Linking to a process that is gone gives an
-    /// exit signal with [`ExitReason::NoProcess`] at once.
+    /// Links this process to another, so that when either exits, the other receives an exit
+    /// signal.
+    ///
+    /// Linking is idempotent. Linking to a process that has exited immediately delivers an
+    /// exit signal with [`ExitReason::NoProcess`].
     pub fn link(&self, other: ProcessId) {
         self.node.with_table(|table, wakers| {
             if !table.link(self.process, other) {
@@ -229,13 +234,13 @@ impl<R: Runtime> Context<R> {
         });
     }
 
-    /// Unties this process from another.
+    /// Removes the link between this process and `other`.
     pub fn unlink(&self, other: ProcessId) {
         self.node.unlink(self.process, other);
     }
 
-    /// Asks for one [`Signal::Down`] when `target` ends; at once, with
-    /// [`ExitReason::NoProcess`], if it is gone.
+    /// Monitors `target`, delivering one [`Signal::Down`] when it exits. If it has already
+    /// exited, the signal is delivered immediately with [`ExitReason::NoProcess`].
     pub fn monitor(&self, target: ProcessId) -> MonitorRef {
         self.node.with_table(|table, wakers| {
             let (monitor, refused) = table.watch(target, Watcher::Process(self.process));
@@ -252,12 +257,12 @@ impl<R: Runtime> Context<R> {
         })
     }
 
-    /// Withdraws a monitor; its notice will not be seen, even if it is queued already.
+    /// Removes a monitor, and discards its signal if that is already queued.
     pub fn demonitor(&self, monitor: MonitorRef) {
         self.node.lock().unwatch(self.process, monitor);
     }
 
-    /// Asks another process to exit; see [`Node::exit`].
+    /// Sends an exit signal to another process. See [`Node::exit`].
     pub fn exit(&self, process: ProcessId, reason: &ExitReason) {
         self.node.exit_from(Some(self.process), process, reason);
     }
@@ -266,17 +271,16 @@ impl<R: Runtime> Context<R> {
     ///
     /// # Errors
     ///
-    /// See [`SendError`]; the failure must be settled.
+    /// Returns a [`SendError`] as a failure, which must be settled.
     pub fn send(&self, to: NodeId, port: Port, payload: Vec<u8>) -> Result<(), Failure<SendError>> {
         self.track_failure(self.runtime().send(to, port, payload))
     }
 
-    /// Turns an error of the runtime into a failure of this process, which must be
-    /// settled.
+    /// Converts a runtime error into a failure that this process must settle.
     ///
     /// # Errors
     ///
-    /// The error that was given, as a [`Failure`].
+    /// Returns the error of `result` as a [`Failure`].
     pub fn track_failure<T, E>(&self, result: Result<T, E>) -> Result<T, Failure<E>>
     where
         E: Error + 'static,
@@ -292,11 +296,11 @@ impl<R: Runtime> Context<R> {
         })
     }
 
-    /// As [`track_failure`](Self::track_failure).
+    /// Deprecated alias of [`track_failure`](Self::track_failure).
     ///
     /// # Errors
     ///
-    /// The error of `result`, as a failure.
+    /// Returns the error of `result` as a failure.
     #[deprecated(note = "renamed to `track_failure`")]
     pub fn deliver<T, E>(&self, result: Result<T, E>) -> Result<T, Failure<E>>
     where
@@ -305,26 +309,26 @@ impl<R: Runtime> Context<R> {
         self.track_failure(result)
     }
 
-    /// Announces a fact.
+    /// Emits an event.
     pub(crate) fn announce(&self, event: &Event) {
         self.node.announce(event);
     }
 
-    /// Whether this process is to end, whatever its body does.
+    /// Returns `true` if this process is about to be terminated, regardless of its body.
     pub(super) fn is_ending(&self) -> bool {
         self.control.is_ending()
     }
 
-    /// The next signal, a request to exit before the others.
+    /// Polls for the next signal, giving priority to exit requests.
     pub(super) fn poll_urgent_signal(&self, waker: &Waker) -> Poll<Signal> {
         self.control.poll_urgent_signal(waker)
     }
 
-    /// Starts a process below this one, for those who write a supervisor of their own.
-    /// Everyone else gives a child spec to a [supervisor](crate::supervision).
+    /// Spawns a child of this process. Intended for custom supervisors; other code should
+    /// pass a child spec to a [supervisor](crate::supervision).
     ///
-    /// The child cannot outlive this process. Its end is told once, as
-    /// [`Signal::ChildExited`], and is not acted on by anyone else.
+    /// The child cannot outlive this process. Its exit is delivered once, as
+    /// [`Signal::ChildExited`], and this process is responsible for handling it.
     ///
     /// # Errors
     ///
@@ -339,7 +343,7 @@ impl<R: Runtime> Context<R> {
         self.spawn(spec, None, body)
     }
 
-    /// Starts a process below this one.
+    /// Spawns a child of this process.
     #[track_caller]
     pub(crate) fn spawn<B, F>(
         &self,

@@ -1,5 +1,5 @@
-//! The part of a process that others may touch: exit requests, signals, the
-//! acknowledgement of its start.
+//! The shared control block of a process: exit requests, signals and the start
+//! acknowledgement.
 
 use std::any::Any;
 use std::collections::VecDeque;
@@ -14,7 +14,7 @@ use crate::failure::EndedFlag;
 use crate::types::ExitReason;
 use crate::types::ProcessId;
 
-/// What a child hands to whoever started it, together with its acknowledgement.
+/// A value that a child passes to its starter with the start acknowledgement.
 #[derive(Clone)]
 pub struct StartInfo(Arc<dyn Any + Send + Sync>);
 
@@ -24,7 +24,7 @@ impl StartInfo {
         Self(Arc::new(value))
     }
 
-    /// The value, if it is a `T`.
+    /// Returns the value if it is a `T`.
     #[must_use]
     pub fn downcast<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
         self.0.clone().downcast().ok()
@@ -37,14 +37,14 @@ impl fmt::Debug for StartInfo {
     }
 }
 
-/// What came of a start.
+/// The outcome of a start.
 #[derive(Debug, Clone)]
 pub(crate) enum Start {
-    /// The process runs.
+    /// The process is running.
     Ready(Option<StartInfo>),
-    /// The process does not want to run; it ends by itself.
+    /// The process declined to start and will exit on its own.
     Ignored,
-    /// The process ended before it acknowledged.
+    /// The process exited before acknowledging its start.
     Exited(ExitReason),
 }
 
@@ -54,18 +54,18 @@ struct State {
     trap: bool,
     signals: VecDeque<Signal>,
     start: Option<ReplySender<Start>>,
-    // Apart from `task`: a body may poll its signals through a waker of its own.
+    // Separate from `task`, because a body may poll its signals with its own waker.
     receiver: Option<Waker>,
     task: Option<Waker>,
 }
 
 pub(crate) struct Control {
     state: Mutex<State>,
-    /// Set while the body is dropped from outside; see `failure`.
+    /// Set while the body is dropped externally. See `failure`.
     pub(crate) ended: EndedFlag,
 }
 
-/// Why a process must end now.
+/// Whether a process may continue or must exit.
 pub(super) enum Verdict {
     Run,
     End(ExitReason),
@@ -92,8 +92,8 @@ impl Control {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether the process may go on; remembers whom to wake when that changes.
-    /// Killing goes before every other reason to end.
+    /// Returns whether the process may continue, and registers `waker` for changes. A kill
+    /// takes precedence over any other exit reason.
     pub(super) fn verdict(&self, waker: &Waker) -> Verdict {
         let mut state = self.lock();
         match &state.task {
@@ -126,14 +126,15 @@ impl Control {
                 reason: reason.clone(),
                 linked,
             };
-            // A link gives one notice, but a request can be repeated without an end.
+            // A link fires once, but requests can be repeated without bound, so deduplicate
+            // them.
             if !linked && state.signals.contains(&signal) {
                 return None;
             }
             state.signals.push_back(signal);
             return state.receiver.take();
         }
-        // A normal exit signal ends nobody; OTP ignores it too.
+        // As in OTP, an exit signal with reason `Normal` is ignored.
         if *reason == ExitReason::Normal || state.exit.is_some() {
             return None;
         }
@@ -153,7 +154,7 @@ impl Control {
             .retain(|signal| !matches!(signal, Signal::Down { monitor, .. } if *monitor == gone));
     }
 
-    /// Takes back the notice that a linked process has ended normally.
+    /// Removes the queued signal for the normal exit of a linked process.
     pub(super) fn forget_normal_end(&self, of: ProcessId) {
         self.lock().signals.retain(|signal| {
             let Signal::Exit {
@@ -184,7 +185,7 @@ impl Control {
         Poll::Pending
     }
 
-    /// As `poll_signal`, but a request to exit goes before the other signals.
+    /// Like `poll_signal`, but gives priority to exit requests.
     pub(super) fn poll_urgent_signal(&self, waker: &Waker) -> Poll<Signal> {
         let request = {
             let mut state = self.lock();
@@ -195,7 +196,7 @@ impl Control {
         request.map_or_else(|| self.poll_signal(waker), Poll::Ready)
     }
 
-    /// Whether the process is to end, whatever its body does.
+    /// Returns `true` if the process is about to be terminated, regardless of its body.
     pub(super) fn is_ending(&self) -> bool {
         let state = self.lock();
         state.kill || state.exit.is_some()
@@ -205,18 +206,18 @@ impl Control {
         self.lock().signals.pop_front()
     }
 
-    /// Whether somebody still waits for the answer to the start.
+    /// Returns `true` if a start acknowledgement is expected and has not been sent.
     pub(super) fn is_start_awaited(&self) -> bool {
         self.lock().start.is_some()
     }
 
-    /// Whether exit signals arrive as [`Signal`]s.
+    /// Returns `true` if exit signals are delivered as [`Signal`]s.
     pub(super) fn traps_exits(&self) -> bool {
         self.lock().trap
     }
 
-    /// Answers whoever waits for the start; only the first answer counts. Whether
-    /// anybody takes it: the supervisor may have given up waiting.
+    /// Sends the start acknowledgement, unless one was already sent. Returns `true` if it
+    /// was delivered; the supervisor may have stopped waiting.
     pub(super) fn answer_start(&self, start: Start) -> bool {
         let reply = self.lock().start.take();
         reply.is_some_and(|reply| reply.send(start).is_ok())

@@ -1,29 +1,29 @@
-//! Which process is being polled on this thread.
+//! Tracks the process that is being polled on this thread.
 //!
-//! A call to a supervisor goes through a handle that says whom it asks, and not who
-//! asks. A supervisor must know that all the same: it cannot serve a process that it
-//! waits for. So every process says who it is for the length of a poll, and then puts
-//! back what was there before. Nothing is kept between polls.
+//! A supervisor handle identifies the callee but not the caller. The supervisor needs the
+//! caller to detect deadlocks, because it cannot serve a process that it is waiting for.
+//! Each process therefore sets a thread-local for the duration of a poll and then restores
+//! the previous value. No state is kept between polls.
 
 use std::cell::Cell;
 
 use crate::types::ProcessId;
 
-/// A process, and where the table is that it is in: nodes of one program may have the
-/// same identity, and their processes too.
+/// A process and the address of its process table. The address is needed because nodes in
+/// one program, and so their processes, can have equal ids.
 type Current = (ProcessId, *const ());
 
 thread_local! {
     static CURRENT: Cell<Option<Current>> = const { Cell::new(None) };
 }
 
-/// The process that is being polled, if it is in this table.
+/// Returns the process being polled, if it belongs to this table.
 pub(super) fn current(table: *const ()) -> Option<ProcessId> {
     let current = CURRENT.get().filter(|(_, place)| *place == table);
     current.map(|(process, _)| process)
 }
 
-/// A process is being polled as long as this exists.
+/// A guard that marks a process as being polled.
 pub(super) struct Polled(Option<Current>);
 
 impl Polled {

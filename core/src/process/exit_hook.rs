@@ -1,11 +1,11 @@
-//! Whoever must have acted on an end before anyone else learns of it.
+//! Hooks that run before a process exit becomes visible.
 
 use crate::types::ProcessId;
 
-/// Told of every end of a process of a node.
+/// A hook that is called for every process exit on a node.
 pub(crate) trait ExitHook: Send + Sync {
-    /// The process has ended and everything below it; no link, monitor or supervisor
-    /// has been told yet. Called once per process, without a lock held. Must neither
-    /// wait nor panic.
+    /// Called after the process and its descendants have exited, and before any link,
+    /// monitor or supervisor is notified. Called once per process, with no lock held. Must
+    /// not block or panic.
     fn process_exited(&self, process: ProcessId);
 }

@@ -36,7 +36,7 @@ struct Shared {
     failures: AtomicU64,
     exit_hooks: RwLock<Vec<Weak<dyn ExitHook>>>,
     claims: Claims,
-    /// Whether a call of `stop` has come to its end.
+    /// Whether a call to `stop` has completed.
     stopped: AtomicBool,
     reporter: Reporter,
     extension: Mutex<Option<Weak<dyn Any + Send + Sync>>>,
@@ -44,11 +44,11 @@ struct Shared {
 
 /// One incarnation of one node: its runtime and its processes. Cheap to clone.
 ///
-/// Give it one top-level supervisor with [`start`](Self::start) and end it with
+/// Start one top-level supervisor with [`start`](Self::start), and shut the node down with
 /// [`stop`](Self::stop).
 ///
-/// `R` is the type of its runtime, as [`runtime`](Self::runtime) gives it. A plain `Node`
-/// is that of any runtime; [`erased`](Self::erased) makes one.
+/// `R` is the type returned by [`runtime`](Self::runtime). A plain `Node` works with any
+/// runtime, and is obtained with [`erased`](Self::erased).
 pub struct Node<R: Runtime = AnyRuntime>(Arc<Shared>, PhantomData<fn() -> R>);
 
 impl<R: Runtime> Clone for Node<R> {
@@ -57,36 +57,35 @@ impl<R: Runtime> Clone for Node<R> {
     }
 }
 
-/// A process could not be started.
+/// An error spawning a process. The call had no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SpawnError {
-    /// The parent, or the node, is ending. No effect; a retry cannot help.
+    /// The parent is exiting, or the node is stopping. Retrying will not help.
     #[error("the parent is ending")]
     ParentEnding,
-    /// The node holds [`Node::PROCESSES_MAX`] processes. No effect; a retry helps
-    /// once some have ended.
+    /// The node has [`Node::PROCESSES_MAX`] processes. Retry after some have exited.
     #[error("the node holds its maximum of {} processes", .limit)]
     TooManyProcesses {
-        /// The limit.
+        /// The maximum number of processes.
         limit: usize,
     },
-    /// An option of what was to be started cannot work. No effect; a retry with the same
-    /// options cannot help.
+    /// An option of the component being started is invalid. Retrying with the same options
+    /// will not help.
     #[error("the option `{option}` {problem}")]
     InvalidOption {
-        /// Its name.
+        /// The option's name.
         option: &'static str,
-        /// What is wrong with it.
+        /// A description of the problem.
         problem: &'static str,
     },
 }
 
 impl<R: Runtime> Node<R> {
-    /// How many processes one node holds.
+    /// The maximum number of processes on one node.
     pub const PROCESSES_MAX: usize = 4_000_000;
 
-    /// A node without processes.
+    /// Creates a node with no processes.
     #[must_use]
     pub fn new(runtime: R) -> Self {
         let shared = Arc::new(Shared {
@@ -102,27 +101,27 @@ impl<R: Runtime> Node<R> {
         Self(shared, PhantomData)
     }
 
-    /// The same node, for code that does not name the type of the runtime.
+    /// Returns a handle to the same node with the runtime type erased.
     #[must_use]
     pub fn erased(&self) -> Node {
         self.cast()
     }
 
-    /// The same node under another type of runtime, which must be that of its runtime or
+    /// Casts to the runtime type `S`, which must be the node's actual runtime type or
     /// [`AnyRuntime`].
     pub(crate) fn cast<S: Runtime>(&self) -> Node<S> {
         Node(self.0.clone(), PhantomData)
     }
 
-    /// The runtime.
+    /// Returns the node's runtime.
     #[must_use]
     pub fn runtime(&self) -> &R {
         let runtime = self.0.runtime.downcast_ref();
         runtime.unwrap_or_else(|| unreachable!("a node has the type of its runtime"))
     }
 
-    /// Starts a process without a parent, usually the top supervisor. A `body` that
-    /// panics when it is called ends the process as one that panics when it runs.
+    /// Spawns a process with no parent, usually the top-level supervisor. A panic while
+    /// calling `body` is treated like a panic in the running process.
     ///
     /// # Errors
     ///
@@ -138,66 +137,71 @@ impl<R: Runtime> Node<R> {
             .map(|(process, _)| process)
     }
 
-    /// Asks a process to exit with `reason`. A process that traps exits gets it as
-    /// a [`Signal`](super::Signal); any other ends, unless the reason is `Normal`,
-    /// which is then ignored. No effect on a process that is gone, nor on one that has
-    /// yet to look at the same request from the same origin.
+    /// Sends a process an exit signal with `reason`.
+    ///
+    /// A process that traps exits receives it as a [`Signal`](super::Signal). Any other
+    /// process terminates, unless the reason is `Normal`, which is ignored. Has no effect
+    /// if the process has exited, or if an identical signal from the same sender is still
+    /// queued.
     pub fn exit(&self, process: ProcessId, reason: &ExitReason) {
         self.exit_from(None, process, reason);
     }
 
-    /// Ends a process without asking. No effect on a process that is gone.
+    /// Terminates a process unconditionally. Has no effect if it has already exited.
     pub fn kill(&self, process: ProcessId) {
         self.with_table(|table, wakers| table.kill(process, wakers));
     }
 
-    /// Whether the process exists (it may be on its way out).
+    /// Returns `true` if the process exists, even if it is exiting.
     #[must_use]
     pub fn is_alive(&self, process: ProcessId) -> bool {
         self.lock().entry(process).is_some()
     }
 
-    /// How many processes exist.
+    /// Returns the number of processes.
     #[must_use]
     pub fn process_count(&self) -> usize {
         self.lock().len()
     }
 
-    /// Names from the root down to the process; `None` if it is gone.
+    /// Returns the path of a process (the names from the root down to it), or `None` if it
+    /// has exited.
     #[must_use]
     pub fn path(&self, process: ProcessId) -> Option<Label> {
         self.lock().path(process)
     }
 
-    /// Waits for the end of a process; [`ExitReason::NoProcess`] if it is gone.
+    /// Waits for a process to exit and returns its exit reason, or
+    /// [`ExitReason::NoProcess`] if it has already exited.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future withdraws the watch.
+    /// Dropping the future cancels the wait.
     pub async fn exited(&self, process: ProcessId) -> ExitReason {
         self.watch_exit(process)
             .await
             .unwrap_or(ExitReason::NoProcess)
     }
 
-    /// Stops everything: refuses new top-level processes, asks each of the present
-    /// ones to shut down, the youngest first, and kills those that take longer than
-    /// `limit` each. Answers whether nothing had to be killed.
+    /// Stops all processes, and returns `true` if no top-level process had to be killed.
+    ///
+    /// New top-level processes are rejected. The existing ones are shut down one at a time,
+    /// newest first, and each is killed if it takes longer than `limit`.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future leaves the node refusing new processes and the rest as
-    /// it is; calling again goes on.
+    /// If the future is dropped, the node keeps rejecting new top-level processes and the
+    /// remaining ones keep running. Call this method again to resume the shutdown.
     pub async fn stop(&self, limit: Duration) -> bool {
         self.erased().stop_within(limit).await
     }
 
-    /// Whether everything has ended, and nothing can begin any more.
+    /// Returns `true` if all processes have exited and no more can start.
     pub(crate) fn has_stopped(&self) -> bool {
         self.0.stopped.load(Ordering::Acquire)
     }
 
-    /// Turns an error of the runtime into a failure that must be settled.
+    /// Converts a runtime error into a failure that must be settled.
     pub fn failure<E>(&self, error: E) -> Failure<E>
     where
         E: std::error::Error + 'static,
@@ -205,18 +209,18 @@ impl<R: Runtime> Node<R> {
         Failure::deliver(self.next_failure(), None, None, self.book(), error)
     }
 
-    /// Announces a fact to the observer and to `tracing`.
+    /// Emits an event to the observer and to `tracing`.
     pub(crate) fn announce(&self, event: &Event) {
         self.0.reporter.announce(&self.0.runtime, event);
         self.0.runtime.observe(event);
     }
 
-    /// What tells of events, and keeps some for operators.
+    /// Returns the reporter, which logs events and retains some for operators.
     pub(crate) fn reporter(&self) -> &Reporter {
         &self.0.reporter
     }
 
-    /// Lets processes of the node find something that a higher layer keeps.
+    /// Attaches state from a higher layer, so that the node's processes can access it.
     pub(crate) fn set_extension(&self, extension: Weak<dyn Any + Send + Sync>) {
         *self.lock_extension() = Some(extension);
     }
@@ -231,25 +235,25 @@ impl<R: Runtime> Node<R> {
         extension.unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Says that a peer has been heard of, in case it was said that it cannot be reached.
+    /// Records contact from a peer, which ends its outage if one was reported.
     pub(crate) fn heard_of(&self, peer: NodeId) {
         self.0.reporter.heard_of(&self.0.runtime, peer);
     }
 
-    /// Announces a fact that is made only if anybody listens, for facts that are many.
+    /// Builds and emits an event only if there is a consumer. For high-volume events.
     pub(crate) fn announce_if_heard(&self, event: impl FnOnce() -> Event) {
         if self.is_heard() {
             self.announce(&event());
         }
     }
 
-    /// Whether anybody listens to facts.
+    /// Returns `true` if an observer or a `tracing` subscriber may consume events.
     pub(crate) fn is_heard(&self) -> bool {
         self.0.runtime.is_observed() || crate::telemetry::is_heard()
     }
 
-    /// Takes something of this node that only one process may use at a time, by its name.
-    /// `None` while somebody has it.
+    /// Claims exclusive use of a named resource of this node. Returns `None` if it is
+    /// already claimed.
     #[cfg_attr(
         not(feature = "raft"),
         expect(dead_code, reason = "only that store has files")
@@ -286,8 +290,8 @@ impl<R: Runtime> Node<R> {
         let on_behalf = spec.callers.is_some();
         let (context, system) = self.erased().admit(parent, spec, start)?;
         let (process, path) = (context.id(), context.path().clone());
-        // The process exists from here on, so a panic is how it ends and not its
-        // caller's: it goes on where the process runs.
+        // The process already exists, so a panic must terminate it and not the caller.
+        // Catch the panic and resume it inside the process.
         let control = context.control().clone();
         let body = std::panic::catch_unwind(AssertUnwindSafe(|| body(context.cast())));
         let body = async move {
@@ -315,20 +319,20 @@ impl<R: Runtime> Node<R> {
         self.with_table(|table, wakers| table.exit(process, from, reason, false, wakers));
     }
 
-    /// Unties two processes; whether they were tied until now.
+    /// Unlinks two processes. Returns `true` if they were linked.
     pub(crate) fn unlink(&self, process: ProcessId, other: ProcessId) -> bool {
         self.lock().unlink(process, other)
     }
 
-    /// Takes back the notice of `process` that `other`, which it was tied to, has ended
-    /// normally.
+    /// Removes the signal queued at `process` for the normal exit of the linked process
+    /// `other`.
     pub(crate) fn forget_normal_end(&self, process: ProcessId, other: ProcessId) {
         if let Some(entry) = self.lock().entry(process) {
             entry.control.forget_normal_end(other);
         }
     }
 
-    /// Gives `process` the exit signal that it would get if it were linked to `peer`.
+    /// Sends `process` the exit signal that it would receive if it were linked to `peer`.
     pub(crate) fn peer_ended(&self, peer: ProcessId, process: ProcessId, reason: &ExitReason) {
         self.with_table(|table, wakers| table.exit(process, Some(peer), reason, true, wakers));
     }
@@ -344,13 +348,13 @@ impl<R: Runtime> Node<R> {
     ) -> ReplyReceiver<ExitReason> {
         let (sender, receiver) = reply();
         let (_, refused) = self.lock().watch(process, watcher(sender));
-        // Dropping a refused watcher tells the receiver that no answer will come.
+        // Dropping a rejected watcher resolves the receiver with `None`.
         drop(refused);
         receiver
     }
 
-    /// Calls the hook for every process that ends from now on, for as long as the hook
-    /// exists.
+    /// Registers a hook that is called for every later process exit, until the hook is
+    /// dropped.
     pub(crate) fn on_exit(&self, hook: Weak<dyn ExitHook>) {
         let mut hooks = self
             .0
@@ -361,8 +365,8 @@ impl<R: Runtime> Node<R> {
         hooks.push(hook);
     }
 
-    /// Whether a process lives and has not begun to end. Once it is not, it never is
-    /// again, and its exit hooks are still to come or have come.
+    /// Returns `true` if a process is alive and has not begun to exit. Once `false`, it
+    /// stays `false`, and the exit hooks have run or will run.
     pub(crate) fn is_well(&self, process: ProcessId) -> bool {
         self.lock().is_well(process)
     }
@@ -378,26 +382,25 @@ impl<R: Runtime> Node<R> {
         }
     }
 
-    /// Names from the root down to the process that asks: the one whose body is being polled
-    /// on this thread.
+    /// Returns the path of the calling process: the one being polled on this thread.
     pub(crate) fn caller_path(&self) -> Option<Label> {
         self.path(current(self.table_address())?)
     }
 
-    /// How the process that asks is below `above`, if it is: the one whose body is being
-    /// polled on this thread.
+    /// Returns the position of the calling process (the one being polled on this thread)
+    /// under `above`, if it is a descendant.
     pub(crate) fn caller_below(&self, above: ProcessId) -> Option<Below> {
         let caller = current(self.table_address())?;
         self.lock().below(caller, above)
     }
 
-    /// Tells the tables of different nodes apart.
+    /// Returns an address that uniquely identifies this node's process table.
     pub(super) fn table_address(&self) -> *const () {
         Arc::as_ptr(&self.0).cast()
     }
 
-    /// Ends what is left below a process whose body is gone. Whether nothing is;
-    /// otherwise `waker` is woken then.
+    /// Kills the children of a process whose body has finished. Returns `true` if none
+    /// remain, and otherwise wakes `waker` when the last one exits.
     pub(super) fn begin_exit(&self, process: ProcessId, waker: &Waker) -> bool {
         self.with_table(|table, wakers| {
             table.begin_exit(process, wakers);
@@ -409,7 +412,7 @@ impl<R: Runtime> Node<R> {
         self.lock().is_childless(process, waker)
     }
 
-    /// `place` is where the process panicked, if that is known.
+    /// Publishes a process exit. `place` is the source location of the panic, if known.
     pub(super) fn publish(
         &self,
         process: ProcessId,
@@ -417,13 +420,13 @@ impl<R: Runtime> Node<R> {
         reason: &ExitReason,
         place: Option<&str>,
     ) {
-        // Before anyone can learn of the end, and without the lock of the table, which a
-        // hook's owner may take while it holds its own.
+        // Run the hooks before the exit is observable, and without the table lock, which a
+        // hook's owner may acquire while holding its own lock.
         self.call_exit_hooks(process);
         let mut is_seen = control.answer_start(Start::Exited(reason.clone()));
         let published = self.with_table(|table, wakers| {
-            // Announced before anyone is told, and under the lock, so that the order
-            // of facts is the order of the table.
+            // Emit before any notification and under the lock, so that events are ordered
+            // like the table's updates.
             let (runtime, reporter) = (&self.0.runtime, &self.0.reporter);
             reporter.exited(runtime, process, || table.path(process), reason, place);
             if runtime.is_observed() {
@@ -436,7 +439,7 @@ impl<R: Runtime> Node<R> {
         });
         is_seen |= published.is_seen;
         for watcher in published.outside {
-            // A watcher that has left does not need the answer.
+            // The watcher may have stopped waiting.
             is_seen |= watcher.send(reason.clone()).is_ok();
         }
         if let (Some(path), ExitReason::Panic(text), false) = (published.path, reason, is_seen) {
@@ -461,7 +464,7 @@ impl<R: Runtime> Node<R> {
     }
 }
 
-/// What is the same for every runtime, so that it is compiled once.
+/// Non-generic parts, compiled once for all runtime types.
 impl Node {
     fn stop_within(self, limit: Duration) -> BoxFuture<'static, bool> {
         Box::pin(async move {
@@ -483,7 +486,8 @@ impl Node {
         })
     }
 
-    /// Enters a process into the table, and says whether it is a system process.
+    /// Inserts a process into the table. Returns its context and whether it is a system
+    /// process.
     fn admit(
         self,
         parent: Option<ProcessId>,
@@ -515,10 +519,11 @@ impl Node {
             let system = spec.system.unwrap_or(inherited);
             table.insert(process, parent, path.clone(), system, control.clone());
             if let Some(other) = spec.link {
-                // Refused only if the other is gone, which its own handles account for.
+                // Fails only if the other process has exited, which its handles account
+                // for.
                 table.link(process, other);
             }
-            // Announced under the lock, so that no one can see the process earlier.
+            // Emit under the lock, so that the process is not observable before its event.
             self.announce_if_heard(|| {
                 Event::Process(ProcessEvent::Spawned {
                     process,
@@ -538,7 +543,7 @@ impl Node {
         Ok((context, system))
     }
 
-    /// Runs the body of a process that was admitted.
+    /// Spawns the task of an admitted process.
     fn launch(
         self,
         process: ProcessId,
@@ -551,7 +556,7 @@ impl Node {
         let task = ProcessTask::new(self.clone(), process, control, body);
         let runtime = &self.0.runtime;
         let handle = runtime.spawn_boxed(path, place, system, Box::pin(task));
-        // A process that has ended already needs its handle no more.
+        // If the process has already exited, its task handle is not needed.
         let spare = self.lock().attach(process, handle);
         drop(spare);
     }

@@ -1,5 +1,5 @@
-//! Where a process panicked. Whoever catches a panic gets its text; only the panic hook is told
-//! the place.
+//! Records the source locations of panics. `catch_unwind` yields only the payload; the
+//! location is available only to the panic hook.
 
 use std::cell::RefCell;
 use std::sync::Once;
@@ -7,11 +7,11 @@ use std::sync::Once;
 use crate::runtime::panic_text;
 
 thread_local! {
-    /// The text and the place of the last panic on this thread.
+    /// The message and location of the last panic on this thread.
     static LAST: RefCell<Option<(String, String)>> = const { RefCell::new(None) };
 }
 
-/// Remembers the places of panics from here on. The hook of before goes on as well.
+/// Installs a panic hook that records locations and then calls the previous hook.
 #[allow(dead_code, reason = "only the runtime for production calls it")]
 pub(crate) fn remember() {
     static ONCE: Once = Once::new();
@@ -27,7 +27,7 @@ pub(crate) fn remember() {
     });
 }
 
-/// Where the panic with this text was, if it was the last one on this thread.
+/// Returns the location of the last panic on this thread, if its message was `text`.
 pub(super) fn of(text: &str) -> Option<Box<str>> {
     let (last, place) = LAST.take()?;
     (last == text).then(|| place.into())

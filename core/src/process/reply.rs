@@ -1,4 +1,4 @@
-//! One value from one place to another: answers, exits, acknowledgements.
+//! A oneshot channel for replies, exit reasons and acknowledgements.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -20,26 +20,26 @@ impl<T> Shared<T> {
     }
 }
 
-/// The end that gives the value. Dropping it tells the receiver that none will come.
+/// The sending half. Dropping it resolves the receiver with `None`.
 pub(crate) struct ReplySender<T>(Option<Arc<Shared<T>>>);
 
-/// The end that waits for the value. Dropping it discards a value sent later.
+/// The receiving half. Dropping it closes the channel.
 pub(crate) struct ReplyReceiver<T>(Arc<Shared<T>>);
 
-/// A pair for one value.
+/// Creates a oneshot channel.
 pub(crate) fn reply<T>() -> (ReplySender<T>, ReplyReceiver<T>) {
     let shared = Arc::new(Shared(Mutex::new(State::Waiting(None))));
     (ReplySender(Some(shared.clone())), ReplyReceiver(shared))
 }
 
 impl<T> ReplySender<T> {
-    /// Whether someone still waits for the value.
+    /// Returns `true` if the receiver is still waiting.
     pub(crate) fn is_awaited(&self) -> bool {
         let shared = self.0.as_ref();
         shared.is_some_and(|shared| matches!(&*shared.lock(), State::Waiting(_)))
     }
 
-    /// Gives the value; hands it back if nobody waits for it any more.
+    /// Sends the value, or returns it if the receiver has stopped waiting.
     pub(crate) fn send(mut self, value: T) -> Result<(), T> {
         match self.0.take() {
             Some(shared) => conclude(&shared, Some(value)),
@@ -70,14 +70,14 @@ fn conclude<T>(shared: &Shared<T>, value: Option<T>) -> Result<(), T> {
 impl<T> Drop for ReplySender<T> {
     fn drop(&mut self) {
         if let Some(shared) = self.0.take() {
-            // Without a value there is nothing that could be handed back.
+            // Cannot fail, because there is no value to return.
             conclude(&shared, None).unwrap_or(());
         }
     }
 }
 
 impl<T> ReplyReceiver<T> {
-    /// The value if it is there.
+    /// Takes the value, if it has been sent.
     pub(crate) fn try_take(&mut self) -> Option<T> {
         let mut state = self.0.lock();
         if matches!(&*state, State::Sent(_)) {
@@ -89,8 +89,8 @@ impl<T> ReplyReceiver<T> {
         None
     }
 
-    /// Takes the value if it is there and refuses any later one, in one step: a
-    /// value is either taken here or handed back to its sender, never lost between.
+    /// Atomically takes the value, if any, and closes the channel. A value is either taken
+    /// here or returned to its sender, and never lost.
     pub(crate) fn close(&mut self) -> Option<T> {
         match std::mem::replace(&mut *self.0.lock(), State::Over) {
             State::Sent(value) => Some(value),
@@ -100,7 +100,7 @@ impl<T> ReplyReceiver<T> {
 }
 
 impl<T> Future for ReplyReceiver<T> {
-    /// `None` if the sender went away without a value.
+    /// `None` if the sender was dropped without sending.
     type Output = Option<T>;
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<T>> {

@@ -1,4 +1,4 @@
-//! What a process can be told from outside its mailboxes.
+//! Signals: notifications that a process receives outside its mailboxes.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::types::ExitReason;
 use crate::types::ProcessId;
 
-/// Names one monitor of one node; never reused within an incarnation.
+/// The id of a monitor on one node. Never reused within an incarnation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct MonitorRef(pub(crate) u64);
 
@@ -17,38 +17,39 @@ impl fmt::Display for MonitorRef {
     }
 }
 
-/// A notice to a process. Delivered in the order in which the facts happened.
+/// A notification to a process. Signals are delivered in order of occurrence.
 ///
-/// Bounded by construction: a child, a link and a monitor give one notice each, and a
-/// request to exit is kept once for each origin and reason until it is looked at.
+/// The signal queue is bounded by construction: each child, link and monitor produces one
+/// signal, and queued exit requests are deduplicated by sender and reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Signal {
-    /// The process was asked to exit, by its parent or by
-    /// [`Node::exit`](super::Node::exit). Only a process that traps exits sees it;
-    /// any other ends at once.
+    /// An exit signal from a linked process, the parent or
+    /// [`Node::exit`](super::Node::exit). Only a process that traps exits receives it; any
+    /// other terminates immediately.
     Exit {
-        /// Who asked: a linked process that ended, the parent, or `None` for the
-        /// owner of the node.
+        /// The sender: a linked process that exited, the parent, or `None` for the owner of
+        /// the node.
         from: Option<ProcessId>,
-        /// The reason to end with.
+        /// The exit reason.
         reason: ExitReason,
-        /// Whether this is the end of a linked process rather than a request.
+        /// Whether the signal comes from the exit of a linked process rather than a
+        /// request.
         linked: bool,
     },
-    /// A monitored process ended.
+    /// A monitored process exited.
     Down {
-        /// The monitor, which is gone now.
+        /// The monitor, which has been removed.
         monitor: MonitorRef,
         /// The process.
         process: ProcessId,
-        /// Why it ended.
+        /// The exit reason.
         reason: ExitReason,
     },
-    /// A child of this process ended. Seen by the parent exactly once per child.
+    /// A child of this process exited. Delivered exactly once per child.
     ChildExited {
         /// The child.
         process: ProcessId,
-        /// Why it ended.
+        /// The exit reason.
         reason: ExitReason,
     },
 }

@@ -1,7 +1,7 @@
-//! The processes of one node and how they are tied together.
+//! The process table of a node: parents, links and monitors.
 //!
-//! Pure bookkeeping: every function takes the table, changes it, and returns the
-//! wakers to wake once the lock is released.
+//! Pure bookkeeping: methods update the table and collect the wakers to wake once the lock
+//! is released.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,26 +15,26 @@ use crate::runtime::TaskHandle;
 use crate::types::ExitReason;
 use crate::types::ProcessId;
 
-/// Who is told of an end.
+/// A party to notify of an exit.
 pub(super) enum Watcher {
     /// A process, through its signals.
     Process(ProcessId),
-    /// Code outside every process.
+    /// Code outside any process.
     Outside(ReplySender<ExitReason>),
-    /// Whoever stops the node, who looks at when a process ends and not at how.
+    /// The node's shutdown, which waits for the exit but ignores its reason.
     Stop(ReplySender<ExitReason>),
 }
 
-/// What is left to be done about an end once the lock is released.
+/// The work for an exit that is deferred until the lock is released.
 #[derive(Default)]
 pub(super) struct Published {
-    /// That of the process; `None` if its end was published before.
+    /// The process's path, or `None` if its exit was already published.
     pub(super) path: Option<Label>,
     pub(super) task: Option<TaskHandle>,
-    /// Those outside every process who are still to be told.
+    /// External watchers that have yet to be notified.
     pub(super) outside: Vec<ReplySender<ExitReason>>,
     pub(super) stopping: Vec<ReplySender<ExitReason>>,
-    /// Whether a process was told.
+    /// Whether any process was notified.
     pub(super) is_seen: bool,
 }
 
@@ -53,19 +53,19 @@ pub(super) struct Entry {
     task: Option<TaskHandle>,
 }
 
-/// How a process is below another one.
+/// The position of a process under one of its ancestors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Below {
-    /// The child of the other one that it is, or is below.
+    /// The ancestor's direct child on the path to the process.
     pub(crate) child: ProcessId,
-    /// Whether neither it nor any process in between has acknowledged its start yet: the
-    /// other one then waits for it.
+    /// Whether the process and all processes in between have yet to acknowledge their
+    /// start, in which case the ancestor is waiting for it.
     pub(crate) is_starting: bool,
-    /// Whether it traps exits: a request to exit does not end it.
+    /// Whether the process traps exits, so that an exit signal does not terminate it.
     pub(crate) traps_exits: bool,
 }
 
-/// The table itself; one per node, behind one lock.
+/// The process table. Each node has one, behind a single lock.
 #[derive(Default)]
 pub(super) struct Table {
     entries: BTreeMap<ProcessId, Entry>,
@@ -82,7 +82,7 @@ impl Table {
         self.entries.len()
     }
 
-    /// Whether a process may be added under `parent`.
+    /// Returns `true` if a process can be added under `parent`.
     pub(super) fn admits(&self, parent: Option<ProcessId>) -> bool {
         match parent {
             None => !self.closed,
@@ -93,7 +93,7 @@ impl Table {
         }
     }
 
-    /// Whether a process lives and has not begun to end.
+    /// Returns `true` if a process is alive and has not begun to exit.
     pub(super) fn is_well(&self, process: ProcessId) -> bool {
         self.admits(Some(process))
     }
@@ -130,7 +130,7 @@ impl Table {
         self.entries.insert(process, entry);
     }
 
-    /// Keeps the task of a process; gives it back if the process is gone already.
+    /// Stores a process's task handle, or returns it if the process has already exited.
     pub(super) fn attach(&mut self, process: ProcessId, task: TaskHandle) -> Option<TaskHandle> {
         match self.entries.get_mut(&process) {
             Some(entry) => entry.task.replace(task),
@@ -142,7 +142,7 @@ impl Table {
         self.entries.get(&process)
     }
 
-    /// Processes without a parent, in start order.
+    /// Returns the processes that have no parent, in start order.
     pub(super) fn roots(&self) -> Vec<ProcessId> {
         let roots = self
             .entries
@@ -159,7 +159,7 @@ impl Table {
         self.entries.get(&process).map(|entry| entry.path.clone())
     }
 
-    /// How a process is below another one, if it is.
+    /// Returns the position of `process` under `above`, if it is a descendant.
     pub(super) fn below(&self, process: ProcessId, above: ProcessId) -> Option<Below> {
         let traps_exits = self.entries.get(&process)?.control.traps_exits();
         let (mut child, mut is_starting) = (process, true);
@@ -178,7 +178,7 @@ impl Table {
         }
     }
 
-    /// Ties two processes. Linking twice is linking once. `false` if `other` is gone.
+    /// Links two processes. Idempotent. Returns `false` if `other` has exited.
     pub(super) fn link(&mut self, process: ProcessId, other: ProcessId) -> bool {
         if process == other {
             return true;
@@ -194,8 +194,8 @@ impl Table {
         true
     }
 
-    /// Unties two processes. Whether they were tied: `false` after the end of one of
-    /// them, which the link has then told the other.
+    /// Unlinks two processes and returns whether they were linked. Returns `false` if one
+    /// has exited, in which case the link has already signalled the other.
     pub(super) fn unlink(&mut self, process: ProcessId, other: ProcessId) -> bool {
         let mut tied = false;
         for (from, to) in [(process, other), (other, process)] {
@@ -206,7 +206,7 @@ impl Table {
         tied
     }
 
-    /// Watches `target`; gives the watcher back if the target is gone.
+    /// Adds a watcher to `target`, or returns the watcher if `target` has exited.
     pub(super) fn watch(
         &mut self,
         target: ProcessId,
@@ -256,15 +256,15 @@ impl Table {
         }
     }
 
-    /// Ends a process without asking.
+    /// Terminates a process unconditionally.
     pub(super) fn kill(&self, target: ProcessId, wakers: &mut Wakers) {
         if let Some(entry) = self.entries.get(&target) {
             wakers.extend(entry.control.kill());
         }
     }
 
-    /// The body of `process` is gone: nothing can be added under it any more, and
-    /// what is left under it is killed.
+    /// Marks `process` as exiting, so that it accepts no new children, and kills its
+    /// remaining children.
     pub(super) fn begin_exit(&mut self, process: ProcessId, wakers: &mut Wakers) {
         let children = match self.entries.get_mut(&process) {
             Some(entry) => {
@@ -278,7 +278,8 @@ impl Table {
         }
     }
 
-    /// Whether nothing is left below `process`; otherwise `waker` is woken then.
+    /// Returns `true` if `process` has no children, and otherwise wakes `waker` when the
+    /// last one exits.
     pub(super) fn is_childless(&mut self, process: ProcessId, waker: &Waker) -> bool {
         match self.entries.get_mut(&process) {
             Some(entry) if !entry.children.is_empty() => {
@@ -289,7 +290,7 @@ impl Table {
         }
     }
 
-    /// Removes the process and tells every other process that it concerns.
+    /// Removes the process and notifies its links, monitors and parent.
     pub(super) fn publish(
         &mut self,
         process: ProcessId,

@@ -1,4 +1,4 @@
-//! The future of a process: runs the body, then accounts for its end.
+//! The future of a process, which runs the body and then publishes the exit.
 
 use std::any::Any;
 use std::future::Future;
@@ -19,16 +19,15 @@ use crate::types::ProcessId;
 /// A boxed body.
 pub(super) type Body = BoxFuture<'static, ExitReason>;
 
-/// Runs a body to its end. The end is made public only after the body's
-/// destructors have run and everything below the process has ended, so that a
-/// process never outlives its parent.
+/// Runs a body to completion. The exit is published only after the body's destructors have
+/// run and all descendants have exited, so that a process never outlives its parent.
 pub(super) struct ProcessTask {
     node: Node,
     process: ProcessId,
     control: Arc<Control>,
     body: Option<Body>,
     reason: Option<ExitReason>,
-    /// Where it panicked, if that is known.
+    /// The source location of the panic, if known.
     place: Option<Box<str>>,
     published: bool,
 }
@@ -72,7 +71,7 @@ impl ProcessTask {
         }
     }
 
-    /// Drops the body from outside. A destructor that panics changes the reason.
+    /// Drops an unfinished body. A panic in a destructor replaces the exit reason.
     fn drop_body(&mut self, reason: ExitReason) -> ExitReason {
         self.control.ended.store(true, Ordering::Release);
         let body = self.body.take();
@@ -120,8 +119,8 @@ impl Future for ProcessTask {
 
 impl Drop for ProcessTask {
     fn drop(&mut self) {
-        // Only an executor that goes away drops a process: its children go the same
-        // way, so there is nothing to wait for.
+        // A process is dropped only when its executor shuts down. Its children are dropped
+        // too, so there is nothing to wait for.
         if !self.published {
             let reason = self.drop_body(ExitReason::Killed);
             let reason = self.reason.take().unwrap_or(reason);

@@ -1,4 +1,4 @@
-//! The acknowledgements of starts that a supervisor waits for, any number at a time.
+//! The set of start acknowledgements that a supervisor is waiting for.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
@@ -25,8 +25,8 @@ impl Shared {
     }
 }
 
-/// Wakes the supervisor and says which of its children has answered, so that the cost of
-/// an answer does not depend on how many are outstanding.
+/// A waker that records which child responded and wakes the supervisor, so that the cost of
+/// an acknowledgement is independent of the number outstanding.
 struct Mark {
     process: ProcessId,
     shared: Arc<Shared>,
@@ -49,13 +49,13 @@ impl Wake for Mark {
 #[derive(Default)]
 pub(super) struct Acknowledgements {
     receivers: BTreeMap<ProcessId, ReplyReceiver<Start>>,
-    /// Answers that came before [`expect`](Self::expect).
+    /// Acknowledgements that arrived before [`expect`](Self::expect).
     early: VecDeque<(ProcessId, Start)>,
     shared: Arc<Shared>,
 }
 
 impl Acknowledgements {
-    /// Waits for the answer of this process too.
+    /// Registers `process` as awaiting acknowledgement.
     pub(super) fn expect(&mut self, process: ProcessId, mut receiver: ReplyReceiver<Start>) {
         let shared = self.shared.clone();
         let mark = Waker::from(Arc::new(Mark { process, shared }));
@@ -67,7 +67,7 @@ impl Acknowledgements {
         }
     }
 
-    /// Takes the answer of a process that has ended, if it had given one.
+    /// Removes an exited process and returns its acknowledgement, if it sent one.
     pub(super) fn close(&mut self, process: ProcessId) -> Option<Start> {
         if let Some(place) = self.early.iter().position(|(early, _)| *early == process) {
             return self.early.remove(place).map(|(_, start)| start);
@@ -75,7 +75,7 @@ impl Acknowledgements {
         self.receivers.remove(&process)?.try_take()
     }
 
-    /// The next process that has answered; otherwise `waker` is woken when one has.
+    /// Returns the next acknowledgement, or registers `waker` if there is none.
     pub(super) fn next(&mut self, waker: &Waker) -> Option<(ProcessId, Start)> {
         if let Some(early) = self.early.pop_front() {
             return Some(early);

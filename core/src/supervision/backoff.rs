@@ -1,48 +1,48 @@
-//! How long to wait before a restart.
+//! Restart delays.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// Exponential back-off: how long a supervisor waits before each restart in a row.
+/// Exponential backoff between consecutive restarts of a child.
 ///
-/// Without one, a child is restarted at once, as in OTP.
+/// Without a backoff, a child is restarted immediately, as in OTP.
 ///
-/// The wait before the n-th restart in a row is `base * factor^(n-1)`, at most
-/// `cap`; of that, a random part of up to the fraction `jitter` is taken off, so
-/// the wait lies in `[d * (1 - jitter), d]`.
+/// The nominal delay `d` before the n-th consecutive restart is `base * factor^(n-1)`,
+/// capped at `cap`. Jitter reduces it by a random fraction of up to `jitter`, so the actual
+/// delay lies in `[d * (1 - jitter), d]`.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub struct Backoff {
-    /// The first wait.
+    /// The initial delay.
     pub base: Duration,
-    /// The factor from each wait to the next; finite and not negative.
+    /// The multiplier applied after each restart. Must be finite and non-negative.
     pub factor: f64,
-    /// The longest wait.
+    /// The maximum delay.
     pub cap: Duration,
-    /// The largest part of a wait that is randomly taken off, from 0 to 1.
+    /// The largest fraction by which a delay is randomly reduced, from 0 to 1.
     pub jitter: f64,
-    /// After a child has run for this long, its next wait is `base` again.
+    /// The uptime after which a child's delay resets to `base`.
     pub reset_after: Duration,
 }
 
 impl Backoff {
-    /// How many steps are computed one by one; the wait does not change after them.
+    /// The maximum number of multiplications. The delay is constant beyond this attempt.
     const STEPS_MAX: u32 = 4096;
 
-    /// Whether `factor` and `jitter` are in their ranges.
+    /// Returns `true` if `factor` and `jitter` are in range.
     #[must_use]
     pub fn is_valid(&self) -> bool {
         self.factor.is_finite() && self.factor >= 0.0 && (0.0..=1.0).contains(&self.jitter)
     }
 
-    /// The wait before restart number `attempt` in a row, counted from 1, without
-    /// jitter.
+    /// Returns the delay before consecutive restart number `attempt` (starting at 1),
+    /// without jitter.
     #[must_use]
     pub fn ceiling(&self, attempt: u32) -> Duration {
         let cap = nanoseconds(self.cap);
         let mut delay = nanoseconds(self.base).min(cap);
-        // Multiplied step by step: products are the same on every machine, powers
-        // need not be.
+        // Multiply repeatedly: multiplication gives the same result on every platform,
+        // whereas exponentiation may not.
         for _ in 1..attempt.min(Self::STEPS_MAX) {
             let next = (delay * self.factor).min(cap);
             if next.to_bits() == delay.to_bits() {
@@ -56,8 +56,8 @@ impl Backoff {
         Duration::from_nanos(delay as u64)
     }
 
-    /// The wait before restart number `attempt` in a row. `draw` is a random number
-    /// from 0 up to but not including 1.
+    /// Returns the delay before consecutive restart number `attempt`, with jitter. `draw`
+    /// is a random number in `[0, 1)`.
     #[must_use]
     pub fn delay(&self, attempt: u32, draw: f64) -> Duration {
         let ceiling = self.ceiling(attempt);
@@ -69,7 +69,7 @@ impl Backoff {
     }
 }
 
-/// As a number to compute with; exact below 2^53 ns, which is 104 days.
+/// Converts a duration to nanoseconds. Exact below 2^53 ns (104 days).
 fn nanoseconds(duration: Duration) -> f64 {
     duration.as_nanos() as f64
 }

@@ -1,4 +1,4 @@
-//! What a supervisor says about its children.
+//! Information about a supervisor's children.
 
 use std::fmt;
 
@@ -11,18 +11,18 @@ use crate::process::{ProcessId, StartInfo};
 use crate::runtime::Runtime;
 use crate::types::Restart;
 
-/// What a child is doing.
+/// The lifecycle state of a child.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ChildStatus {
-    /// It has a process and has started.
+    /// The child has started and is running.
     Running,
-    /// It has a process, which has not acknowledged its start yet.
+    /// The child's process has not acknowledged its start yet.
     Starting,
-    /// It has a process, which was asked to stop.
+    /// The child's process is being stopped.
     Stopping,
-    /// It has no process and will be started again by the supervisor.
+    /// The child has no process, and the supervisor will restart it.
     Restarting,
-    /// It has no process and stays so until someone starts it.
+    /// The child has no process, and stays stopped until it is started explicitly.
     Stopped,
 }
 
@@ -41,48 +41,49 @@ impl fmt::Display for ChildStatus {
 /// The state of one child.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChildInfo {
-    /// Its id; under a dynamic supervisor the id of its spec and a number.
+    /// The child's id. Under a dynamic supervisor, the spec's id followed by a number.
     pub id: Label,
-    /// Its process, if it has one.
+    /// The child's process, if any.
     pub process: Option<ProcessId>,
-    /// What it is doing.
+    /// The lifecycle state.
     pub status: ChildStatus,
-    /// Whether it is itself a supervisor.
+    /// Whether the child is a worker or a supervisor.
     pub kind: ChildKind,
-    /// When it is restarted.
+    /// The restart policy.
     pub restart: Restart,
-    /// How often it has started successfully.
+    /// The number of successful starts.
     pub starts: u64,
 }
 
-/// How many children a supervisor has.
+/// Counts of a supervisor's children.
 ///
 /// As in OTP, a child without a process still counts as a spec and as a supervisor or
 /// worker, but is not active.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ChildCount {
-    /// All of them.
+    /// The total number of children.
     pub specs: usize,
-    /// Those that have a process.
+    /// The number of children that have a process.
     pub active: usize,
-    /// Those that are supervisors.
+    /// The number of children that are supervisors.
     pub supervisors: usize,
-    /// Those that are workers.
+    /// The number of children that are workers.
     pub workers: usize,
 }
 
 /// The result of starting a child.
 #[derive(Debug, Clone)]
 pub struct StartedChild {
-    /// Its process.
+    /// The child's process.
     pub process: ProcessId,
-    /// What it passed to [`ready_with`](crate::process::Context::ready_with). A nested
-    /// supervisor passes its handle.
+    /// The value that the child passed to
+    /// [`ready_with`](crate::process::Context::ready_with). A nested supervisor passes its
+    /// handle.
     pub info: Option<StartInfo>,
 }
 
 impl StartedChild {
-    /// For a caller who names the type of the runtime.
+    /// Casts a nested supervisor's handle in `info` to the runtime type `R`.
     pub(super) fn typed<R: Runtime>(self) -> Self {
         let Self { process, info } = self;
         let info = info.map(NestedRef::typed::<R>);

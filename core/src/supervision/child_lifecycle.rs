@@ -28,25 +28,25 @@ pub(super) enum StartOutcome {
     Failed(ExitReason),
 }
 
-/// What the end of a process means for its child.
+/// The meaning of a process exit for its child.
 #[derive(Debug)]
 pub(super) enum End {
     /// The child was starting.
     Start(StartOutcome),
     /// The child was being stopped.
     Stopped,
-    /// The child ended by itself; it is in [`State::Ended`] until that is handled.
+    /// The child exited on its own. It stays in [`State::Ended`] until the exit is handled.
     Own,
 }
 
-/// Whether one more restart is within the limits.
+/// The result of checking a restart against the restart limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Budget {
-    /// Restart it after this time.
+    /// The restart is allowed after this delay.
     Restart(Duration),
-    /// The child's own limit is used up.
+    /// The child's own limit is exceeded.
     ChildSpent,
-    /// The supervisor's limit is used up.
+    /// The supervisor's limit is exceeded.
     SupervisorSpent,
 }
 
@@ -67,7 +67,7 @@ impl<F: Clone> ChildLifecycle<F> {
         }
     }
 
-    /// Adds a child after all others.
+    /// Appends a child.
     pub(super) fn add(
         &mut self,
         policy: ChildPolicy,
@@ -79,7 +79,7 @@ impl<F: Clone> ChildLifecycle<F> {
         self.children.insert(policy, label, factory)
     }
 
-    /// Gives a child another spec, which applies from now on.
+    /// Replaces a child's spec.
     pub(super) fn respecify(
         &mut self,
         key: ChildKey,
@@ -152,7 +152,8 @@ impl<F: Clone> ChildLifecycle<F> {
         }
     }
 
-    /// A child acknowledged its start, or declined it. `None` if the start goes on.
+    /// Handles a child's acknowledging or declining its start. Returns `None` if the start
+    /// is not complete.
     pub(super) fn answered(
         &mut self,
         process: ProcessId,
@@ -166,7 +167,7 @@ impl<F: Clone> ChildLifecycle<F> {
             ignored: false,
         } = *self.children.state(key)?
         else {
-            // It is being stopped already.
+            // The child is already being stopped.
             return None;
         };
         if current != process {
@@ -175,7 +176,7 @@ impl<F: Clone> ChildLifecycle<F> {
         match start {
             Start::Ready(info) => {
                 if let Some(child) = self.children.get_mut(key) {
-                    // Kept only for a nested supervisor, whose handle can be asked for.
+                    // Retained only for nested supervisors, whose handles can be queried.
                     child.info = info
                         .clone()
                         .filter(|_| child.policy.kind == ChildKind::Supervisor);
@@ -183,29 +184,28 @@ impl<F: Clone> ChildLifecycle<F> {
                 Some((key, self.started(key, process, info, now, fx)))
             }
             Start::Ignored => {
-                // The process has to end before the deadline of the start.
+                // The process must exit before the start deadline.
                 let deadline = self.children.get(key)?.deadline();
                 let ignored = true;
                 let state = State::Starting { process, ignored };
                 self.children.change(key, state, deadline);
                 None
             }
-            // The end itself follows.
+            // The exit arrives as a separate input.
             Start::Exited(_) => None,
         }
     }
 
-    /// What the nested supervisor that runs as this process acknowledged its start with.
+    /// Returns the start info of the nested supervisor that runs as `process`.
     pub(super) fn info(&self, process: ProcessId) -> Option<&StartInfo> {
         let child = self.children.get(self.children.of_process(process)?)?;
-        // Until it runs, the child has the value of its previous process.
+        // Until the child is running, `info` belongs to its previous process.
         let runs =
             matches!(child.state(), State::Running { process: runs, .. } if *runs == process);
         child.info.as_ref().filter(|_| runs)
     }
 
-    /// A nested supervisor is about to end because of this: it needed more restarts than it
-    /// allows.
+    /// Records why a nested supervisor exceeded its restart limit, just before it exits.
     pub(super) fn gave_up(&mut self, process: ProcessId, why: Label) {
         let key = self.children.of_process(process);
         if let Some(child) = key.and_then(|key| self.children.get_mut(key)) {
@@ -213,7 +213,7 @@ impl<F: Clone> ChildLifecycle<F> {
         }
     }
 
-    /// The process of a child has ended.
+    /// Handles the exit of a child's process.
     pub(super) fn ended(
         &mut self,
         process: ProcessId,
@@ -273,7 +273,7 @@ impl<F: Clone> ChildLifecycle<F> {
         Some((key, end))
     }
 
-    /// Begins to stop a child that has a process and is not being stopped already.
+    /// Begins stopping a child that has a process and is not already stopping.
     pub(super) fn stop(&mut self, key: ChildKey, now: Timestamp, fx: &mut Vec<Effect<F>>) {
         let Some(shutdown) = self.children.get(key).map(|child| child.policy.shutdown) else {
             return;
@@ -281,7 +281,7 @@ impl<F: Clone> ChildLifecycle<F> {
         self.begin_stop(key, shutdown, StopCause::Wanted(shutdown), now, fx);
     }
 
-    /// Announces that a scheduled restart is cancelled.
+    /// Emits the event for a cancelled restart.
     pub(super) fn restart_cancelled(&self, key: ChildKey, fx: &mut Vec<Effect<F>>) {
         fx.push(Effect::Announce(SupervisionEvent::RestartCancelled {
             supervisor: self.supervisor,
@@ -289,7 +289,7 @@ impl<F: Clone> ChildLifecycle<F> {
         }));
     }
 
-    /// Kills the first child whose start or stop has taken too long. `false` if there is
+    /// Kills the first child whose start or stop has timed out. Returns `false` if there is
     /// none.
     pub(super) fn enforce_limit(&mut self, now: Timestamp, fx: &mut Vec<Effect<F>>) -> bool {
         let Some((_, key)) = self
@@ -328,8 +328,8 @@ impl<F: Clone> ChildLifecycle<F> {
         true
     }
 
-    /// Decides whether a child is restarted after `failure`, and when; reports the failure
-    /// and announces the decision. `ran` is how long the child ran before.
+    /// Decides whether and when to restart a child after `failure`, reports the failure,
+    /// and emits the decision. `ran` is the child's uptime.
     pub(super) fn budget(
         &mut self,
         key: ChildKey,
@@ -394,7 +394,7 @@ impl<F: Clone> ChildLifecycle<F> {
         Budget::Restart(delay)
     }
 
-    /// The name of a child in events.
+    /// Returns the child's name as it appears in events.
     pub(super) fn label(&self, key: ChildKey) -> Label {
         let child = self.children.get(key);
         child.map_or_else(|| "?".into(), |child| child.label.clone())
@@ -514,8 +514,8 @@ impl<F: Clone> ChildLifecycle<F> {
     }
 }
 
-/// How long to wait before the restart of a child that ran for `ran`. `backoff` is that of
-/// its supervisor.
+/// Returns the restart delay for a child whose uptime was `ran`. `backoff` is the
+/// supervisor's default.
 fn restart_delay<F>(
     child: &mut Child<F>,
     backoff: Option<Backoff>,

@@ -1,4 +1,4 @@
-//! How one child is started, restarted and stopped.
+//! Child specifications.
 
 use std::fmt;
 use std::future::Future;
@@ -28,16 +28,16 @@ pub enum ChildKind {
     Supervisor,
 }
 
-/// When a start counts as done.
+/// The condition under which a start is complete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Acknowledgement {
-    /// Once the process exists.
+    /// The process has been spawned.
     None,
-    /// Once the process says so, within this time if one is set.
+    /// The process has acknowledged its start, within the timeout if one is set.
     Within(Option<Duration>),
 }
 
-/// The settings of a child: plain data.
+/// The settings of a child, as plain data.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct ChildPolicy {
     pub(super) id: Label,
@@ -85,7 +85,7 @@ impl ChildPolicy {
 /// The running body of a child.
 type ChildBody = BoxFuture<'static, ExitReason>;
 
-/// Makes the body of a child at each start.
+/// Creates the body of a child on each start.
 #[derive(Clone)]
 pub(super) struct Factory(Arc<dyn Fn(Context) -> ChildBody + Send + Sync>);
 
@@ -95,23 +95,25 @@ impl Factory {
     }
 }
 
-/// How a supervisor starts, restarts and stops one child.
+/// A specification of how a supervisor starts, restarts and stops a child.
 ///
-/// The defaults are OTP's: a permanent child that has 5 s to stop (a nested supervisor has
-/// no limit) and is not significant.
+/// The defaults match OTP: the child is permanent, is not significant, and has a shutdown
+/// timeout of 5 s (none for a nested supervisor).
 #[derive(Clone)]
 pub struct ChildSpec<R: Runtime = AnyRuntime> {
     pub(super) policy: ChildPolicy,
     pub(super) factory: Factory,
-    /// The error in the spec of a nested supervisor, if there is one.
+    /// The validation error of a nested supervisor's spec, if any.
     pub(super) nested: Option<SpecError>,
     runtime: PhantomData<fn() -> R>,
 }
 
 impl<R: Runtime> ChildSpec<R> {
-    /// A worker. `body` is an async function that takes the [`Context`] of the child's
-    /// process. It is called at each start, inside the new process, so that a panic in it
-    /// ends the child and not the supervisor.
+    /// Creates the spec of a worker.
+    ///
+    /// `body` is an async function that takes the [`Context`] of the child's process. It is
+    /// called on each start, inside the new process, so a panic in it terminates the child
+    /// and not the supervisor.
     pub fn worker<B, F>(id: impl Into<Label>, body: B) -> Self
     where
         B: Fn(Context<R>) -> F + Send + Sync + 'static,
@@ -121,13 +123,14 @@ impl<R: Runtime> ChildSpec<R> {
         Self::new(id.into(), ChildKind::Worker, body)
     }
 
-    /// A nested supervisor. Its start is complete once all its children have started.
+    /// Creates the spec of a nested supervisor, whose start is complete once all its
+    /// children have started.
     pub fn supervisor(id: impl Into<Label>, spec: SupervisorSpec<R>) -> Self {
         ChildSpec::static_supervisor(id.into(), spec.cast()).cast()
     }
 
-    /// A nested supervisor whose spec is made by `init` at each start, as in OTP. A wrong
-    /// spec is a failed start.
+    /// Creates the spec of a nested supervisor that calls `init` on each start to build its
+    /// own spec, as in OTP. An invalid spec fails the start.
     pub fn supervisor_with<I>(id: impl Into<Label>, init: I) -> Self
     where
         I: Fn() -> SupervisorInit<R> + Send + Sync + 'static,
@@ -136,7 +139,7 @@ impl<R: Runtime> ChildSpec<R> {
         ChildSpec::initialized_supervisor(id.into(), init).cast()
     }
 
-    /// A nested dynamic supervisor.
+    /// Creates the spec of a nested dynamic supervisor.
     #[expect(
         clippy::needless_pass_by_value,
         reason = "specs are passed by value everywhere"
@@ -145,21 +148,21 @@ impl<R: Runtime> ChildSpec<R> {
         ChildSpec::dynamic(id.into(), spec.flags()).cast()
     }
 
-    /// When the child is restarted. Permanent unless set.
+    /// Sets the restart policy. The default is permanent.
     #[must_use]
     pub fn restart(mut self, restart: Restart) -> Self {
         self.policy.restart = restart;
         self
     }
 
-    /// How the child is stopped, and how long it has for that.
+    /// Sets the shutdown policy.
     #[must_use]
     pub fn shutdown(mut self, shutdown: ShutdownPolicy) -> Self {
         self.policy.shutdown = shutdown;
         self
     }
 
-    /// Whether the end of the child can end its supervisor; see
+    /// Sets whether the child's exit can shut down its supervisor. See
     /// [`AutoShutdown`](super::AutoShutdown).
     #[must_use]
     pub fn significant(mut self, significant: bool) -> Self {
@@ -167,16 +170,16 @@ impl<R: Runtime> ChildSpec<R> {
         self
     }
 
-    /// Whether exit signals reach a worker as [`Signal`](crate::process::Signal)s
-    /// from its first step on. A nested supervisor always traps them.
+    /// Sets whether a worker receives exit signals as [`Signal`](crate::process::Signal)s,
+    /// starting from its first poll. A nested supervisor always traps exits.
     #[must_use]
     pub fn trap_exit(mut self, trap_exit: bool) -> Self {
         self.policy.trap_exit = trap_exit || self.policy.kind == ChildKind::Supervisor;
         self
     }
 
-    /// Whether the child is a [system process](crate::process::ProcessSpec::system). By
-    /// default it is one if its supervisor is.
+    /// Sets whether the child is a [system process](crate::process::ProcessSpec::system).
+    /// By default this is inherited from the supervisor.
     #[must_use]
     pub const fn system(mut self, system: bool) -> Self {
         self.policy.system = Some(system);
@@ -184,18 +187,21 @@ impl<R: Runtime> ChildSpec<R> {
     }
 
     /// Makes the supervisor wait until the child calls [`ready`](Context::ready),
-    /// [`ready_with`](Context::ready_with) or [`ignore`](Context::ignore). Otherwise a child
-    /// has started as soon as its process exists. One that calls none of them within `limit`
-    /// is killed and has failed to start.
+    /// [`ready_with`](Context::ready_with) or [`ignore`](Context::ignore).
+    ///
+    /// A child that calls none of them within `limit` is killed, and its start fails. By
+    /// default a child counts as started as soon as its process is spawned.
     #[must_use]
     pub fn acknowledged(mut self, limit: Duration) -> Self {
         self.policy.acknowledgement = Acknowledgement::Within(Some(limit));
         self
     }
 
-    /// Makes the child count as a worker or a supervisor: for a process that starts others
-    /// below itself. A supervisor has no limit for its stop unless
-    /// [`shutdown`](Self::shutdown) sets one; call that after this.
+    /// Sets whether the child counts as a worker or a supervisor, for processes that spawn
+    /// children of their own.
+    ///
+    /// Choosing a supervisor removes the shutdown timeout. To set one, call
+    /// [`shutdown`](Self::shutdown) after this method.
     #[must_use]
     pub fn kind(mut self, kind: ChildKind) -> Self {
         self.policy.kind = kind;
@@ -206,27 +212,29 @@ impl<R: Runtime> ChildSpec<R> {
         self
     }
 
-    /// A restart limit for this child, in addition to its supervisor's: each restart counts
-    /// for both. A child that exceeds its own limit is not restarted any more, and its
-    /// siblings go on. If it is significant, that counts as its end.
+    /// Sets a restart limit for this child, in addition to its supervisor's.
+    ///
+    /// Each restart counts against both limits. A child that exceeds its own limit is not
+    /// restarted again, and its siblings keep running. If the child is significant, this
+    /// counts as its exit.
     #[must_use]
     pub fn limit(mut self, limit: RestartLimit) -> Self {
         self.policy.limit = Some(limit);
         self
     }
 
-    /// A back-off for this child, instead of its supervisor's.
+    /// Sets a backoff for this child, overriding its supervisor's.
     #[must_use]
     pub fn backoff(mut self, backoff: Backoff) -> Self {
         self.policy.backoff = Some(backoff);
         self
     }
 
-    /// Links this child with siblings for longer than one process: when one of them ends and
-    /// is not restarted, the other gets an exit signal, as from a linked process.
+    /// Links this child to siblings across restarts. When either one exits and is not
+    /// restarted, the other receives an exit signal, as if from a linked process.
     ///
-    /// A plain [`link`](Context::link) connects two processes, and also fires when one of
-    /// them is restarted.
+    /// In contrast, a plain [`link`](Context::link) connects two processes, and also fires
+    /// when one of them is restarted.
     #[must_use]
     pub fn peers<I>(mut self, peers: I) -> Self
     where
@@ -237,9 +245,9 @@ impl<R: Runtime> ChildSpec<R> {
         self
     }
 
-    /// Siblings, declared earlier, that this child needs. Under
+    /// Declares the earlier siblings that this child depends on. Under
     /// [`Strategy::DependentsForOne`](super::Strategy::DependentsForOne) it is restarted
-    /// with them; other strategies ignore this.
+    /// with them. Other strategies ignore dependencies.
     #[must_use]
     pub fn depends_on<I>(mut self, dependencies: I) -> Self
     where
@@ -250,37 +258,37 @@ impl<R: Runtime> ChildSpec<R> {
         self
     }
 
-    /// The id.
+    /// Returns the child's id.
     #[must_use]
     pub const fn id(&self) -> &Label {
         &self.policy.id
     }
 
-    /// When the child is restarted.
+    /// Returns the restart policy.
     #[must_use]
     pub const fn restart_policy(&self) -> Restart {
         self.policy.restart
     }
 
-    /// How the child is stopped.
+    /// Returns the shutdown policy.
     #[must_use]
     pub const fn shutdown_policy(&self) -> ShutdownPolicy {
         self.policy.shutdown
     }
 
-    /// Whether the child is significant.
+    /// Returns `true` if the child is significant.
     #[must_use]
     pub const fn is_significant(&self) -> bool {
         self.policy.significant
     }
 
-    /// Whether the child is itself a supervisor.
+    /// Returns whether the child is a worker or a supervisor.
     #[must_use]
     pub const fn child_kind(&self) -> ChildKind {
         self.policy.kind
     }
 
-    /// A child of either kind, with that kind's defaults.
+    /// Creates a spec with the defaults for `kind`.
     pub(super) fn new<B, F>(id: Label, kind: ChildKind, body: B) -> Self
     where
         B: Fn(Context<R>) -> F + Send + Sync + 'static,
@@ -290,10 +298,10 @@ impl<R: Runtime> ChildSpec<R> {
         let body = Arc::new(body);
         let factory = Arc::new(move |context: Context| -> ChildBody {
             let body = body.clone();
-            // The call itself happens inside the child, which contains its panics.
+            // Call `body` inside the child, so that a panic is contained there.
             Box::pin(async move {
                 let running = body(context.cast());
-                // What a temporary child was started with must not live as long as the child.
+                // Release a temporary child's captured arguments before the child runs.
                 drop(body);
                 running.await.into_exit()
             })
@@ -306,7 +314,7 @@ impl<R: Runtime> ChildSpec<R> {
         }
     }
 
-    /// The same for another type of runtime: see [`Node::cast`](crate::process::Node).
+    /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
     pub(crate) fn cast<S: Runtime>(self) -> ChildSpec<S> {
         let Self {
             policy,
@@ -323,7 +331,7 @@ impl<R: Runtime> ChildSpec<R> {
     }
 }
 
-/// Nested supervisors, for every type of runtime.
+/// Constructors of nested supervisors, shared by all runtime types.
 impl ChildSpec {
     fn static_supervisor(id: Label, spec: SupervisorSpec) -> Self {
         let nested = spec.validate().err();

@@ -1,4 +1,4 @@
-//! The callers' side of a supervisor, static or dynamic.
+//! The client side of a static or dynamic supervisor.
 
 use std::time::Duration;
 
@@ -19,18 +19,17 @@ use crate::process::reply::reply;
 use crate::process::{ExitReason, Node, ProcessId, StartInfo};
 use crate::runtime::{BoxFuture, Elapsed, timeout};
 
-/// How long a call waits for its answer unless another limit is set. Longer than the
-/// 5 s that a worker has to stop.
+/// The default call timeout. Longer than a worker's default shutdown timeout of 5 s.
 const CALL_LIMIT: Duration = Duration::from_secs(30);
 
-/// The future of an answer.
+/// The future of a response.
 pub(super) type Answered<'a, T> = BoxFuture<'a, Result<T, CallError>>;
 
 /// Sends requests of type `Q` to one supervisor.
 pub(super) struct Client<Q> {
     pub(super) node: Node,
     pub(super) process: ProcessId,
-    /// How long each call may take.
+    /// The timeout of each call.
     pub(super) limit: Duration,
     requests: RequestSender<Q>,
 }
@@ -56,11 +55,12 @@ impl<Q: Send> Client<Q> {
         }
     }
 
-    /// Sends a request and waits for its answer.
+    /// Sends a request and waits for the response.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future cancels the request, unless the supervisor has begun it.
+    /// Dropping the future cancels the request, unless the supervisor has begun processing
+    /// it.
     pub(super) fn ask<T: Send + 'static>(
         &self,
         request: impl FnOnce(Reply<T>) -> Q,
@@ -79,8 +79,8 @@ impl<Q: Send> Client<Q> {
         })
     }
 
-    /// Asks the supervisor to shut down, kills it after `limit`, and waits until it and
-    /// everything below it is gone.
+    /// Requests a shutdown, kills the supervisor after `limit`, and waits until it and all
+    /// its descendants have exited.
     pub(super) fn stop(&self, limit: Duration) -> BoxFuture<'_, Result<ExitReason, StopError>> {
         let (node, process) = (&self.node, self.process);
         Box::pin(async move {
@@ -88,8 +88,8 @@ impl<Q: Send> Client<Q> {
             node.exit(process, &ExitReason::SHUTDOWN);
             let caller = node.caller_below(process);
             if caller.is_some_and(|caller| caller.traps_exits) {
-                // It would wait for its own end. A caller that traps no exits is ended
-                // meanwhile.
+                // The caller would wait for its own exit. A caller that does not trap exits
+                // is terminated while it waits.
                 return Err(StopError::WouldDeadlock);
             }
             match timeout(node.runtime(), limit, ended).await {
@@ -98,7 +98,8 @@ impl<Q: Send> Client<Q> {
                 Err(_) => {
                     let ended = node.watch_exit(process);
                     node.kill(process);
-                    // No answer means that it ended between the limit and the kill.
+                    // `None` means that the supervisor exited between the timeout and the
+                    // kill.
                     drop(ended.await);
                     Err(StopError::Killed { limit })
                 }
@@ -106,8 +107,8 @@ impl<Q: Send> Client<Q> {
         })
     }
 
-    /// Waits for the end of the supervisor and returns why it ended, also if it has ended
-    /// already.
+    /// Waits for the supervisor to exit and returns its exit reason, even if it has already
+    /// exited.
     pub(super) fn ended(&self) -> BoxFuture<'_, ExitReason> {
         Box::pin(async move {
             let reason = self.node.watch_exit(self.process).await;
@@ -115,7 +116,7 @@ impl<Q: Send> Client<Q> {
         })
     }
 
-    /// Why the supervisor gave up, if it exceeded its restart limit.
+    /// Returns the details if the supervisor exceeded its restart limit.
     pub(super) fn gave_up(&self) -> Option<Label> {
         self.requests.gave_up()
     }

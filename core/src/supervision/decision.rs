@@ -1,4 +1,4 @@
-//! The rules of OTP as plain functions.
+//! OTP's restart rules as pure functions.
 
 use std::collections::BTreeSet;
 
@@ -6,18 +6,18 @@ use super::table::{ChildKey, Children, State};
 use crate::process::ExitReason;
 use crate::types::{AutoShutdown, Restart, Strategy};
 
-/// What happens to a child that has ended by itself.
+/// The action to take when a child exits on its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum AfterEnd {
-    /// It is restarted, if the limits allow it.
+    /// Restart the child, if the limits allow it.
     Restart,
-    /// It stays in the list, stopped.
+    /// Keep the child's spec, but leave it stopped.
     Keep,
-    /// It is removed.
+    /// Remove the child.
     Drop,
 }
 
-/// What happens to a child that has ended by itself.
+/// Returns the action for a child that exited on its own.
 pub(super) const fn after_end(restart: Restart, reason: &ExitReason) -> AfterEnd {
     match restart {
         Restart::Permanent => AfterEnd::Restart,
@@ -27,7 +27,7 @@ pub(super) const fn after_end(restart: Restart, reason: &ExitReason) -> AfterEnd
     }
 }
 
-/// The children that are restarted when `failed` is, itself included, in start order.
+/// Returns `failed` and the children that are restarted with it, in start order.
 pub(super) fn group<F>(
     strategy: Strategy,
     children: &Children<F>,
@@ -41,8 +41,8 @@ pub(super) fn group<F>(
     }
 }
 
-/// Children that must not be started with `starting`, because they wait for the restart of
-/// a child that is not in it.
+/// Returns the children that must not start with `starting`, because they are waiting for
+/// the restart of a child outside that set.
 pub(super) fn held<F>(
     strategy: Strategy,
     children: &Children<F>,
@@ -56,17 +56,17 @@ pub(super) fn held<F>(
         .collect()
 }
 
-/// Whether a child is stopped while one that it depends on waits for its restart.
+/// Returns `true` if a child is stopped while one of its dependencies awaits a restart.
 pub(super) fn waits_for_dependency<F>(children: &Children<F>, key: ChildKey) -> bool {
     children.state(key) == Some(&State::Stopped)
         && held(Strategy::DependentsForOne, children, &[]).contains(&key)
 }
 
-/// The child and those that depend on it, directly or through others.
+/// Returns the child and its transitive dependents.
 fn dependents<F>(children: &Children<F>, failed: ChildKey) -> Vec<ChildKey> {
     let mut labels = BTreeSet::new();
     let mut group = Vec::new();
-    // A child depends on earlier ones only, so that one pass finds all.
+    // A child depends only on earlier siblings, so one pass is enough.
     for key in children.keys_from(failed) {
         let Some(child) = children.get(key) else {
             continue;
@@ -80,8 +80,8 @@ fn dependents<F>(children: &Children<F>, failed: ChildKey) -> Vec<ChildKey> {
     group
 }
 
-/// Whether the supervisor shuts down because a child has ended and is not restarted. The
-/// child is stopped, or removed from `children`.
+/// Returns `true` if the supervisor must shut down because a child exited and is not
+/// restarted. The child must already be stopped or removed from `children`.
 pub(super) fn shuts_down<F>(
     auto_shutdown: AutoShutdown,
     significant: bool,
@@ -96,15 +96,15 @@ pub(super) fn shuts_down<F>(
     }
 }
 
-/// Whether no child runs or is to be restarted.
+/// Returns `true` if no child is running or awaiting a restart.
 pub(super) fn all_ended<F>(children: &Children<F>) -> bool {
     children
         .iter()
         .all(|(_, child)| *child.state() == State::Stopped)
 }
 
-/// Whether a child that was being stopped has failed: it ended abnormally, and not just
-/// because it was killed.
+/// Returns `true` if a stopping child exited abnormally for a reason other than the
+/// supervisor's kill.
 pub(super) fn stopped_badly(reason: &ExitReason, killed: bool) -> bool {
     reason.is_abnormal() && !(killed && *reason == ExitReason::Killed)
 }

@@ -1,4 +1,4 @@
-//! The process of a supervisor: runs its state machine. No other part waits.
+//! The supervisor process, which drives the state machine and does all the waiting.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -21,23 +21,23 @@ use crate::process::reply::reply;
 use crate::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal, SpawnError, StartInfo};
 use crate::runtime::{BoxFuture, Clock, Entropy, Timestamp};
 
-/// Where a supervisor that cannot start leaves the error for whoever started it.
+/// The slot through which a supervisor passes a start error to its caller.
 pub(super) type StartErrorSlot = Arc<Mutex<Option<StartError>>>;
 
-/// How many inputs of one kind are handled before those of the next kind.
+/// The maximum number of inputs of one kind handled per turn.
 const BATCH: usize = 256;
 
-/// How many turns are taken before the driver yields to other tasks.
+/// The number of turns after which the driver yields to other tasks.
 const TURNS: usize = 16;
 
-/// A state machine and what its effects act on.
+/// A state machine and the resources that its effects act on.
 pub(super) struct Driver<M: Machine<Factory>> {
     context: Context,
     machine: M,
     requests: RequestReceiver<M::Call>,
     acknowledgements: Acknowledgements,
     timer: Option<(Timestamp, BoxFuture<'static, ()>)>,
-    /// What the start is acknowledged with: the handle of the supervisor.
+    /// The supervisor's handle, sent with the start acknowledgement.
     ready: Option<StartInfo>,
     error: Option<StartErrorSlot>,
     listener: Option<Arc<dyn Listener>>,
@@ -45,7 +45,8 @@ pub(super) struct Driver<M: Machine<Factory>> {
 }
 
 impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
-    /// The start is acknowledged with `ready` once all first children have started.
+    /// Creates a driver that acknowledges its start with `ready` once all initial children
+    /// have started.
     pub(super) fn new(
         context: Context,
         machine: M,
@@ -72,7 +73,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
         self
     }
 
-    /// Runs the machine until it ends; returns why.
+    /// Runs the state machine to completion and returns the exit reason.
     pub(super) async fn run(mut self) -> ExitReason {
         self.feed(Input::Begin);
         loop {
@@ -96,8 +97,8 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
         }
     }
 
-    /// Handles what has arrived: signals first, then acknowledgements, then requests, then
-    /// the deadline. Pending if there is nothing.
+    /// Handles signals, acknowledgements, requests and the deadline, in that order. Returns
+    /// `Pending` if none is ready.
     fn take_turn(&mut self, task: &mut task::Context<'_>) -> Poll<()> {
         let mut progress = Poll::Pending;
         for _ in 0..BATCH {
@@ -133,8 +134,8 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
 
     fn receive(&mut self, signal: Signal) {
         match signal {
-            // As in OTP a supervisor ignores the ends of linked processes. The end of its
-            // parent ends it anyway.
+            // As in OTP, a supervisor ignores the exits of linked processes. Its parent's
+            // exit terminates it regardless.
             Signal::Exit { linked: true, .. } | Signal::Down { .. } => {}
             Signal::Exit {
                 linked: false,
@@ -142,7 +143,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
                 ..
             } => self.feed(Input::Exit(reason)),
             Signal::ChildExited { process, reason } => {
-                // The child may have acknowledged its start just before it ended.
+                // The child may have acknowledged its start just before it exited.
                 if let Some(start) = self.acknowledgements.close(process) {
                     self.feed(Input::Answered(process, start));
                 }
@@ -154,7 +155,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
         }
     }
 
-    /// Why a nested supervisor gave up, if it has.
+    /// Returns the details if a nested supervisor exceeded its restart limit.
     fn gave_up(&self, process: ProcessId) -> Option<Label> {
         NestedRef::find(self.machine.info(process)?)?.gave_up()
     }
@@ -179,10 +180,10 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
         timer.as_mut().poll(task)
     }
 
-    /// Gives an input to the machine and carries out the effects.
+    /// Feeds an input to the state machine and executes the resulting effects.
     fn feed(&mut self, input: Input<M::Call>) {
         if self.ended.is_some() {
-            // The supervisor has ended.
+            // The supervisor has finished.
             return;
         }
         let mut effects = VecDeque::new();
@@ -199,7 +200,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
         let path = self.context.path();
         let moment = Moment {
             now: runtime.now(),
-            // A random stream for each draw: none depends on another.
+            // Use a separate random stream per sample, so that samples are independent.
             draw: &|child, ordinal| {
                 let label = format!("supervision/{path}/{child}/{ordinal}");
                 runtime.stream(&label).unit()
@@ -273,7 +274,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
                 failure.report_logged(Severity::Warning);
             }
             Handling::Report(severity) => failure.report(severity),
-            // The answer to the caller, or the exit reason, says the same.
+            // The response or the exit reason carries the same information.
             Handling::ReturnToCaller => drop(failure.into_error()),
             Handling::Escalate => drop(failure.escalate()),
         }

@@ -15,15 +15,15 @@ use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
 use crate::runtime::{AnyRuntime, Runtime};
 
-/// A handle to a running dynamic supervisor. Cheap to clone; dropping it stops nothing.
+/// A handle to a running dynamic supervisor. Cheap to clone. Dropping it does not stop the
+/// supervisor.
 ///
-/// Children start and stop concurrently: a slow one delays no other call.
-/// Every call has a time limit, 30 s unless [`with_limit`](Self::with_limit) sets
-/// another.
+/// Children start and stop concurrently, so a slow child does not delay other calls. Calls
+/// time out after 30 s by default; see [`with_limit`](Self::with_limit).
 ///
 /// # Cancel safety
 ///
-/// Dropping the future of a call cancels it, unless the supervisor has begun it.
+/// Dropping the future of a call cancels it, unless the supervisor has begun processing it.
 #[derive(Clone)]
 pub struct DynamicSupervisorRef<R: Runtime = AnyRuntime> {
     client: Client<PoolCall<Factory>>,
@@ -38,32 +38,34 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
         }
     }
 
-    /// The same supervisor, for code that does not name the type of the runtime.
+    /// Returns a handle with the runtime type erased.
     #[must_use]
     pub fn erased(&self) -> DynamicSupervisorRef {
         self.cast()
     }
 
-    /// The same for another type of runtime: see [`Node::cast`](crate::process::Node).
+    /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
     pub(crate) fn cast<S: Runtime>(&self) -> DynamicSupervisorRef<S> {
         DynamicSupervisorRef::new(self.client.clone())
     }
 
-    /// The process of the supervisor.
+    /// Returns the supervisor's process id.
     #[must_use]
     pub const fn id(&self) -> ProcessId {
         self.client.process
     }
 
-    /// The same supervisor with another time limit for each call.
+    /// Sets the timeout of calls made through this handle.
     #[must_use]
     pub fn with_limit(mut self, limit: Duration) -> Self {
         self.client.limit = limit;
         self
     }
 
-    /// Starts a child. Ids need not be unique: lists and events show the id with a number.
-    /// What a temporary child was started with is dropped once it has started.
+    /// Starts a child.
+    ///
+    /// Ids need not be unique: listings and events append a number to the id. The values
+    /// captured by a temporary child's spec are dropped once it has started.
     ///
     /// # Errors
     ///
@@ -75,9 +77,10 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
         Ok(started.typed::<R>())
     }
 
-    /// Stops a child by its shutdown policy and removes its spec. During a restart, the child
-    /// is found by its previous process. A child that stops itself gets
-    /// [`CallError::WouldDeadlock`] at once, and is stopped.
+    /// Stops a child according to its shutdown policy and removes its spec.
+    ///
+    /// A restarting child is identified by its previous process. A child that stops itself
+    /// receives [`CallError::WouldDeadlock`] immediately, and is still stopped.
     ///
     /// # Errors
     ///
@@ -86,7 +89,7 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
         self.client.terminate_child(process).await?
     }
 
-    /// The children, newest first.
+    /// Returns the children, newest first.
     ///
     /// # Errors
     ///
@@ -95,7 +98,7 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
         self.client.which_children().await
     }
 
-    /// How many children there are.
+    /// Returns the child counts.
     ///
     /// # Errors
     ///
@@ -104,8 +107,8 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
         self.client.count_children().await
     }
 
-    /// Changes the settings. They apply from now on; no child is stopped for a lower
-    /// maximum.
+    /// Replaces the supervisor's settings. Lowering the maximum number of children does not
+    /// stop any child.
     ///
     /// # Errors
     ///
@@ -114,9 +117,10 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
         self.client.reconfigure(flags).await?
     }
 
-    /// Asks the supervisor to shut down and waits until it and everything below it is
-    /// gone. Kills it after `limit`. The children stop concurrently. Returns why the
-    /// supervisor ended.
+    /// Shuts down the supervisor, waits until it and all its descendants have exited, and
+    /// returns its exit reason.
+    ///
+    /// Children stop concurrently. The supervisor is killed after `limit`.
     ///
     /// # Errors
     ///
@@ -124,22 +128,22 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future leaves the supervisor stopping, without a limit.
+    /// If the future is dropped, the shutdown continues without a timeout.
     pub async fn stop(&self, limit: Duration) -> Result<ExitReason, StopError> {
         self.client.stop(limit).await
     }
 
-    /// Waits for the end of the supervisor and returns why it ended, also if it has ended
-    /// already. See [`SupervisorRef::ended`](super::SupervisorRef::ended).
+    /// Waits for the supervisor to exit and returns its exit reason, even if it has already
+    /// exited. See [`SupervisorRef::ended`](super::SupervisorRef::ended).
     ///
     /// # Cancel safety
     ///
-    /// Cancel-safe: dropping the future only ends the wait.
+    /// This method is cancel safe.
     pub async fn ended(&self) -> ExitReason {
         self.client.ended().await
     }
 
-    /// Why it gave up, if it exceeded its restart limit.
+    /// Returns the details if the supervisor exceeded its restart limit.
     pub(super) fn gave_up(&self) -> Option<Label> {
         self.client.gave_up()
     }

@@ -13,12 +13,11 @@ use crate::runtime::{AnyRuntime, Runtime};
 /// The settings of a dynamic supervisor, all of which can change while it runs.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct DynamicSupervisorFlags {
-    /// How many restarts are allowed, of all children together. One more ends the
-    /// supervisor.
+    /// The restart limit for all children combined. Exceeding it shuts down the supervisor.
     pub limit: RestartLimit,
-    /// How many children there may be, running, starting or being restarted.
+    /// The maximum number of children, including those that are starting or restarting.
     pub max_children: usize,
-    /// How long to wait before a restart, for children without a back-off of their own.
+    /// The restart backoff for children that do not set their own.
     pub backoff: Option<Backoff>,
 }
 
@@ -32,8 +31,8 @@ impl Default for DynamicSupervisorFlags {
     }
 }
 
-/// A supervisor whose children are added while it runs and are independent of each other,
-/// like Elixir's `DynamicSupervisor`.
+/// The spec of a supervisor whose children are independent and added at run time, like
+/// Elixir's `DynamicSupervisor`.
 #[derive(Clone)]
 pub struct DynamicSupervisorSpec<R: Runtime = AnyRuntime> {
     flags: DynamicSupervisorFlags,
@@ -41,7 +40,8 @@ pub struct DynamicSupervisorSpec<R: Runtime = AnyRuntime> {
 }
 
 impl<R: Runtime> DynamicSupervisorSpec<R> {
-    /// OTP's default intensity, and no limit to the number of children.
+    /// Creates a spec with OTP's default restart intensity and no limit on the number of
+    /// children.
     #[must_use]
     pub fn new() -> Self {
         Self {
@@ -50,39 +50,40 @@ impl<R: Runtime> DynamicSupervisorSpec<R> {
         }
     }
 
-    /// Allows `intensity` restarts within any `period`, of all children together. One more
-    /// ends the supervisor.
+    /// Allows `intensity` restarts within any `period`, for all children combined.
+    /// Exceeding the limit shuts down the supervisor.
     #[must_use]
     pub fn intensity(mut self, intensity: u32, period: Duration) -> Self {
         self.flags.limit = RestartLimit { intensity, period };
         self
     }
 
-    /// How many children there may be, running, starting or being restarted.
+    /// Sets the maximum number of children, including those that are starting or
+    /// restarting.
     #[must_use]
     pub fn max_children(mut self, max_children: usize) -> Self {
         self.flags.max_children = max_children;
         self
     }
 
-    /// How long to wait before a restart, for children without a back-off of their own.
+    /// Sets the restart backoff for children that do not set their own.
     #[must_use]
     pub fn backoff(mut self, backoff: Backoff) -> Self {
         self.flags.backoff = Some(backoff);
         self
     }
 
-    /// The settings.
+    /// Returns the settings.
     #[must_use]
     pub const fn flags(&self) -> DynamicSupervisorFlags {
         self.flags
     }
 
-    /// Whether the spec can be started.
+    /// Validates the spec.
     ///
     /// # Errors
     ///
-    /// The first thing that is wrong.
+    /// Returns the first problem found.
     pub fn validate(&self) -> Result<(), SpecError> {
         validation::dynamic_flags(&self.flags)
     }

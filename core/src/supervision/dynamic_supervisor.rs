@@ -14,19 +14,19 @@ use crate::process::{Context, ExitReason, Node, StartInfo};
 use crate::runtime::{BoxFuture, Runtime};
 use crate::types::{AutoShutdown, Strategy};
 
-/// Starts dynamic supervisors at the top of a node.
+/// The entry point for starting top-level dynamic supervisors.
 ///
-/// To start one below another supervisor, use
+/// To nest one under another supervisor, use
 /// [`ChildSpec::dynamic_supervisor`](super::ChildSpec::dynamic_supervisor).
 #[derive(Debug)]
 pub enum DynamicSupervisor {}
 
 impl DynamicSupervisor {
-    /// Starts a dynamic supervisor, which has no children yet.
+    /// Starts a dynamic supervisor with no children.
     ///
     /// # Errors
     ///
-    /// See [`StartError`]; nothing is left running.
+    /// See [`StartError`]. On error, no process is left running.
     ///
     /// # Cancel safety
     ///

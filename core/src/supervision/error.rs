@@ -6,8 +6,8 @@ use super::intensity::RestartLimit;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, SpawnError, ends_a_process};
 
-/// A spec is wrong. Nothing was started or changed; a retry with the same spec cannot
-/// help.
+/// An invalid spec. Nothing was started or changed, and retrying with the same spec will
+/// not help.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SpecError {
@@ -17,7 +17,7 @@ pub enum SpecError {
     /// Two children have the same id.
     #[error("child id `{child}` is used twice")]
     DuplicateId {
-        /// The id.
+        /// The duplicate id.
         child: Label,
     },
     /// The intensity is above [`RestartLimit::INTENSITY_MAX`].
@@ -26,21 +26,21 @@ pub enum SpecError {
         RestartLimit::INTENSITY_MAX
     )]
     IntensityTooLarge {
-        /// The intensity.
+        /// The requested intensity.
         intensity: u32,
     },
     /// The period of a restart limit is zero.
     #[error("the period of a restart limit is zero")]
     ZeroPeriod,
-    /// A back-off has an invalid factor or jitter; see [`Backoff`](super::Backoff).
+    /// A backoff has an invalid factor or jitter. See [`Backoff`](super::Backoff).
     #[error(
         "invalid back-off: the factor {factor} must be finite and not negative, the jitter \
          {jitter} between 0 and 1"
     )]
     BadBackoff {
-        /// Its factor.
+        /// The configured factor.
         factor: Label,
-        /// Its jitter.
+        /// The configured jitter.
         jitter: Label,
     },
     /// A child is significant, but its supervisor has
@@ -50,8 +50,8 @@ pub enum SpecError {
         /// The child.
         child: Label,
     },
-    /// A permanent child is significant: it would always be restarted, so its end would never
-    /// count.
+    /// A permanent child is significant. It would always be restarted, so its exit could
+    /// never trigger a shutdown.
     #[error("child `{child}` is significant, so it must be transient or temporary")]
     SignificantPermanent {
         /// The child.
@@ -79,110 +79,114 @@ pub enum SpecError {
     UnknownDependency {
         /// The child.
         child: Label,
-        /// What it depends on.
+        /// The unknown dependency.
         dependency: Label,
     },
-    /// The spec of a nested supervisor is wrong; the source says what.
+    /// The spec of a nested supervisor is invalid.
     #[error("the spec of the nested supervisor `{child}` is wrong")]
     Nested {
         /// The nested supervisor.
         child: Label,
-        /// What is wrong there.
+        /// The error in the nested spec.
         #[source]
         source: Box<Self>,
     },
 }
 
-/// A supervisor could not be started. Nothing of it is left running.
+/// An error starting a supervisor. None of its processes is left running.
 ///
-/// `ExitReason::error(&error)` prints it with its sources, which say what exactly is wrong.
+/// `ExitReason::error(&error)` formats it together with its sources, which contain the
+/// details.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
-    /// The spec is wrong; the source says what. A retry cannot help.
+    /// The spec is invalid. Retrying will not help.
     #[error("the supervisor's spec is wrong")]
     Invalid(#[from] SpecError),
     /// The init function returned [`SupervisorInit::Ignore`](super::SupervisorInit::Ignore).
     #[error("the supervisor does not want to run")]
     Ignored,
-    /// A child failed to start; those that had started were stopped in reverse order. A
-    /// retry may help, depending on the reason.
+    /// A child failed to start, and the children already started were stopped in reverse
+    /// order. A retry may succeed, depending on the reason.
     #[error("child `{child}` failed to start: {reason}")]
     ChildFailed {
         /// The child.
         child: Label,
-        /// Why.
+        /// The child's exit reason.
         reason: ExitReason,
     },
-    /// The supervisor ended before all its children had started: its init function
-    /// panicked, or it was told to exit.
+    /// The supervisor exited before all its children had started, because its init function
+    /// panicked or it received an exit signal.
     #[error("the supervisor ended before it was up: {0}")]
     Exited(ExitReason),
-    /// The node refused to start the process; the source says why.
+    /// The node could not spawn the supervisor's process.
     #[error("the supervisor's process was refused")]
     Spawn(#[from] SpawnError),
 }
 
-/// A call to a supervisor got no answer.
+/// An error calling a supervisor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallError {
-    /// The supervisor has ended, perhaps while the call was waiting. The call may
-    /// have taken effect before; a retry cannot help.
+    /// The supervisor has exited, possibly while the call was pending. The call may have
+    /// taken effect. Retrying will not help.
     #[error("the supervisor is gone")]
     Gone,
-    /// The supervisor is stopping its children. No effect; a retry cannot help.
+    /// The supervisor is stopping its children. The call had no effect, and retrying will
+    /// not help.
     #[error("the supervisor is stopping")]
     Stopping,
-    /// No answer within the limit. The call is cancelled, unless the supervisor has begun it.
-    /// A retry may help.
+    /// The call timed out. It is cancelled, unless the supervisor has begun processing it.
+    /// A retry may succeed.
     #[error("no answer within {limit:?}")]
     TimedOut {
-        /// The limit.
+        /// The timeout.
         limit: Duration,
     },
-    /// Too many calls are waiting. No effect; a retry may help.
+    /// Too many calls are queued. The call had no effect, and a retry may succeed.
     #[error("{limit} calls are waiting already")]
     Overloaded {
-        /// How many calls may wait.
+        /// The capacity of the queue.
         limit: usize,
     },
-    /// The supervisor waits for the calling process, or for one above it, to start or to
-    /// stop, so that both would wait for each other. No effect, unless the call was to stop
-    /// or restart the caller itself: that goes on. A retry helps once the caller has
-    /// acknowledged its start, or from another process.
+    /// The call would deadlock, because the supervisor is waiting for the caller or one of
+    /// its ancestors to start or stop.
+    ///
+    /// The call had no effect, unless it was to stop or restart the caller itself, in which
+    /// case it proceeds. Retry after the caller has acknowledged its start, or call from
+    /// another process.
     #[error("the supervisor waits for the caller itself to start or to stop")]
     WouldDeadlock,
 }
 
-/// A child could not be added and started.
+/// An error adding and starting a child.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartChildError {
-    /// A child with this id runs. No effect.
+    /// A child with this id is running. The call had no effect.
     #[error("already started as {0}")]
     AlreadyStarted(ProcessId),
-    /// A child with this id is present without a process: it was stopped, ignored
-    /// its start, or is being restarted. No effect;
-    /// [`restart_child`](super::SupervisorRef::restart_child) may be what is wanted.
+    /// A child with this id exists but has no process: it was stopped, declined to start,
+    /// or is being restarted. The call had no effect. See
+    /// [`restart_child`](super::SupervisorRef::restart_child).
     #[error("a child with this id is present but not running")]
     AlreadyPresent,
-    /// The spec is wrong; the source says what. No effect; a retry cannot help.
+    /// The spec is invalid. The call had no effect, and retrying will not help.
     #[error("the child's spec is wrong")]
     Invalid(#[from] SpecError),
     /// The child declined to start, with [`Context::ignore`](crate::process::Context::ignore).
     /// A static supervisor keeps its spec, unless the child is temporary.
     #[error("the child does not want to run")]
     Ignored,
-    /// The child ended before it had started, or did not acknowledge its start in time. Its
-    /// spec is not kept. A retry may help.
+    /// The child exited during startup, or did not acknowledge its start in time. Its spec
+    /// is discarded. A retry may succeed.
     #[error("the child failed to start: {0}")]
     Failed(ExitReason),
-    /// A dynamic supervisor holds its maximum of children, counting those that are
-    /// being restarted. No effect; a retry helps once one has ended.
+    /// The dynamic supervisor has reached its maximum number of children, including
+    /// restarting ones. The call had no effect. Retry after a child has exited.
     #[error("the supervisor holds its maximum of {limit} children")]
     MaxChildren {
-        /// The maximum.
+        /// The maximum number of children.
         limit: usize,
     },
     /// The call failed.
@@ -190,25 +194,25 @@ pub enum StartChildError {
     Call(#[from] CallError),
 }
 
-/// A child could not be started again.
+/// An error restarting a child.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RestartChildError {
-    /// It runs. No effect.
+    /// The child is running. The call had no effect.
     #[error("the child is running")]
     Running,
-    /// The supervisor is restarting it already. No effect.
+    /// The child is already being restarted. The call had no effect.
     #[error("the child is being restarted")]
     Restarting,
-    /// There is no such child. No effect; a retry cannot help.
+    /// The child does not exist. The call had no effect, and retrying will not help.
     #[error("no such child")]
     NotFound,
-    /// The child declined to start, with [`Context::ignore`](crate::process::Context::ignore).
-    /// Its spec stays.
+    /// The child declined to start, with
+    /// [`Context::ignore`](crate::process::Context::ignore). Its spec is kept.
     #[error("the child does not want to run")]
     Ignored,
-    /// The child ended before it had started, or did not acknowledge its start in time. Its
-    /// spec stays. A retry may help.
+    /// The child exited during startup, or did not acknowledge its start in time. Its spec
+    /// is kept. A retry may succeed.
     #[error("the child failed to start: {0}")]
     Failed(ExitReason),
     /// The call failed.
@@ -216,19 +220,19 @@ pub enum RestartChildError {
     Call(#[from] CallError),
 }
 
-/// A child could not be restarted together with its group.
+/// An error restarting a child together with its group.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RestartGroupError {
-    /// There is no child with this id. No effect; a retry cannot help.
+    /// The child does not exist. The call had no effect, and retrying will not help.
     #[error("no such child")]
     NotFound,
-    /// A start failed. The supervisor tries again, within its restart limit.
+    /// A child failed to start. The supervisor retries, subject to its restart limit.
     #[error("child `{child}` failed to start: {reason}")]
     Failed {
         /// The child that failed to start: the requested one, or another of its group.
         child: Label,
-        /// Why.
+        /// The child's exit reason.
         reason: ExitReason,
     },
     /// The call failed.
@@ -236,11 +240,11 @@ pub enum RestartGroupError {
     Call(#[from] CallError),
 }
 
-/// A child could not be stopped.
+/// An error stopping a child.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TerminateChildError {
-    /// There is no such child. No effect; a retry cannot help.
+    /// The child does not exist. The call had no effect, and retrying will not help.
     #[error("no such child")]
     NotFound,
     /// The call failed.
@@ -248,17 +252,17 @@ pub enum TerminateChildError {
     Call(#[from] CallError),
 }
 
-/// The spec of a child could not be removed.
+/// An error removing a child's spec.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DeleteChildError {
-    /// It runs; stop it first. No effect.
+    /// The child is running and must be stopped first. The call had no effect.
     #[error("the child is running")]
     Running,
-    /// It is being restarted; stop it first. No effect.
+    /// The child is being restarted and must be stopped first. The call had no effect.
     #[error("the child is being restarted")]
     Restarting,
-    /// There is no such child. No effect; a retry cannot help.
+    /// The child does not exist. The call had no effect, and retrying will not help.
     #[error("no such child")]
     NotFound,
     /// The call failed.
@@ -266,11 +270,11 @@ pub enum DeleteChildError {
     Call(#[from] CallError),
 }
 
-/// A child could not be looked up.
+/// An error looking up a child.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WhichChildError {
-    /// There is no such child, or it is not of the kind that was asked for.
+    /// The child does not exist, or is not of the requested kind.
     #[error("no such child")]
     NotFound,
     /// The call failed.
@@ -278,11 +282,11 @@ pub enum WhichChildError {
     Call(#[from] CallError),
 }
 
-/// The settings could not be changed.
+/// An error changing a supervisor's settings.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReconfigureError {
-    /// The new settings are wrong, or do not fit the children; the source says what. No
+    /// The new settings are invalid, or incompatible with the children. The call had no
     /// effect.
     #[error("the new settings are wrong")]
     Invalid(#[from] SpecError),
@@ -291,72 +295,73 @@ pub enum ReconfigureError {
     Call(#[from] CallError),
 }
 
-/// A supervisor did not stop normally.
+/// An error stopping a supervisor.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StopError {
-    /// It had ended before. No effect.
+    /// The supervisor had already exited. The call had no effect.
     #[error("the supervisor is gone")]
     Gone,
-    /// It did not end within the limit and was killed, with everything below it.
+    /// The shutdown timed out, and the supervisor was killed with all its descendants.
     #[error("the supervisor did not stop within {limit:?} and was killed")]
     Killed {
-        /// The limit.
+        /// The timeout.
         limit: Duration,
     },
-    /// The caller runs below the supervisor and traps exits, so that both would wait for each
-    /// other. The supervisor is stopping, without a limit, and will ask the caller to exit.
+    /// The caller is a descendant of the supervisor and traps exits, so waiting would
+    /// deadlock. The shutdown continues without a timeout, and the caller will receive an
+    /// exit signal.
     #[error("the supervisor stops, and waits for the caller itself to end")]
     WouldDeadlock,
 }
 
-/// The failure of a child, as its supervisor reports it.
+/// A child failure, as reported by its supervisor.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ChildFailed {
-    /// It ended by itself.
+    /// The child exited on its own.
     #[error("child `{child}` {process} ended: {reason}")]
     Ended {
         /// The child.
         child: Label,
-        /// Its process.
+        /// The child's process.
         process: ProcessId,
-        /// Why.
+        /// The exit reason.
         reason: ExitReason,
     },
-    /// It failed to start.
+    /// The child failed to start.
     #[error("child `{child}` failed to start: {reason}")]
     Start {
         /// The child.
         child: Label,
-        /// Why.
+        /// The exit reason.
         reason: ExitReason,
     },
-    /// It ended abnormally while it was asked to stop.
+    /// The child exited abnormally while it was being stopped.
     #[error("child `{child}` {process} failed while stopping: {reason}")]
     Stop {
         /// The child.
         child: Label,
-        /// Its process.
+        /// The child's process.
         process: ProcessId,
-        /// Why.
+        /// The exit reason.
         reason: ExitReason,
     },
-    /// It did not stop in time and was killed.
+    /// The child did not stop in time and was killed.
     #[error("child `{child}` {process} did not stop within {limit:?} and was killed")]
     StopTimedOut {
         /// The child.
         child: Label,
-        /// Its process.
+        /// The child's process.
         process: ProcessId,
-        /// How long it had.
+        /// The shutdown timeout.
         limit: Duration,
     },
 }
 
 impl ChildFailed {
-    /// Whether another event says the same to the log: the end of the process, the start that
-    /// failed, or that the child was killed.
+    /// Returns `true` if another event (the process exit, the failed start or the kill)
+    /// logs the same information.
     pub(super) const fn is_logged(&self) -> bool {
         match self {
             Self::Ended { reason, .. } | Self::Stop { reason, .. } => {
@@ -366,8 +371,8 @@ impl ChildFailed {
         }
     }
 
-    /// Whether it is reported even if the child is restarted. The normal end of a permanent
-    /// child is not.
+    /// Returns `true` if the failure is reported even when the child is restarted. The
+    /// normal exit of a permanent child is not.
     pub(super) const fn is_abnormal(&self) -> bool {
         match self {
             Self::Ended { reason, .. } => reason.is_abnormal(),

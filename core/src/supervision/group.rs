@@ -1,9 +1,8 @@
 //! The state machine of a static supervisor: ordered children under a strategy.
 //!
-//! It does one [`Operation`] at a time, as OTP does: while children are stopped and
-//! started, exits of other children and calls that change something are queued. Unlike in
-//! OTP, calls that only read are answered meanwhile, and a request to exit interrupts the
-//! operation.
+//! As in OTP, it performs one [`Operation`] at a time: while children are stopped and
+//! started, exits of other children and mutating calls are queued. Unlike in OTP, read-only
+//! calls are served during an operation, and an exit signal interrupts it.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -31,17 +30,18 @@ use crate::types::{Restart, Strategy};
 pub(super) struct Group<F> {
     pub(super) lifecycle: ChildLifecycle<F>,
     pub(super) flags: SupervisorFlags,
-    /// Children that start when the supervisor begins.
+    /// The initial children.
     first: Vec<(ChildPolicy, F)>,
     pub(super) operation: Option<Operation>,
-    /// Children that ended by themselves during an operation. Skipped if the operation has
-    /// stopped or restarted them meanwhile.
+    /// Children that exited on their own during an operation. An entry is skipped if the
+    /// operation has since stopped or restarted the child.
     ended: VecDeque<ChildKey>,
     /// A child that a caller stops while a restart is starting it.
     pub(super) cancelled_start: Option<CancelledStart>,
-    /// Calls that wait for the end of the operation; at most [`CAPACITY`](super::request::CAPACITY).
+    /// Calls queued until the operation completes; at most
+    /// [`CAPACITY`](super::request::CAPACITY).
     pub(super) waiting: VecDeque<GroupRequest<F>>,
-    /// Whether restarts that are due go before waiting calls, so that neither starves.
+    /// Whether due restarts run before queued calls. Alternates so that neither starves.
     restarts_next: bool,
 }
 
@@ -63,7 +63,7 @@ impl<F: Clone> Group<F> {
         }
     }
 
-    /// Whether the supervisor is shutting down.
+    /// Returns `true` if the supervisor is shutting down.
     pub(super) fn is_stopping(&self) -> bool {
         matches!(
             self.operation,
@@ -83,7 +83,7 @@ impl<F: Clone> Group<F> {
         self.operation = Some(Operation::new(Purpose::Begin).start(starts));
     }
 
-    /// Interrupts the operation, stops all children and ends.
+    /// Interrupts the current operation, stops all children and exits.
     pub(super) fn shut_down(
         &mut self,
         reason: ExitReason,
@@ -112,7 +112,7 @@ impl<F: Clone> Group<F> {
         self.operation = Some(Operation::new(Purpose::Shutdown(reason, error)).stop(stops));
     }
 
-    /// Whether one child is being stopped on request.
+    /// Returns `true` if a single child is being stopped on request.
     fn is_stopping_one(&self) -> bool {
         matches!(
             self.operation,
@@ -129,7 +129,7 @@ impl<F: Clone> Group<F> {
         }
     }
 
-    /// Works until the next step depends on an input.
+    /// Advances until the next step needs an input.
     fn run(&mut self, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>) {
         loop {
             let goes_on = match self.operation {
@@ -142,7 +142,7 @@ impl<F: Clone> Group<F> {
         }
     }
 
-    /// One step of the operation. `false` if it waits for an input.
+    /// Performs one step of the operation. Returns `false` if it needs an input.
     fn step(&mut self, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>) -> bool {
         let Some(operation) = &mut self.operation else {
             return true;
@@ -162,7 +162,7 @@ impl<F: Clone> Group<F> {
         self.finish(fx)
     }
 
-    /// Whether the child is stopped; if not, it is being stopped from here on.
+    /// Returns `true` if the child is stopped, and otherwise ensures that it is stopping.
     fn stop_step(&mut self, key: ChildKey, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>) -> bool {
         match self.lifecycle.children.state(key).cloned() {
             None => return true,
@@ -176,8 +176,8 @@ impl<F: Clone> Group<F> {
             Some(State::Ended {
                 process, reason, ..
             }) => {
-                // It ended by itself while others were stopped or started. The operation
-                // replaces its restart; its failure is still reported.
+                // The child exited on its own during the operation. The operation
+                // supersedes its restart, but its failure is still reported.
                 self.lifecycle.children.change(key, State::Stopped, None);
                 if reason.is_abnormal() {
                     let child = self.lifecycle.label(key);
@@ -211,7 +211,7 @@ impl<F: Clone> Group<F> {
         true
     }
 
-    /// Starts the child if it is stopped. `false` while it starts.
+    /// Starts the child if it is stopped. Returns `false` while it is starting.
     fn start_step(&mut self, key: ChildKey, fx: &mut Vec<Effect<F>>) -> bool {
         match self.lifecycle.children.state(key) {
             Some(State::Stopped) => {
@@ -228,7 +228,7 @@ impl<F: Clone> Group<F> {
         }
     }
 
-    /// Completes the operation. `false` if the supervisor has ended with it.
+    /// Completes the operation. Returns `false` if the supervisor exits as a result.
     fn finish(&mut self, fx: &mut Vec<Effect<F>>) -> bool {
         let Some(operation) = self.operation.take() else {
             return true;
@@ -243,7 +243,7 @@ impl<F: Clone> Group<F> {
                 fx.push(Effect::Answer(Answer::new(reply, Ok(()))));
                 self.stop_if_all_ended(fx);
             }
-            // `conclude_start` answers the callers of these.
+            // `conclude_start` replies to these callers.
             Purpose::StopSiblings | Purpose::StartChild(_) | Purpose::RestartChild(_) => {}
             Purpose::TerminateChild(done, reply) => {
                 self.notify_peers(&done.policy, done.process, &ExitReason::SHUTDOWN, fx);
@@ -267,7 +267,7 @@ impl<F: Clone> Group<F> {
         true
     }
 
-    /// Begins what is queued next. `false` if nothing is.
+    /// Begins the next queued work. Returns `false` if there is none.
     fn next_work(&mut self, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>) -> bool {
         if let Some(key) = self.ended.pop_front() {
             self.own_end(key, moment, fx);
@@ -294,8 +294,8 @@ impl<F: Clone> Group<F> {
         true
     }
 
-    /// A child has ended and is not restarted: notifies its peers, and shuts the supervisor
-    /// down if its settings say so.
+    /// Handles a child that exited and is not restarted: notifies its peers, and shuts down
+    /// the supervisor if configured to.
     pub(super) fn ended_for_good(
         &mut self,
         policy: &ChildPolicy,
@@ -317,8 +317,8 @@ impl<F: Clone> Group<F> {
         }
     }
 
-    /// Restarts a child with the siblings that its strategy names, except those that wait
-    /// for the restart of another child, which will start them.
+    /// Restarts a child and the siblings selected by the strategy. Siblings waiting for
+    /// another child's restart are left for that restart to start.
     pub(super) fn begin_restart(&mut self, key: ChildKey, purpose: Purpose) {
         if self.lifecycle.children.state(key) == Some(&State::Restarting) {
             self.lifecycle.children.change(key, State::Stopped, None);
@@ -331,7 +331,7 @@ impl<F: Clone> Group<F> {
         self.operation = Some(Operation::new(purpose).stop(stops).start(starts));
     }
 
-    /// Handles the end of a child that nobody asked to stop.
+    /// Handles an exit that was not requested.
     pub(super) fn own_end(&mut self, key: ChildKey, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>) {
         let Some(child) = self.lifecycle.children.get(key) else {
             return;
@@ -417,7 +417,7 @@ impl<F: Clone> Group<F> {
         }
     }
 
-    /// Sends the peers of a child an exit signal: it has ended and is not restarted.
+    /// Sends an exit signal to the peers of a child that exited and is not restarted.
     pub(super) fn notify_peers(
         &self,
         policy: &ChildPolicy,
@@ -448,8 +448,8 @@ impl<F: Clone> Group<F> {
         self.lifecycle.budget(key, failure, ran, limits, moment, fx)
     }
 
-    /// Schedules the restart of a child. Siblings that will be restarted with it are stopped
-    /// now.
+    /// Schedules a child's restart, and immediately stops the siblings that will be
+    /// restarted with it.
     fn delay_restart(&mut self, failed: ChildKey, due: Timestamp) {
         self.lifecycle
             .children
@@ -461,8 +461,8 @@ impl<F: Clone> Group<F> {
         }
     }
 
-    /// Answers the caller who asked for a start, if there is one. `Err(None)` is a child
-    /// that declined to start.
+    /// Replies to the caller that requested the start, if any. `Err(None)` means that the
+    /// child declined to start.
     fn answer_start(
         &mut self,
         result: Result<StartedChild, Option<ExitReason>>,
@@ -548,7 +548,8 @@ impl<F: Clone> Group<F> {
         }
     }
 
-    /// A start failed during a restart: schedules another, which counts as a restart too.
+    /// Schedules another attempt after a start failed during a restart. The attempt also
+    /// counts as a restart.
     fn try_again(
         &mut self,
         key: ChildKey,
@@ -559,8 +560,8 @@ impl<F: Clone> Group<F> {
     ) {
         match self.ask_for_restart(key, failure, Duration::ZERO, moment, fx) {
             Budget::Restart(delay) => {
-                // The next attempt starts the rest of the group too. Calls are answered
-                // before it, as in OTP.
+                // The next attempt also starts the rest of the group. Queued calls are
+                // served before it, as in OTP.
                 let group = decision::group(self.flags.strategy, &self.lifecycle.children, key);
                 let rest = self.operation.take().map(|operation| operation.starts);
                 let mut rest = rest.unwrap_or_default();
@@ -579,7 +580,7 @@ impl<F: Clone> Group<F> {
                 }
             }
             Budget::ChildSpent => {
-                // Only this child is given up: its siblings still start.
+                // Only this child is abandoned. Its siblings still start.
                 let Some(child) = self.lifecycle.children.get(key) else {
                     return;
                 };

@@ -23,26 +23,26 @@ use crate::types::Strategy;
 
 type TerminateReply = Reply<Result<(), TerminateChildError>>;
 
-/// A child that is stopped while it starts, and the caller who waits for that.
+/// A child being stopped during its start, and the caller waiting for the stop.
 pub(super) struct CancelledStart {
     key: ChildKey,
     reply: TerminateReply,
 }
 
-/// A call, and where its caller is below the supervisor, if it is.
+/// A call, and the caller's position in the tree if it is a descendant of the supervisor.
 pub(super) struct GroupRequest<F> {
     pub(super) call: GroupCall<F>,
     pub(super) caller: Option<Below>,
 }
 
 impl<F> GroupRequest<F> {
-    /// The child that the call comes from, itself or a process below it.
+    /// Returns the child that made the call, directly or through a descendant.
     fn caller(&self) -> Option<ProcessId> {
         self.caller.map(|below| below.child)
     }
 }
 
-/// A call and where its answer goes.
+/// A call and its reply channel.
 pub(super) enum GroupCall<F> {
     Start(
         Box<ChildPolicy>,
@@ -66,7 +66,7 @@ pub(super) enum GroupCall<F> {
 }
 
 impl<F> GroupCall<F> {
-    /// Answers with an error. `None` if the call only reads: those are never refused.
+    /// Builds an error reply. Returns `None` for read-only calls, which are never rejected.
     pub(super) fn refuse(self, error: CallError) -> Option<Answer> {
         match self {
             Self::Start(_, _, reply) => Some(Answer::new(reply, Err(error.into()))),
@@ -81,7 +81,7 @@ impl<F> GroupCall<F> {
         }
     }
 
-    /// Whether the caller still waits for the answer.
+    /// Returns `true` if the caller is still waiting for the reply.
     fn is_awaited(&self) -> bool {
         match self {
             Self::Start(_, _, reply) => reply.is_awaited(),
@@ -99,7 +99,7 @@ impl<F> GroupCall<F> {
 }
 
 impl<F: Clone> Group<F> {
-    /// Answers a call that only reads at once, and queues any other.
+    /// Serves a read-only call immediately, and queues any other call.
     pub(super) fn take(
         &mut self,
         request: GroupRequest<F>,
@@ -135,7 +135,7 @@ impl<F: Clone> Group<F> {
         fx.push(Effect::Answer(answer));
     }
 
-    /// Carries out a call. No operation is going on.
+    /// Executes a call. No operation is in progress.
     pub(super) fn perform(
         &mut self,
         request: GroupRequest<F>,
@@ -197,7 +197,7 @@ impl<F: Clone> Group<F> {
         }
     }
 
-    /// Begins to stop one child. The caller may be a process below it.
+    /// Begins stopping one child. The caller may be a descendant of that child.
     fn terminate(
         &mut self,
         id: &Label,
@@ -229,7 +229,7 @@ impl<F: Clone> Group<F> {
         self.operation = Some(operation);
     }
 
-    /// Queues a call, unless it can be answered already.
+    /// Queues a call, unless its result is already known.
     fn queue(&mut self, request: GroupRequest<F>, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>) {
         if self.is_stopping() {
             fx.extend(request.call.refuse(CallError::Stopping).map(Effect::Answer));
@@ -239,7 +239,7 @@ impl<F: Clone> Group<F> {
             return;
         };
         if self.is_about_a_restart(&request.call) {
-            // The operation cannot change the answer.
+            // The operation cannot change the result.
             self.perform(request, moment, fx);
         } else if request.caller.is_some_and(|caller| self.waits_for(caller)) {
             let answer = request.call.refuse(CallError::WouldDeadlock);
@@ -252,7 +252,7 @@ impl<F: Clone> Group<F> {
         }
     }
 
-    /// Whether the supervisor is waiting for the caller to start or to end.
+    /// Returns `true` if the supervisor is waiting for the caller to start or exit.
     fn waits_for(&self, caller: Below) -> bool {
         let key = self.lifecycle.children.of_process(caller.child);
         match key.and_then(|key| self.lifecycle.children.state(key)) {
@@ -272,8 +272,8 @@ impl<F: Clone> Group<F> {
         }
     }
 
-    /// Begins to stop a child. Calls from the child, or from below it, are answered now: the
-    /// child may wait for the answer before it ends.
+    /// Begins stopping a child. Pending calls from the child or its descendants fail
+    /// immediately, because the child may wait for the reply before it exits.
     pub(super) fn stop(&mut self, key: ChildKey, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>) {
         let process = self.lifecycle.children.state(key).and_then(State::process);
         self.lifecycle.stop(key, moment.now, fx);
@@ -293,8 +293,9 @@ impl<F: Clone> Group<F> {
         }
     }
 
-    /// Whether the call must be refused because its child is being restarted. Refused at
-    /// once, so that nobody waits for a child that hangs in its start.
+    /// Returns `true` if the call must be rejected because its child is being restarted. It
+    /// is rejected immediately, so that the caller does not wait for a child that hangs
+    /// during startup.
     fn is_about_a_restart(&self, call: &GroupCall<F>) -> bool {
         let id = match call {
             GroupCall::Start(policy, ..) => &policy.id,
@@ -312,7 +313,7 @@ impl<F: Clone> Group<F> {
         key.is_some_and(|key| self.is_being_restarted(key))
     }
 
-    /// Whether the operation is restarting this child.
+    /// Returns `true` if the current operation is restarting this child.
     fn is_being_restarted(&self, key: ChildKey) -> bool {
         self.operation.as_ref().is_some_and(|operation| {
             matches!(
@@ -322,9 +323,8 @@ impl<F: Clone> Group<F> {
         })
     }
 
-    /// Stops a child that a restart is starting, if that is what the call asks for:
-    /// otherwise a child that hangs in its start could not be stopped. Returns any other
-    /// call.
+    /// Handles a request to stop a child that a restart is starting. Without this, a child
+    /// that hangs during startup could not be stopped. Returns any other request unchanged.
     fn cancel_start(
         &mut self,
         request: GroupRequest<F>,
@@ -365,7 +365,7 @@ impl<F: Clone> Group<F> {
         }
     }
 
-    /// Answers the caller who stopped a child during its start.
+    /// Replies to the caller that stopped a child during its start.
     pub(super) fn conclude_cancelled_start(&mut self, stopped: ChildKey, fx: &mut Vec<Effect<F>>) {
         if let Some(CancelledStart { key, reply }) = self.cancelled_start.take() {
             if key == stopped {
@@ -455,7 +455,8 @@ impl<F: Clone> Group<F> {
         let children = &self.lifecycle.children;
         let before = decision::held(self.flags.strategy, children, &[]);
         let after = decision::held(flags.strategy, children, &[]);
-        // They were stopped for restarts that wait, and that will not start them any more.
+        // These children were stopped for pending restarts that do not include them under
+        // the new strategy.
         let free = before.difference(&after).copied();
         let free: Vec<_> = free
             .filter(|key| children.state(*key) == Some(&State::Stopped))
@@ -474,16 +475,16 @@ impl<F: Clone> Group<F> {
         Ok(())
     }
 
-    /// OTP's `code_change`: new specs replace those with the same id and leave their
-    /// processes alone, others are added without a process, and those that are not
-    /// mentioned stay.
+    /// Implements OTP's `code_change`. A spec with a known id replaces the old one without
+    /// affecting its process, a spec with a new id is added but not started, and unlisted
+    /// children are kept.
     fn upgrade(
         &mut self,
         flags: SupervisorFlags,
         children: Vec<(ChildPolicy, F)>,
         fx: &mut Vec<Effect<F>>,
     ) -> Result<(), ReconfigureError> {
-        // In the order that results: replaced in place, new ones after all others.
+        // Validate in the resulting order: replaced specs in place, new specs last.
         let present = self
             .lifecycle
             .children

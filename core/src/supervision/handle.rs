@@ -21,30 +21,31 @@ use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, StartInfo};
 use crate::runtime::{AnyRuntime, Runtime};
 
-/// A handle to a running static supervisor. Cheap to clone; dropping it stops nothing.
+/// A handle to a running static supervisor. Cheap to clone. Dropping it does not stop the
+/// supervisor.
 ///
-/// It refers to one process: after a nested supervisor was restarted, calls of the old
-/// handle return [`CallError::Gone`], and [`child_supervisor`](Self::child_supervisor) of
-/// its parent gives a new one.
+/// A handle refers to one process. After a nested supervisor restarts, calls through the
+/// old handle return [`CallError::Gone`]. Use [`child_supervisor`](Self::child_supervisor)
+/// on its parent to get a new one.
 ///
-/// Calls that change something are carried out one at a time, in order of arrival, and
-/// never during a restart; calls that only read are answered at once. Every call has a time limit, 30 s unless
-/// [`with_limit`](Self::with_limit) sets another.
+/// Mutating calls are executed one at a time, in arrival order, and never during a restart.
+/// Read-only calls are served immediately. Calls time out after 30 s by default; see
+/// [`with_limit`](Self::with_limit).
 ///
-/// # Calls from below the supervisor
+/// # Calls from descendants
 ///
-/// A child, and every process below it, may call its own supervisor. While the supervisor
-/// waits for that child to acknowledge its start or to stop, a call from there that would
-/// change something returns [`CallError::WouldDeadlock`] at once. (In OTP both wait for
-/// each other.) A child that needs siblings can start them after
-/// [`ready`](crate::process::Context::ready). A child that stops or restarts itself gets
-/// the same error, and is stopped. All this applies if the process itself awaits the call;
-/// if it waits in another way, such as in a task of another executor, the call ends at its
-/// time limit.
+/// A child and its descendants may call their own supervisor. While the supervisor is
+/// waiting for that child to acknowledge its start or to stop, their mutating calls return
+/// [`CallError::WouldDeadlock`] immediately, where OTP would deadlock. A child that needs
+/// siblings can start them after [`ready`](crate::process::Context::ready). A child that
+/// stops or restarts itself receives the same error, and is still stopped.
+///
+/// The deadlock is detected only if the process itself awaits the call. If it waits
+/// indirectly, for example through a task on another executor, the call times out.
 ///
 /// # Cancel safety
 ///
-/// Dropping the future of a call cancels it, unless the supervisor has begun it.
+/// Dropping the future of a call cancels it, unless the supervisor has begun processing it.
 #[derive(Clone)]
 pub struct SupervisorRef<R: Runtime = AnyRuntime> {
     client: Client<GroupRequest<Factory>>,
@@ -59,31 +60,31 @@ impl<R: Runtime> SupervisorRef<R> {
         }
     }
 
-    /// The same supervisor, for code that does not name the type of the runtime.
+    /// Returns a handle with the runtime type erased.
     #[must_use]
     pub fn erased(&self) -> SupervisorRef {
         self.cast()
     }
 
-    /// The same for another type of runtime: see [`Node::cast`](crate::process::Node).
+    /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
     pub(crate) fn cast<S: Runtime>(&self) -> SupervisorRef<S> {
         SupervisorRef::new(self.client.clone())
     }
 
-    /// The process of the supervisor.
+    /// Returns the supervisor's process id.
     #[must_use]
     pub const fn id(&self) -> ProcessId {
         self.client.process
     }
 
-    /// The same supervisor with another time limit for each call.
+    /// Sets the timeout of calls made through this handle.
     #[must_use]
     pub fn with_limit(mut self, limit: Duration) -> Self {
         self.client.limit = limit;
         self
     }
 
-    /// Adds a child after all others and starts it.
+    /// Appends a child and starts it.
     ///
     /// # Errors
     ///
@@ -105,11 +106,12 @@ impl<R: Runtime> SupervisorRef<R> {
         Ok(started.typed::<R>())
     }
 
-    /// Restarts a child together with the siblings that its failure would restart: stops
-    /// them in reverse order and starts them in order. Does not count for restart limits.
-    /// OTP has no such call.
+    /// Restarts a child together with the siblings that its failure would restart.
     ///
-    /// Siblings that wait for the restart of another child are started with that one.
+    /// The children are stopped in reverse order and started in order. This does not count
+    /// against restart limits. OTP has no equivalent.
+    ///
+    /// Siblings waiting for another child's restart are started with that child.
     ///
     /// # Errors
     ///
@@ -118,10 +120,11 @@ impl<R: Runtime> SupervisorRef<R> {
         self.client.restart_group(id.into()).await?
     }
 
-    /// Stops a child by its shutdown policy. Its spec is kept, unless the child is
-    /// temporary. It is no error if the child does not run. If it is being restarted, the
-    /// restart is cancelled, and siblings that wait for it start without the child. (In OTP
-    /// they stay stopped.)
+    /// Stops a child according to its shutdown policy.
+    ///
+    /// The spec is kept, unless the child is temporary. Stopping a child that is not
+    /// running succeeds. If the child is being restarted, the restart is cancelled and the
+    /// siblings waiting for it start without it. (In OTP they stay stopped.)
     ///
     /// # Errors
     ///
@@ -139,7 +142,7 @@ impl<R: Runtime> SupervisorRef<R> {
         self.client.delete_child(id.into()).await?
     }
 
-    /// The children, newest first.
+    /// Returns the children, newest first.
     ///
     /// # Errors
     ///
@@ -148,8 +151,8 @@ impl<R: Runtime> SupervisorRef<R> {
         self.client.which_children().await
     }
 
-    /// One child. After the start of its new process was announced, its old process is
-    /// never returned.
+    /// Returns the state of one child. Once the start event of its new process has been
+    /// emitted, its old process is never returned.
     ///
     /// # Errors
     ///
@@ -158,7 +161,7 @@ impl<R: Runtime> SupervisorRef<R> {
         self.client.which_child(id.into()).await?
     }
 
-    /// How many children there are.
+    /// Returns the child counts.
     ///
     /// # Errors
     ///
@@ -167,19 +170,19 @@ impl<R: Runtime> SupervisorRef<R> {
         self.client.count_children().await
     }
 
-    /// The tree below this supervisor, to be printed. Each supervisor is asked in turn, so
-    /// its parts may be of different times.
+    /// Returns a printable snapshot of the tree rooted at this supervisor. Supervisors are
+    /// queried one at a time, so the snapshot is not atomic.
     ///
     /// # Errors
     ///
-    /// See [`CallError`]. A supervisor below that is gone or does not answer is shown
+    /// See [`CallError`]. A nested supervisor that has exited or does not respond is shown
     /// without its children.
     pub async fn tree(&self) -> Result<Tree, CallError> {
         Tree::of(self.erased()).await
     }
 
-    /// Changes the settings. They apply from now on. Siblings that were stopped for a restart
-    /// that still waits start at once if the new strategy does not restart them with it.
+    /// Replaces the supervisor's settings. Siblings that were stopped for a pending restart
+    /// start immediately if the new strategy excludes them from that restart.
     ///
     /// # Errors
     ///
@@ -188,10 +191,12 @@ impl<R: Runtime> SupervisorRef<R> {
         self.client.reconfigure(flags).await?
     }
 
-    /// Changes the settings and the specs of children, like OTP's `code_change`. A spec with
-    /// a known id replaces the old one and applies from the child's next start or stop on;
-    /// its process goes on. A spec with a new id is added, but not started. Children that
-    /// the new spec does not mention stay. (OTP moves those to the end.)
+    /// Replaces the settings and child specs, like OTP's `code_change`.
+    ///
+    /// A spec with a known id replaces the old one and takes effect at the child's next
+    /// start or stop; its process keeps running. A spec with a new id is added but not
+    /// started. Children missing from the new spec keep their position. (OTP moves them to
+    /// the end.)
     ///
     /// # Errors
     ///
@@ -201,7 +206,7 @@ impl<R: Runtime> SupervisorRef<R> {
         self.client.upgrade(spec.cast()).await?
     }
 
-    /// The nested static supervisor that runs under this id.
+    /// Returns a handle to the nested static supervisor running under `id`.
     ///
     /// # Errors
     ///
@@ -214,7 +219,7 @@ impl<R: Runtime> SupervisorRef<R> {
         Ok((*handle).clone().with_limit(self.client.limit))
     }
 
-    /// The nested dynamic supervisor that runs under this id.
+    /// Returns a handle to the nested dynamic supervisor running under `id`.
     ///
     /// # Errors
     ///
@@ -230,9 +235,11 @@ impl<R: Runtime> SupervisorRef<R> {
         Ok((*handle).clone().with_limit(self.client.limit))
     }
 
-    /// Asks the supervisor to shut down and waits until it and everything below it is
-    /// gone. Kills it after `limit`. Returns why it ended. A nested supervisor is restarted
-    /// if its spec says so.
+    /// Shuts down the supervisor, waits until it and all its descendants have exited, and
+    /// returns its exit reason.
+    ///
+    /// The supervisor is killed after `limit`. A nested supervisor is then restarted if its
+    /// restart policy requires it.
     ///
     /// # Errors
     ///
@@ -240,37 +247,37 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future leaves the supervisor stopping, without a limit.
+    /// If the future is dropped, the shutdown continues without a timeout.
     pub async fn stop(&self, limit: Duration) -> Result<ExitReason, StopError> {
         self.client.stop(limit).await
     }
 
-    /// Waits for the end of the supervisor and returns why it ended, also if it has ended
-    /// already; [`ExitReason::NoProcess`] if it was killed before this call.
+    /// Waits for the supervisor to exit and returns its exit reason, even if it has already
+    /// exited. Returns [`ExitReason::NoProcess`] if it was killed before this call.
     ///
-    /// A supervisor that exceeds its restart limit ends with [`ExitReason::Shutdown`]. The
-    /// detail, which only this call gives, names the last child that failed, the reason, and
-    /// the number of restarts. Links, monitors and the supervisor above see a plain
+    /// A supervisor that exceeds its restart limit exits with [`ExitReason::Shutdown`].
+    /// Only this method returns the details: the last child that failed, its exit reason,
+    /// and the number of restarts. Links, monitors and the parent supervisor see a plain
     /// `shutdown`, as in OTP.
     ///
     /// # Cancel safety
     ///
-    /// Cancel-safe: dropping the future only ends the wait.
+    /// This method is cancel safe.
     pub async fn ended(&self) -> ExitReason {
         self.client.ended().await
     }
 
-    /// Why it gave up, if it exceeded its restart limit.
+    /// Returns the details if the supervisor exceeded its restart limit.
     pub(super) fn gave_up(&self) -> Option<Label> {
         self.client.gave_up()
     }
 
-    /// The path of its process, while that exists.
+    /// Returns the path of the supervisor's process, or `None` if it has exited.
     pub(crate) fn path(&self) -> Option<Label> {
         self.client.node.path(self.client.process)
     }
 
-    /// What the child under this id acknowledged its start with, if it is a supervisor.
+    /// Returns the start info of the child `id`, if it is a supervisor.
     pub(crate) fn child_info(&self, id: Label) -> Answered<'_, Option<StartInfo>> {
         self.client.child_info(id)
     }

@@ -1,4 +1,4 @@
-//! How many restarts are allowed in a sliding window.
+//! Restart limits over a sliding window.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -7,24 +7,24 @@ use serde::{Deserialize, Serialize};
 
 use crate::runtime::Timestamp;
 
-/// How many restarts are allowed: at most `intensity` within any `period`.
+/// A restart limit: at most `intensity` restarts within any `period`.
 ///
 /// As in OTP the window slides, and a restart that is exactly `period` old still counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RestartLimit {
-    /// Restarts allowed; 0 allows none. At most [`RestartLimit::INTENSITY_MAX`].
+    /// The number of restarts allowed, from 0 to [`RestartLimit::INTENSITY_MAX`].
     pub intensity: u32,
-    /// The length of the window; more than zero.
+    /// The length of the window. Must not be zero.
     pub period: Duration,
 }
 
 impl RestartLimit {
-    /// The largest intensity; it bounds the memory of a window.
+    /// The maximum intensity, which bounds the memory used by a window.
     pub const INTENSITY_MAX: u32 = 1_000_000;
 }
 
 impl Default for RestartLimit {
-    /// OTP's default: one restart in five seconds.
+    /// Returns OTP's default: one restart in five seconds.
     fn default() -> Self {
         Self {
             intensity: 1,
@@ -33,22 +33,21 @@ impl Default for RestartLimit {
     }
 }
 
-/// Whether one more restart is within a limit.
+/// The result of checking a restart against a limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Verdict {
     /// Restarts in the window, this one included.
     pub(super) in_window: u32,
-    /// Whether this one is allowed.
+    /// Whether the restart is allowed.
     pub(super) allowed: bool,
 }
 
-/// The latest restarts, at most as many as the limit allows.
+/// The times of the most recent restarts, bounded by the limit's intensity.
 #[derive(Debug, Default)]
 pub(super) struct Window(VecDeque<Timestamp>);
 
 impl Window {
-    /// Whether one more restart at `now` is within `limit`. Removes restarts that are too
-    /// old.
+    /// Checks whether a restart at `now` is within `limit`, and evicts expired entries.
     pub(super) fn consider(&mut self, limit: RestartLimit, now: Timestamp) -> Verdict {
         while self
             .0
@@ -66,7 +65,7 @@ impl Window {
         }
     }
 
-    /// Remembers a restart that was allowed.
+    /// Records a restart that was allowed.
     pub(super) fn record(&mut self, now: Timestamp) {
         self.0.push_back(now);
     }

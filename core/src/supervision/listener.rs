@@ -1,16 +1,17 @@
-//! Following what a supervisor does.
+//! A hook for observing a supervisor.
 
 use super::handle::SupervisorRef;
 use crate::event::SupervisionEvent;
 use crate::process::Context;
 
-/// Told of everything that a static supervisor does, in order, inside its process.
+/// An observer of a static supervisor's events, called in order inside the supervisor's
+/// process.
 ///
-/// Must neither wait nor panic: the supervisor does nothing meanwhile.
+/// Implementations must not block or panic, because they run inline in the supervisor.
 pub(crate) trait Listener: Send + Sync {
-    /// A process of the supervisor begins; its children start next.
+    /// Called when the supervisor's process starts, before its children do.
     fn begun(&self, context: &Context, supervisor: &SupervisorRef);
 
-    /// A fact, right after it was announced.
+    /// Called immediately after each event is emitted.
     fn heard(&self, context: &Context, event: &SupervisionEvent);
 }

@@ -1,7 +1,7 @@
 //! The interface of a supervisor's state machine: inputs in, effects out.
 //!
-//! A machine never waits. Its driver feeds it one input at a time, carries out the
-//! effects in order, and wakes it at its deadline.
+//! A machine never waits. Its driver feeds it one input at a time, executes the effects in
+//! order, and wakes it at its deadline.
 
 use std::fmt;
 
@@ -14,21 +14,21 @@ use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, SpawnError, Start, StartInfo};
 use crate::runtime::Timestamp;
 
-/// What has happened.
+/// An input to the state machine.
 #[derive(Debug)]
 pub(super) enum Input<C> {
     /// The supervisor starts.
     Begin,
-    /// The supervisor was asked to exit.
+    /// The supervisor received an exit signal.
     Exit(ExitReason),
     /// The result of [`Effect::Spawn`]. Follows it directly, before any other input.
     Spawned(ChildKey, Result<ProcessId, SpawnError>),
     /// A child acknowledged its start, or declined it.
     Answered(ProcessId, Start),
-    /// A nested supervisor is about to be [`Ended`](Self::Ended) because of this: it needed
-    /// more restarts than it allows. Its exit reason is just `shutdown`.
+    /// A nested supervisor exceeded its restart limit, with these details.
+    /// [`Ended`](Self::Ended) follows, with a plain `shutdown` as the exit reason.
     GaveUp(ProcessId, Label),
-    /// The process of a child has ended.
+    /// A child's process has exited.
     Ended(ProcessId, ExitReason),
     /// The deadline of the machine may have passed.
     Tick,
@@ -36,13 +36,13 @@ pub(super) enum Input<C> {
     Call(C),
 }
 
-/// What the driver has to do.
+/// An action for the driver to execute.
 pub(super) enum Effect<F> {
-    /// Start a process; [`Input::Spawned`] answers.
+    /// Spawn a process and report the result as [`Input::Spawned`].
     Spawn(Spawn<F>),
-    /// Ask a child to shut down, or kill it.
+    /// Send a child a shutdown signal, or kill it.
     Stop(StopStep),
-    /// Announce an event.
+    /// Emit an event.
     Announce(SupervisionEvent),
     /// Settle a failure.
     Settle(ChildFailed, Handling),
@@ -52,13 +52,13 @@ pub(super) enum Effect<F> {
         from: ProcessId,
         reason: ExitReason,
     },
-    /// Answer a call.
+    /// Reply to a call.
     Answer(Answer),
-    /// Record why the supervisor is about to end: it needed more restarts than it allows.
+    /// Record why the supervisor exceeded its restart limit.
     GiveUp(Label),
-    /// All first children have started.
+    /// All initial children have started.
     Ready,
-    /// The supervisor ends, because of the error if there is one.
+    /// Exit with this reason, and with the start error if there is one.
     End(ExitReason, Option<StartError>),
 }
 
@@ -77,13 +77,13 @@ pub(super) struct Spawn<F> {
 pub(super) enum Handling {
     /// Reported as an incident.
     Report(Severity),
-    /// Returned to the caller who asked for the start.
+    /// Returned to the caller that requested the start.
     ReturnToCaller,
-    /// The supervisor ends with it.
+    /// Escalated as the supervisor's exit reason.
     Escalate,
 }
 
-/// An answer to a call, ready to be sent.
+/// A reply to a call, ready to be sent.
 pub(super) struct Answer(Box<dyn FnOnce() + Send>);
 
 impl Answer {
@@ -103,28 +103,28 @@ impl fmt::Debug for Answer {
     }
 }
 
-/// Where the answer to a call goes.
+/// The reply channel of a call.
 pub(super) type Reply<T> = crate::process::reply::ReplySender<T>;
 
 /// The time and the random numbers that decisions depend on.
 pub(super) struct Moment<'a> {
-    /// The node's clock.
+    /// The current time on the node's clock.
     pub(super) now: Timestamp,
-    /// A random number from 0 up to 1 for the restart of a child with this ordinal.
+    /// Returns a random number in `[0, 1)` for the given child and restart ordinal.
     pub(super) draw: &'a dyn Fn(&Label, u64) -> f64,
 }
 
 /// The state machine of a supervisor.
 pub(super) trait Machine<F> {
-    /// The calls that it answers.
+    /// The type of calls that the machine serves.
     type Call;
 
     /// Handles an input.
     fn handle(&mut self, input: Input<Self::Call>, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>);
 
-    /// When it needs an [`Input::Tick`] if there is no other input before.
+    /// Returns the time at which the machine next needs an [`Input::Tick`].
     fn deadline(&self) -> Option<Timestamp>;
 
-    /// What the nested supervisor that runs as this process acknowledged its start with.
+    /// Returns the start info of the nested supervisor that runs as `process`.
     fn info(&self, process: ProcessId) -> Option<&StartInfo>;
 }

@@ -1,10 +1,11 @@
-//! Supervisors: they start child processes, restart those that fail, and stop them in order.
+//! Supervisors, which start child processes, restart them on failure, and stop them in
+//! order.
 //!
-//! The rules and the words are those of Erlang/OTP. A [`Supervisor`] starts its children in
-//! order, restarts them by their [`Restart`] policy and its [`Strategy`], ends itself when
-//! they need too many restarts, and stops them in reverse order. A [`DynamicSupervisor`] has
-//! any number of independent children, which are added while it runs. A
-//! [`TaskSupervisor`](tasks::TaskSupervisor) runs short work that returns a value.
+//! Semantics and terminology follow Erlang/OTP. A [`Supervisor`] starts its children in
+//! order, restarts them according to their [`Restart`] policy and its [`Strategy`], shuts
+//! down if they restart too often, and stops them in reverse order. A [`DynamicSupervisor`]
+//! manages independent children that are added at run time. A
+//! [`TaskSupervisor`](tasks::TaskSupervisor) runs short-lived tasks that return a value.
 //!
 //! ```
 //! use std::time::Duration;
@@ -32,46 +33,45 @@
 //! }
 //! ```
 //!
-//! [`Node::erased`](crate::process::Node::erased) gives the `Node` for this. Code that names
-//! the type of its runtime works as well: `async fn poll_sensor<R: Runtime>(context:
-//! Context<R>)` with a `Node<R>`.
+//! [`Node::erased`](crate::process::Node::erased) returns the `Node` that this example
+//! takes. Code can also be generic over the runtime: use
+//! `async fn poll_sensor<R: Runtime>(context: Context<R>)` with a `Node<R>`.
 //!
 //! Some options do not exist in OTP and are off by default: [`Backoff`], a [`RestartLimit`]
 //! for one child, [`peers`](ChildSpec::peers), [`Strategy::DependentsForOne`] and
 //! [`SupervisorSpec::stop_when_all_ended`].
 //!
-//! Each step is announced as a [`SupervisionEvent`](crate::event::SupervisionEvent).
+//! Each step is emitted as a [`SupervisionEvent`](crate::event::SupervisionEvent).
 //!
 //! # Failures
 //!
-//! When a child ends abnormally, its supervisor reports that: as a warning if the child is
-//! restarted, as an error if it is not, or if it failed while it was being stopped. If a
-//! child fails to start, the caller who asked for the start gets the error; if the supervisor
-//! was starting its first children, it fails to start too. An end that was asked for is no
-//! failure.
+//! A supervisor reports a child's abnormal exit as a warning if the child is restarted, and
+//! as an error if it is not restarted or failed while being stopped. If a child fails to
+//! start, the error is returned to the caller that requested the start. If an initial child
+//! fails to start, so does the supervisor. A requested exit is not a failure.
 //!
 //! # Differences from OTP
 //!
-//! - A request to exit ends a supervisor whoever sends it, not only its parent, and interrupts
-//!   what the supervisor is doing.
-//! - During a restart, calls that only read are answered, and a child that hangs in its start
+//! - An exit signal from any sender, not only the parent, shuts down a supervisor and
+//!   interrupts its current operation.
+//! - During a restart, read-only calls are served, and a child that hangs during startup
 //!   can be stopped.
 //! - If a child is stopped while it is being restarted, siblings that wait for its restart are
 //!   started.
-//! - A permanent child that ends normally while it is being stopped is not reported.
+//! - A permanent child that exits normally while it is being stopped is not reported.
 //! - Children of a dynamic supervisor start and stop concurrently.
-//! - If a process calls a supervisor that is waiting for it, the call fails at once. In OTP
-//!   both wait for each other.
-//! - [`SupervisorRef::ended`] says why a supervisor exceeded its restart limit. Others see
-//!   `shutdown`, as in OTP.
+//! - If a process calls a supervisor that is waiting for it, the call fails immediately.
+//!   OTP would deadlock.
+//! - [`SupervisorRef::ended`] returns the details when a supervisor exceeds its restart
+//!   limit. Other observers see `shutdown`, as in OTP.
 //!
 //! # Files
 //!
 //! | file | content |
 //! |---|---|
-//! | `child_spec.rs`, `supervisor_spec.rs`, `dynamic_spec.rs`, `validation.rs` | specs and their checks |
-//! | `intensity.rs`, `backoff.rs`, `decision.rs` | the rules for restarts, as plain functions |
-//! | `table.rs`, `child_lifecycle.rs`, `stop_step.rs` | the children, and how one of them is started, restarted and stopped |
+//! | `child_spec.rs`, `supervisor_spec.rs`, `dynamic_spec.rs`, `validation.rs` | specs and their validation |
+//! | `intensity.rs`, `backoff.rs`, `decision.rs` | the restart rules |
+//! | `table.rs`, `child_lifecycle.rs`, `stop_step.rs` | the child table and the lifecycle of a child |
 //! | `machine.rs` | the interface of a supervisor's state machine |
 //! | `group.rs`, `group_call.rs`, `operation.rs` | the state machine of a static supervisor |
 //! | `pool.rs` | the state machine of a dynamic supervisor |
@@ -131,6 +131,7 @@ pub use supervisor::Supervisor;
 pub use supervisor_spec::{SupervisorFlags, SupervisorInit, SupervisorSpec};
 pub use tree::Tree;
 
-/// Renamed to [`SupervisorCallError`]. A deprecated alias would hide its variants from imports.
+/// Former name of [`SupervisorCallError`]. It is a re-export because variants cannot be
+/// imported through a deprecated type alias.
 #[doc(no_inline)]
 pub use self::SupervisorCallError as CallError;

@@ -1,4 +1,4 @@
-//! The handle that a nested supervisor gives to the supervisor above it.
+//! The handle that a nested supervisor passes to its parent.
 
 use super::dynamic_handle::DynamicSupervisorRef;
 use super::handle::SupervisorRef;
@@ -7,7 +7,7 @@ use crate::label::Label;
 use crate::process::StartInfo;
 use crate::runtime::Runtime;
 
-/// What a nested supervisor acknowledges its start with.
+/// The handle in a nested supervisor's start acknowledgement.
 pub(crate) enum NestedRef {
     Static(SupervisorRef),
     Dynamic(DynamicSupervisorRef),
@@ -15,7 +15,7 @@ pub(crate) enum NestedRef {
 }
 
 impl NestedRef {
-    /// The handle in `info`; `None` if a worker gave something else.
+    /// Extracts the handle from `info`. Returns `None` if `info` holds another type.
     pub(crate) fn find(info: &StartInfo) -> Option<Self> {
         if let Some(handle) = info.downcast::<SupervisorRef>() {
             return Some(Self::Static((*handle).clone()));
@@ -27,7 +27,7 @@ impl NestedRef {
         Some(Self::Tasks((*handle).clone()))
     }
 
-    /// Why the supervisor gave up, if it has.
+    /// Returns the details if the supervisor exceeded its restart limit.
     pub(super) fn gave_up(&self) -> Option<Label> {
         match self {
             Self::Static(supervisor) => supervisor.gave_up(),
@@ -36,8 +36,8 @@ impl NestedRef {
         }
     }
 
-    /// `info` for a caller who names the type of the runtime: a handle in it gets that
-    /// type, anything else stays as it is.
+    /// Casts a handle in `info` to the runtime type `R`. Any other value is returned
+    /// unchanged.
     pub(super) fn typed<R: Runtime>(info: StartInfo) -> StartInfo {
         match Self::find(&info) {
             Some(Self::Static(supervisor)) => StartInfo::new(supervisor.cast::<R>()),

@@ -1,5 +1,4 @@
-//! One thing that a static supervisor does at a time: children to stop, then
-//! children to start.
+//! A static supervisor's unit of work: children to stop, then children to start.
 
 use std::collections::VecDeque;
 
@@ -13,41 +12,42 @@ use super::machine::{Answer, Reply};
 use super::table::ChildKey;
 use crate::process::{ExitReason, ProcessId};
 
-/// Why children are stopped and started, and who waits for it.
+/// The reason for an operation, and its reply channel if it has one.
 pub(super) enum Purpose {
     /// The first start of all children.
     Begin,
-    /// A restart. A start that fails is repeated later.
+    /// A restart. A failed start is retried later.
     Restart,
-    /// A restart on request. When a start fails, the caller gets the error and the operation
-    /// goes on as a [`Restart`](Self::Restart).
+    /// A requested restart. If a start fails, the caller receives the error and the
+    /// operation continues as a [`Restart`](Self::Restart).
     RestartGroup(Reply<Result<(), RestartGroupError>>),
-    /// Siblings are stopped before the wait for a restart.
+    /// Siblings are stopped before a restart delay.
     StopSiblings,
     /// A child is added.
     StartChild(Reply<Result<StartedChild, StartChildError>>),
     /// A stopped child is started again on request.
     RestartChild(Reply<Result<StartedChild, RestartChildError>>),
-    /// A child is stopped on request. Without a reply if the caller was answered before.
+    /// A child is stopped on request. The reply channel is `None` if the reply was already
+    /// sent.
     TerminateChild(
         Box<Termination>,
         Option<Reply<Result<(), TerminateChildError>>>,
     ),
-    /// Everything is stopped, then the supervisor ends.
+    /// All children are stopped, then the supervisor exits.
     Shutdown(ExitReason, Option<StartError>),
 }
 
 /// A child that is stopped on request.
 pub(super) struct Termination {
     pub(super) policy: ChildPolicy,
-    /// The process that it had.
+    /// The child's most recent process.
     pub(super) process: Option<ProcessId>,
     /// Siblings that were stopped for its restart, and start without it.
     pub(super) siblings: Vec<ChildKey>,
 }
 
 impl Purpose {
-    /// Answers the caller, if there is one, with an error: the operation is interrupted.
+    /// Builds an error reply for the caller of an interrupted operation, if there is one.
     pub(super) fn abandon(self, error: CallError) -> Option<Answer> {
         match self {
             Self::Begin | Self::Restart | Self::StopSiblings | Self::Shutdown(..) => None,
@@ -60,7 +60,7 @@ impl Purpose {
         }
     }
 
-    /// Answers the caller who asked for a stop with an error, and continues the operation.
+    /// Builds an error reply for the caller that requested a stop. The operation continues.
     pub(super) fn answer_early(&mut self, error: CallError) -> Option<Answer> {
         match self {
             Self::TerminateChild(_, reply) => {
@@ -81,14 +81,14 @@ impl Purpose {
     }
 }
 
-/// An operation, with the steps that are left.
+/// An operation and its remaining steps.
 pub(super) struct Operation {
-    /// Stopped one after the other, before anything starts.
+    /// Children to stop sequentially, before any child starts.
     pub(super) stops: VecDeque<ChildKey>,
-    /// Started one after the other.
+    /// Children to start sequentially.
     pub(super) starts: VecDeque<ChildKey>,
     pub(super) purpose: Purpose,
-    /// The child that the request came from, itself or a process below it.
+    /// The child that made the request, directly or through a descendant.
     pub(super) caller: Option<ProcessId>,
 }
 

@@ -1,6 +1,7 @@
 //! The state machine of a dynamic supervisor: independent children.
 //!
-//! Children start, restart and stop concurrently; a slow one delays nobody else.
+//! Children start, restart and stop concurrently, so a slow child does not delay the
+//! others.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,12 +27,12 @@ use crate::types::{AutoShutdown, Strategy};
 type StartReply = Reply<Result<StartedChild, StartChildError>>;
 type TerminateReply = Reply<Result<(), TerminateChildError>>;
 
-/// A call and where its answer goes.
+/// A call and its reply channel.
 pub(super) enum PoolCall<F> {
     Start(Box<ChildPolicy>, F, StartReply),
     Terminate {
         process: ProcessId,
-        /// The child that the call comes from, itself or a process below it.
+        /// The child that made the call, directly or through a descendant.
         caller: Option<ProcessId>,
         reply: TerminateReply,
     },
@@ -44,9 +45,9 @@ pub(super) enum PoolCall<F> {
 pub(super) struct Pool<F> {
     lifecycle: ChildLifecycle<F>,
     flags: DynamicSupervisorFlags,
-    /// Callers who wait for the first start of a child.
+    /// Callers waiting for a child's first start.
     starting: BTreeMap<ChildKey, StartReply>,
-    /// Callers who wait for the end of a child; at most [`CAPACITY`] in total.
+    /// Callers waiting for a child to exit; at most [`CAPACITY`] in total.
     terminating: BTreeMap<ChildKey, Vec<TerminateReply>>,
     terminating_calls: usize,
     stopping: Option<ExitReason>,
@@ -125,7 +126,7 @@ impl<F: Clone> Pool<F> {
         self.lifecycle.start(key, fx);
     }
 
-    /// Stops a child. `None` if the caller is answered when it has ended.
+    /// Stops a child. Returns `None` if the reply is deferred until the child exits.
     fn terminate(
         &mut self,
         process: ProcessId,
@@ -155,7 +156,7 @@ impl<F: Clone> Pool<F> {
                     self.lifecycle.stop(key, moment.now, fx);
                 }
                 if own {
-                    // The child may wait for the answer before it ends.
+                    // The child may wait for the reply before it exits.
                     return Some((reply, Err(CallError::WouldDeadlock.into())));
                 }
                 self.terminating_calls += 1;
@@ -186,7 +187,7 @@ impl<F: Clone> Pool<F> {
         Ok(())
     }
 
-    /// Stops all children at once, then ends.
+    /// Stops all children concurrently, then exits.
     fn shut_down(&mut self, reason: ExitReason, now: Timestamp, fx: &mut Vec<Effect<F>>) {
         if self.stopping.is_some() {
             return;
@@ -220,7 +221,7 @@ impl<F: Clone> Pool<F> {
         }
     }
 
-    /// Removes a child and answers all callers who waited for it.
+    /// Removes a child and replies to all callers waiting for it.
     fn forget(&mut self, key: ChildKey, fx: &mut Vec<Effect<F>>) {
         self.lifecycle.discard(key, fx);
         if let Some(reply) = self.starting.remove(&key) {
@@ -305,8 +306,8 @@ impl<F: Clone> Pool<F> {
         }
     }
 
-    /// Restarts a child if the limits allow it. After a failed start (`again`) the restart is
-    /// scheduled, even without a delay, so that calls are answered before it.
+    /// Restarts a child if the limits allow it. After a failed start (`again`) the restart
+    /// is scheduled even if there is no delay, so that queued calls are served first.
     fn restart(
         &mut self,
         key: ChildKey,

@@ -10,26 +10,27 @@ use crate::process::ExitReason;
 struct Shared<T> {
     requests: VecDeque<T>,
     open: bool,
-    /// Why the supervisor gave up: its exit reason is just `shutdown`.
+    /// Why the supervisor exceeded its restart limit. Its exit reason is a plain
+    /// `shutdown`.
     gave_up: Option<Label>,
-    /// Its exit reason, for callers who ask after it has ended.
+    /// The exit reason, kept for queries after the supervisor has exited.
     ended: Option<ExitReason>,
     receiver: Option<Waker>,
 }
 
-/// Why a request was not taken.
+/// The reason a request was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Refused {
-    /// The supervisor is gone.
+    /// The supervisor has exited.
     Closed,
     /// [`CAPACITY`] requests are waiting.
     Full,
 }
 
-/// How many requests may wait.
+/// The maximum number of queued requests.
 pub(super) const CAPACITY: usize = 16_384;
 
-/// The callers' end.
+/// The sending half, held by callers.
 pub(super) struct RequestSender<T>(Arc<Mutex<Shared<T>>>);
 
 impl<T> Clone for RequestSender<T> {
@@ -38,10 +39,10 @@ impl<T> Clone for RequestSender<T> {
     }
 }
 
-/// The supervisor's end. Dropping it drops all requests in the queue.
+/// The receiving half, held by the supervisor. Dropping it drops all queued requests.
 pub(super) struct RequestReceiver<T>(Arc<Mutex<Shared<T>>>);
 
-/// A queue.
+/// Creates a request queue.
 pub(super) fn requests<T>() -> (RequestSender<T>, RequestReceiver<T>) {
     let shared = Arc::new(Mutex::new(Shared {
         requests: VecDeque::new(),
@@ -59,7 +60,7 @@ fn lock<T>(shared: &Mutex<Shared<T>>) -> MutexGuard<'_, Shared<T>> {
 }
 
 impl<T> RequestSender<T> {
-    /// Puts a request at the end of the queue.
+    /// Enqueues a request.
     pub(super) fn send(&self, request: T) -> Result<(), Refused> {
         let waker = {
             let mut shared = lock(&self.0);
@@ -78,13 +79,13 @@ impl<T> RequestSender<T> {
         Ok(())
     }
 
-    /// Why the supervisor gave up, if it has.
+    /// Returns the details if the supervisor exceeded its restart limit.
     pub(super) fn gave_up(&self) -> Option<Label> {
         lock(&self.0).gave_up.clone()
     }
 
-    /// Why the supervisor ended. `told` is what a watch of its process gave, if it still
-    /// existed.
+    /// Returns the supervisor's exit reason. `told` is the result of watching its process,
+    /// if that still existed.
     pub(super) fn end_reason(&self, told: Option<ExitReason>) -> ExitReason {
         let shared = lock(&self.0);
         let reason = told.or_else(|| shared.ended.clone());
@@ -96,7 +97,7 @@ impl<T> RequestSender<T> {
 }
 
 impl<T> RequestReceiver<T> {
-    /// Records why the supervisor is about to end: it needed more restarts than it allows.
+    /// Records why the supervisor exceeded its restart limit.
     pub(super) fn give_up(&self, why: Label) {
         lock(&self.0).gave_up = Some(why);
     }
@@ -106,7 +107,7 @@ impl<T> RequestReceiver<T> {
         lock(&self.0).ended = Some(reason.clone());
     }
 
-    /// The next request; otherwise `waker` is woken when there is one.
+    /// Returns the next request, or registers `waker` if there is none.
     pub(super) fn next(&self, waker: &Waker) -> Option<T> {
         let mut shared = lock(&self.0);
         let next = shared.requests.pop_front();
@@ -128,7 +129,7 @@ impl<T> Drop for RequestReceiver<T> {
             shared.receiver = None;
             std::mem::take(&mut shared.requests)
         };
-        // Requests hold replies, whose destructors wake callers; drop them unlocked.
+        // Dropping a request wakes its caller, so do it outside the lock.
         drop(unread);
     }
 }

@@ -1,4 +1,4 @@
-//! How a supervisor stops a child: it asks first, and kills a child that takes too long.
+//! The steps of stopping a child: a shutdown signal, then a kill after the timeout.
 
 use crate::event::SupervisionEvent;
 use crate::label::Label;
@@ -6,17 +6,17 @@ use crate::process::{Context, ExitReason, ProcessId};
 use crate::runtime::Timestamp;
 use crate::types::ShutdownPolicy;
 
-/// One step: an event to announce, and then what is done to the process.
+/// An event to emit, followed by an exit signal or a kill.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct StopStep {
     pub(super) event: SupervisionEvent,
     pub(super) process: ProcessId,
-    /// Whether the process is killed instead of asked to exit.
+    /// Whether the process is killed instead of sent an exit signal.
     pub(super) kills: bool,
 }
 
 impl StopStep {
-    /// The first step, and when the child has taken too long.
+    /// Returns the first step and the shutdown deadline, if any.
     pub(super) fn begin(
         supervisor: ProcessId,
         child: Label,
@@ -43,7 +43,7 @@ impl StopStep {
         (step, deadline)
     }
 
-    /// Kills a child that was asked to exit before.
+    /// Returns the step that kills a child that was already sent an exit signal.
     pub(super) const fn kill(supervisor: ProcessId, child: Label, process: ProcessId) -> Self {
         let event = SupervisionEvent::ChildKilled {
             supervisor,
@@ -57,7 +57,7 @@ impl StopStep {
         }
     }
 
-    /// Announces the step, and does it on behalf of the supervisor.
+    /// Emits the event and executes the step on behalf of the supervisor.
     pub(super) fn carry_out(self, supervisor: &Context, announce: impl FnOnce(SupervisionEvent)) {
         announce(self.event);
         if self.kills {

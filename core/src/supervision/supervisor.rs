@@ -15,23 +15,22 @@ use crate::process::reply::reply;
 use crate::process::{Context, ExitReason, Node, ProcessId, ProcessSpec, Start, StartInfo};
 use crate::runtime::{BoxFuture, Runtime};
 
-/// Starts static supervisors at the top of a node.
+/// The entry point for starting top-level static supervisors.
 ///
-/// To start one below another supervisor, use
+/// To nest one under another supervisor, use
 /// [`ChildSpec::supervisor`](super::ChildSpec::supervisor).
 #[derive(Debug)]
 pub enum Supervisor {}
 
 impl Supervisor {
-    /// Starts a supervisor and its children, one after the other, and returns once all have
-    /// started.
+    /// Starts a supervisor and its children in order, and returns once all have started.
     ///
-    /// `spec` and `node` have the same type of runtime. For a plain `SupervisorSpec`, pass
-    /// `&node.erased()`.
+    /// `spec` and `node` must have the same runtime type. For a plain `SupervisorSpec`,
+    /// pass `&node.erased()`.
     ///
     /// # Errors
     ///
-    /// See [`StartError`]; nothing is left running.
+    /// See [`StartError`]. On error, no process is left running.
     ///
     /// # Cancel safety
     ///
@@ -48,12 +47,13 @@ impl Supervisor {
         Ok(supervisor.cast())
     }
 
-    /// As [`start`](Self::start), with a spec that `init` makes inside the new process, as in
-    /// OTP. A panic in `init` fails the start and does not reach the caller.
+    /// Like [`start`](Self::start), but calls `init` inside the new process to build the
+    /// spec, as in OTP. A panic in `init` fails the start and does not propagate to the
+    /// caller.
     ///
     /// # Errors
     ///
-    /// See [`StartError`]; nothing is left running.
+    /// See [`StartError`]. On error, no process is left running.
     ///
     /// # Cancel safety
     ///
@@ -73,7 +73,7 @@ impl Supervisor {
     }
 }
 
-/// Makes the spec of a supervisor inside its process.
+/// Builds a supervisor's spec inside its process.
 pub(super) type Init = Box<dyn FnOnce() -> SupervisorInit + Send>;
 
 fn start(
@@ -127,8 +127,8 @@ pub(super) async fn run(context: Context, init: Init, error: Option<StartErrorSl
     Box::pin(driver.listener(spec.listener).run()).await
 }
 
-/// Starts the process of a top supervisor and waits until it is up. `body` is called
-/// inside the new process, which contains its panics.
+/// Spawns a top-level supervisor and waits until it has started. `body` is called inside
+/// the new process, so that a panic is contained there.
 pub(super) async fn start_root<B, F>(
     node: &Node,
     name: Label,
@@ -160,18 +160,19 @@ where
             let error = error.lock().unwrap_or_else(PoisonError::into_inner).take();
             Err(error.unwrap_or(StartError::Exited(reason)))
         }
-        // A supervisor is ready only with its handle, and a process always answers.
+        // Not expected: a supervisor always acknowledges with its handle, and a process
+        // always replies.
         Some(Start::Ready(None)) | None => Err(StartError::Exited(ExitReason::NoProcess)),
     }
 }
 
-/// The handle that a supervisor gave with its acknowledgement.
+/// Extracts the handle from a supervisor's start acknowledgement.
 pub(super) fn handle_of<T>(info: &StartInfo) -> Result<T, StartError>
 where
     T: Clone + Send + Sync + 'static,
 {
     let handle = info.downcast::<T>();
-    // Supervisors acknowledge with nothing else.
+    // Supervisors always acknowledge with their handle.
     handle
         .map(|handle| (*handle).clone())
         .ok_or(StartError::Exited(ExitReason::NoProcess))

@@ -17,23 +17,22 @@ use crate::types::{AutoShutdown, Strategy};
 /// The settings of a supervisor that can change while it runs.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct SupervisorFlags {
-    /// Which siblings are restarted with a failed child.
+    /// The strategy that selects the siblings to restart with a failed child.
     pub strategy: Strategy,
-    /// How many restarts are allowed, of all children together. One more ends the
-    /// supervisor.
+    /// The restart limit for all children combined. Exceeding it shuts down the supervisor.
     pub limit: RestartLimit,
-    /// Whether the supervisor ends when significant children have ended.
+    /// Whether the supervisor shuts down when significant children exit.
     pub auto_shutdown: AutoShutdown,
-    /// How long to wait before a restart, for children without a back-off of their own.
+    /// The restart backoff for children that do not set their own.
     pub backoff: Option<Backoff>,
-    /// Whether the supervisor ends with `shutdown` once it has started and no child
-    /// runs or is to be restarted. Children that it was told to stop do not count as
-    /// ended, as with auto-shutdown. OTP has no such setting.
+    /// Whether the supervisor exits with `shutdown` once it has started and no child is
+    /// running or awaiting a restart. As with auto-shutdown, stopping a child explicitly
+    /// does not trigger this. OTP has no equivalent.
     pub stop_when_all_ended: bool,
 }
 
 impl SupervisorFlags {
-    /// OTP's defaults with this strategy.
+    /// Returns OTP's defaults with the given strategy.
     #[must_use]
     pub fn new(strategy: Strategy) -> Self {
         Self {
@@ -46,9 +45,9 @@ impl SupervisorFlags {
     }
 }
 
-/// A static supervisor: its settings, and its children in the order in which they start.
+/// The spec of a static supervisor: its settings, and its children in start order.
 ///
-/// The defaults are OTP's: 1 restart in 5 s, no auto-shutdown, no back-off.
+/// The defaults match OTP: 1 restart in 5 s, no auto-shutdown, no backoff.
 #[derive(Clone)]
 pub struct SupervisorSpec<R: Runtime = AnyRuntime> {
     pub(super) flags: SupervisorFlags,
@@ -58,7 +57,7 @@ pub struct SupervisorSpec<R: Runtime = AnyRuntime> {
 }
 
 impl<R: Runtime> SupervisorSpec<R> {
-    /// A supervisor without children.
+    /// Creates a spec with no children.
     #[must_use]
     pub fn new(strategy: Strategy) -> Self {
         Self {
@@ -69,30 +68,30 @@ impl<R: Runtime> SupervisorSpec<R> {
         }
     }
 
-    /// Allows `intensity` restarts within any `period`, of all children together. One more
-    /// ends the supervisor.
+    /// Allows `intensity` restarts within any `period`, for all children combined.
+    /// Exceeding the limit shuts down the supervisor.
     #[must_use]
     pub fn intensity(mut self, intensity: u32, period: Duration) -> Self {
         self.flags.limit = RestartLimit { intensity, period };
         self
     }
 
-    /// Whether the supervisor ends when significant children have ended.
+    /// Sets whether the supervisor shuts down when significant children exit.
     #[must_use]
     pub fn auto_shutdown(mut self, auto_shutdown: AutoShutdown) -> Self {
         self.flags.auto_shutdown = auto_shutdown;
         self
     }
 
-    /// How long to wait before a restart, for children without a back-off of their
-    /// own. Siblings that are restarted with the child are stopped before the wait.
+    /// Sets the restart backoff for children that do not set their own. Siblings that are
+    /// restarted with the child are stopped before the delay.
     #[must_use]
     pub fn backoff(mut self, backoff: Backoff) -> Self {
         self.flags.backoff = Some(backoff);
         self
     }
 
-    /// Makes the supervisor end once no child runs or is to be restarted; see
+    /// Makes the supervisor exit once no child is running or awaiting a restart. See
     /// [`SupervisorFlags::stop_when_all_ended`].
     #[must_use]
     pub fn stop_when_all_ended(mut self) -> Self {
@@ -100,7 +99,7 @@ impl<R: Runtime> SupervisorSpec<R> {
         self
     }
 
-    /// Adds a child after those that are there.
+    /// Appends a child.
     #[must_use]
     pub fn child(mut self, child: ChildSpec<R>) -> Self {
         self.children.push(child.cast());
@@ -113,22 +112,22 @@ impl<R: Runtime> SupervisorSpec<R> {
         self
     }
 
-    /// The settings.
+    /// Returns the settings.
     #[must_use]
     pub const fn flags(&self) -> SupervisorFlags {
         self.flags
     }
 
-    /// Whether the spec, with all nested ones, can be started.
+    /// Validates the spec and all nested specs.
     ///
     /// # Errors
     ///
-    /// The first thing that is wrong.
+    /// Returns the first problem found.
     pub fn validate(&self) -> Result<(), SpecError> {
         validation::supervisor(&self.flags, &self.children)
     }
 
-    /// The same for another type of runtime: see [`Node::cast`](crate::process::Node).
+    /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
     pub(crate) fn cast<S: Runtime>(self) -> SupervisorSpec<S> {
         let Self {
             flags,
@@ -154,12 +153,13 @@ impl<R: Runtime> fmt::Debug for SupervisorSpec<R> {
     }
 }
 
-/// What the init function of a supervisor returns: a spec, or that it must not run.
+/// The result of a supervisor's init function.
 #[derive(Debug)]
 pub enum SupervisorInit<R: Runtime = AnyRuntime> {
     /// Start this supervisor.
     Run(SupervisorSpec<R>),
-    /// Start nothing. This is no failure: the supervisor above goes on without it.
+    /// Do not start. This is not a failure: the parent supervisor continues without this
+    /// child.
     Ignore,
 }
 

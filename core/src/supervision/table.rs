@@ -1,4 +1,4 @@
-//! The children of one supervisor and what each of them is doing.
+//! The table of a supervisor's children and their states.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,29 +14,29 @@ use crate::types::ShutdownPolicy;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ChildKey(pub(super) u64);
 
-/// What a child is doing.
+/// The state of a child.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum State {
-    /// It has no process.
+    /// The child has no process.
     Stopped,
-    /// Its process is being spawned.
+    /// The process is being spawned.
     Spawning,
-    /// Its start is not acknowledged yet, or was answered with "ignore".
+    /// The process has not acknowledged its start yet, or has declined it (`ignored`).
     Starting { process: ProcessId, ignored: bool },
-    /// It runs, since this time.
+    /// The process has been running since `since`.
     Running {
         process: ProcessId,
         since: Timestamp,
     },
-    /// It ended by itself; whether it is restarted is not decided yet.
+    /// The process exited on its own, and the restart decision is pending.
     Ended {
         process: ProcessId,
         since: Timestamp,
         reason: ExitReason,
     },
-    /// It waits to be started again.
+    /// The child is waiting to be restarted.
     Restarting,
-    /// It was asked to stop, or killed.
+    /// The process was sent a shutdown signal, or killed.
     Stopping {
         process: ProcessId,
         cause: StopCause,
@@ -44,17 +44,17 @@ pub(super) enum State {
     },
 }
 
-/// Why a child is being stopped.
+/// The reason a child is being stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum StopCause {
-    /// The supervisor, or a caller, asked for it.
+    /// The supervisor or a caller requested the stop.
     Wanted(ShutdownPolicy),
-    /// It did not acknowledge its start in time.
+    /// The child did not acknowledge its start in time.
     StartTimedOut,
 }
 
 impl State {
-    /// The process, if there is one.
+    /// Returns the process, if any.
     pub(super) const fn process(&self) -> Option<ProcessId> {
         match self {
             Self::Stopped | Self::Spawning | Self::Ended { .. } | Self::Restarting => None,
@@ -64,7 +64,7 @@ impl State {
         }
     }
 
-    /// Whether the child can still be found by its previous process.
+    /// Returns `true` if the child can still be looked up by its previous process.
     const fn answers_to_last(&self) -> bool {
         match self {
             Self::Spawning | Self::Starting { .. } | Self::Ended { .. } | Self::Restarting => true,
@@ -77,7 +77,7 @@ impl State {
             Self::Stopped => ChildStatus::Stopped,
             Self::Spawning | Self::Starting { .. } => ChildStatus::Starting,
             Self::Running { .. } => ChildStatus::Running,
-            // It is restarted or given up next; until then it must not look stopped.
+            // Until the restart decision is made, the child must not appear stopped.
             Self::Ended { .. } | Self::Restarting => ChildStatus::Restarting,
             Self::Stopping { .. } => ChildStatus::Stopping,
         }
@@ -87,23 +87,25 @@ impl State {
 /// One child.
 pub(super) struct Child<F> {
     pub(super) policy: ChildPolicy,
-    /// Its name in events: the id, under a dynamic supervisor with a number.
+    /// The name used in events: the id, followed by a number under a dynamic supervisor.
     pub(super) label: Label,
     /// `None` once a temporary child has started: its arguments are not kept.
     pub(super) factory: Option<F>,
     pub(super) starts: u64,
     /// Restarts that count against its own limit.
     pub(super) window: Window,
-    /// Restarts since the back-off was last reset.
+    /// Restarts since the backoff was last reset.
     pub(super) attempts: u32,
-    /// All restarts so far; selects the random number for jitter.
+    /// The total number of restarts. Selects the random number for jitter.
     pub(super) restarts: u64,
-    /// What a nested supervisor acknowledged its start with: its handle.
+    /// The handle from a nested supervisor's start acknowledgement.
     pub(super) info: Option<StartInfo>,
-    /// Why a nested supervisor last gave up; `None` once it runs again.
+    /// Why a nested supervisor last exceeded its restart limit. Cleared when it starts
+    /// again.
     pub(super) gave_up: Option<Label>,
-    /// What a stopped child depended on through a sibling that was removed, or by an earlier spec.
-    /// It may have been stopped for the restart of one of them, which must start it again.
+    /// Dependencies that a stopped child had through a removed sibling or an earlier spec.
+    /// The child may have been stopped for the restart of one of them, which must start it
+    /// again.
     former_dependencies: BTreeSet<Label>,
     last: Option<ProcessId>,
     state: State,
@@ -115,12 +117,12 @@ impl<F> Child<F> {
         &self.state
     }
 
-    /// The last process that ran.
+    /// Returns the last process that ran.
     pub(super) const fn last(&self) -> Option<ProcessId> {
         self.last
     }
 
-    /// Its process, or the one that it had if it is being restarted.
+    /// Returns the current process, or the previous one during a restart.
     pub(super) fn present(&self) -> Option<ProcessId> {
         let restarting = matches!(self.state, State::Restarting | State::Ended { .. });
         self.state
@@ -132,7 +134,7 @@ impl<F> Child<F> {
         self.deadline
     }
 
-    /// The siblings that it is restarted with.
+    /// Returns the siblings whose restart also restarts this child.
     pub(super) fn dependencies(&self) -> impl Iterator<Item = &Label> {
         self.policy
             .dependencies
@@ -157,12 +159,12 @@ impl<F> Child<F> {
     }
 }
 
-/// The table. [`Children::change`] keeps the indices up to date.
+/// The child table. [`Children::change`] keeps the indices up to date.
 pub(super) struct Children<F> {
     entries: BTreeMap<ChildKey, Child<F>>,
     labels: BTreeMap<Label, ChildKey>,
     processes: BTreeMap<ProcessId, ChildKey>,
-    /// When children are to be restarted.
+    /// The times of scheduled restarts.
     dues: BTreeSet<(Timestamp, ChildKey)>,
     /// The deadlines of starts and stops.
     limits: BTreeSet<(Timestamp, ChildKey)>,
@@ -189,12 +191,12 @@ impl<F> Children<F> {
         self.entries.len()
     }
 
-    /// The key that the next child gets.
+    /// Returns the key of the next child to be inserted.
     pub(super) const fn next_key(&self) -> ChildKey {
         ChildKey(self.keys)
     }
 
-    /// Adds a child after all others. Labels are unique.
+    /// Appends a child. Labels must be unique.
     pub(super) fn insert(&mut self, policy: ChildPolicy, label: Label, factory: F) -> ChildKey {
         let key = self.next_key();
         self.keys += 1;
@@ -219,8 +221,8 @@ impl<F> Children<F> {
         key
     }
 
-    /// Gives a child another spec with the same id. `is_held` says that it is stopped until a
-    /// dependency is restarted.
+    /// Replaces a child's spec with one that has the same id. `is_held` is `true` if the
+    /// child is stopped until a dependency restarts.
     pub(super) fn respecify(
         &mut self,
         key: ChildKey,
@@ -239,7 +241,7 @@ impl<F> Children<F> {
         }
     }
 
-    /// The position of a child in start order.
+    /// Returns the position of a child in start order.
     pub(super) fn position(&self, key: ChildKey) -> usize {
         self.entries.range(..key).count()
     }
@@ -280,27 +282,27 @@ impl<F> Children<F> {
         self.labels.get(label).copied()
     }
 
-    /// The child of this process. Found also by its previous process during a restart.
+    /// Looks up a child by its process, or by its previous process during a restart.
     pub(super) fn of_process(&self, process: ProcessId) -> Option<ChildKey> {
         self.processes.get(&process).copied()
     }
 
-    /// In start order.
+    /// Iterates over the children in start order.
     pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = (ChildKey, &Child<F>)> + Clone {
         self.entries.iter().map(|(key, child)| (*key, child))
     }
 
-    /// In start order.
+    /// Iterates over the keys in start order.
     pub(super) fn keys(&self) -> impl DoubleEndedIterator<Item = ChildKey> + Clone {
         self.entries.keys().copied()
     }
 
-    /// In start order, from this one on.
+    /// Iterates over the keys in start order, beginning with `first`.
     pub(super) fn keys_from(&self, first: ChildKey) -> impl DoubleEndedIterator<Item = ChildKey> {
         self.entries.range(first..).map(|(key, _)| *key)
     }
 
-    /// Puts a child into a state, which ends at the deadline if there is one.
+    /// Sets a child's state and the deadline of that state, if any.
     pub(super) fn change(&mut self, key: ChildKey, state: State, deadline: Option<Timestamp>) {
         let Some(child) = self.entries.get_mut(&key) else {
             return;
@@ -335,17 +337,17 @@ impl<F> Children<F> {
         }
     }
 
-    /// The first child that is due to be restarted.
+    /// Returns the earliest scheduled restart.
     pub(super) fn first_due(&self) -> Option<(Timestamp, ChildKey)> {
         self.dues.first().copied()
     }
 
-    /// The child whose start or stop has the first deadline.
+    /// Returns the earliest start or stop deadline.
     pub(super) fn first_limit(&self) -> Option<(Timestamp, ChildKey)> {
         self.limits.first().copied()
     }
 
-    /// Newest first.
+    /// Returns the state of each child, newest first.
     pub(super) fn infos(&self) -> Vec<ChildInfo> {
         self.entries.values().rev().map(Child::info).collect()
     }

@@ -11,7 +11,7 @@ use crate::label::Label;
 use crate::process::ProcessId;
 use crate::runtime::BoxFuture;
 
-/// A snapshot of a supervision tree, to be printed.
+/// A printable snapshot of a supervision tree.
 ///
 /// [`Display`](fmt::Display) writes one line for each process, children in start order:
 ///
@@ -23,20 +23,20 @@ use crate::runtime::BoxFuture;
 /// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tree {
-    /// The path of the top, the id of anything below it.
+    /// The process path for the root, and the child id otherwise.
     pub name: Label,
-    /// Its process, if it has one.
+    /// The process, if any.
     pub process: Option<ProcessId>,
-    /// What it is doing.
+    /// The lifecycle state.
     pub status: ChildStatus,
-    /// Whether it is a supervisor.
+    /// Whether this is a worker or a supervisor.
     pub kind: ChildKind,
-    /// What it supervises, in start order.
+    /// The children, in start order.
     pub children: Vec<Self>,
 }
 
 impl Tree {
-    /// Asks a supervisor and those below it.
+    /// Builds the tree by querying a supervisor and its descendants.
     pub(super) fn of(supervisor: SupervisorRef) -> BoxFuture<'static, Result<Self, CallError>> {
         Box::pin(async move {
             Ok(Self {
@@ -107,7 +107,7 @@ impl fmt::Display for Tree {
     }
 }
 
-/// What a supervisor supervises, in start order.
+/// Returns a supervisor's subtrees, in start order.
 fn below(supervisor: &SupervisorRef) -> BoxFuture<'_, Result<Vec<Tree>, CallError>> {
     Box::pin(async move {
         let mut trees = Vec::new();
@@ -115,7 +115,7 @@ fn below(supervisor: &SupervisorRef) -> BoxFuture<'_, Result<Vec<Tree>, CallErro
         for child in children.into_iter().rev() {
             let mut tree = Tree::leaf(child);
             if tree.kind == ChildKind::Supervisor && tree.process.is_some() {
-                // If it has ended meanwhile, it is shown without children.
+                // If it has since exited, it is shown without children.
                 tree.children = nested(supervisor, &tree.name).await.unwrap_or_default();
             }
             trees.push(tree);

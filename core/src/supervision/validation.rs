@@ -1,4 +1,4 @@
-//! Checks of specs.
+//! Spec validation.
 
 use std::collections::BTreeSet;
 
@@ -11,26 +11,26 @@ use super::supervisor_spec::SupervisorFlags;
 use crate::label::Label;
 use crate::types::{AutoShutdown, Restart};
 
-/// A static supervisor with all its children.
+/// Validates a static supervisor and all its children.
 pub(super) fn supervisor(flags: &SupervisorFlags, specs: &[ChildSpec]) -> Result<(), SpecError> {
     self::flags(flags)?;
     children(specs.iter().map(|child| &child.policy), flags)?;
     specs.iter().try_for_each(nested)
 }
 
-/// The settings of a supervisor.
+/// Validates a static supervisor's settings.
 pub(super) fn flags(flags: &SupervisorFlags) -> Result<(), SpecError> {
     limit(flags.limit)?;
     backoff(flags.backoff)
 }
 
-/// The settings of a dynamic supervisor.
+/// Validates a dynamic supervisor's settings.
 pub(super) fn dynamic_flags(flags: &DynamicSupervisorFlags) -> Result<(), SpecError> {
     limit(flags.limit)?;
     backoff(flags.backoff)
 }
 
-/// Children against each other and against the settings of their supervisor.
+/// Validates children against each other and against their supervisor's settings.
 pub(super) fn children<'a>(
     children: impl Iterator<Item = &'a ChildPolicy> + Clone,
     flags: &SupervisorFlags,
@@ -48,7 +48,7 @@ pub(super) fn children<'a>(
     Ok(())
 }
 
-/// The ids of the children, which must be unique.
+/// Collects the children's ids, and fails on a duplicate.
 pub(super) fn unique<'a>(
     children: impl Iterator<Item = &'a ChildPolicy>,
 ) -> Result<BTreeSet<&'a Label>, SpecError> {
@@ -63,7 +63,7 @@ pub(super) fn unique<'a>(
     Ok(ids)
 }
 
-/// One child against the settings of its supervisor.
+/// Validates one child against its supervisor's settings.
 pub(super) fn child(policy: &ChildPolicy, flags: &SupervisorFlags) -> Result<(), SpecError> {
     any_child(policy)?;
     let child = || policy.id.clone();
@@ -81,7 +81,7 @@ pub(super) fn child(policy: &ChildPolicy, flags: &SupervisorFlags) -> Result<(),
     }
 }
 
-/// The peers that a child names.
+/// Checks that a child's peers are its siblings.
 pub(super) fn peers(
     policy: &ChildPolicy,
     is_sibling: impl Fn(&Label) -> bool,
@@ -95,7 +95,7 @@ pub(super) fn peers(
     })
 }
 
-/// The siblings that a child depends on.
+/// Checks that a child's dependencies are earlier siblings.
 pub(super) fn dependencies(
     policy: &ChildPolicy,
     is_earlier: impl Fn(&Label) -> bool,
@@ -110,7 +110,7 @@ pub(super) fn dependencies(
     })
 }
 
-/// A child of a dynamic supervisor.
+/// Validates a child of a dynamic supervisor.
 pub(super) fn dynamic_child(policy: &ChildPolicy) -> Result<(), SpecError> {
     any_child(policy)?;
     let tied = !policy.peers.is_empty() || !policy.dependencies.is_empty();
@@ -122,7 +122,7 @@ pub(super) fn dynamic_child(policy: &ChildPolicy) -> Result<(), SpecError> {
     Ok(())
 }
 
-/// The spec of a nested supervisor.
+/// Returns the validation error of a nested supervisor's spec, if any.
 pub(super) fn nested(child: &ChildSpec) -> Result<(), SpecError> {
     child.nested.as_ref().map_or(Ok(()), |source| {
         Err(SpecError::Nested {

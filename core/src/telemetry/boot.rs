@@ -1,4 +1,4 @@
-//! Facts about boot and health.
+//! Logs boot and health events.
 
 use super::emit::{Source, emit, facts};
 use super::words::health_word;

@@ -1,4 +1,4 @@
-//! Facts about coordination.
+//! Logs coordination events.
 
 use super::emit::{Source, emit, facts};
 use super::words::milliseconds;

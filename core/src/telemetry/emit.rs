@@ -1,8 +1,8 @@
-//! One fact into one `tracing` event.
+//! Macros that convert events into `tracing` events.
 
 use crate::runtime::{Incarnation, NodeId};
 
-/// Whose fact it is.
+/// The node and incarnation that emitted an event.
 #[derive(Clone, Copy)]
 pub(super) struct Source(pub(super) NodeId, pub(super) Incarnation);
 
@@ -19,7 +19,7 @@ macro_rules! emit {
     };
 }
 
-/// A table from facts to `tracing` events. Exhaustive, as a `match` is.
+/// Defines an exhaustive mapping from events to `tracing` events.
 macro_rules! facts {
     ($source:ident, $event:expr; $($fact:pat => $level:ident $name:literal ($($fields:tt)*);)*) => {
         match $event { $($fact => emit!($source $level $name $($fields)*),)* }

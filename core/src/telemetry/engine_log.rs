@@ -1,7 +1,8 @@
-//! Keeps what the consensus engine logs from those who have not asked for it.
+//! Suppresses the consensus engine's log output unless it is explicitly enabled.
 //!
-//! The engine is a crate of its own, which writes to whoever listens on the thread. While it
-//! is polled a listener stands in between that passes on everything but the engine's own.
+//! The engine is an external crate that logs to the thread's default subscriber. While it
+//! is polled, a filtering subscriber is installed that forwards everything except the
+//! engine's own output.
 
 use std::cell::RefCell;
 use std::sync::OnceLock;
@@ -13,10 +14,11 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::subscriber::Interest;
 use tracing::{Dispatch, Event, Level, Metadata, Subscriber};
 
-/// Who listens on this thread to everything else, while the engine is polled.
+/// The thread's original subscriber, saved while the engine is polled.
 pub(super) type Listener = LocalKey<RefCell<Option<Dispatch>>>;
 
-/// Calls `act`, which polls the engine, without its log. Always of the same `listener`.
+/// Calls `act`, which polls the engine, with the engine's logging suppressed. Every call
+/// must pass the same `listener`.
 pub(crate) fn without_engine_log<T>(listener: &'static Listener, act: impl FnOnce() -> T) -> T {
     let is_wanted = || tracing::event_enabled!(target: "openraft", Level::DEBUG);
     if !super::is_heard() || listener.with_borrow(Option::is_some) || is_wanted() {
@@ -29,7 +31,7 @@ pub(crate) fn without_engine_log<T>(listener: &'static Listener, act: impl FnOnc
     with_default(filter, act)
 }
 
-/// Takes the listener away again, also if the poll panics.
+/// Clears the saved subscriber, even if the poll panics.
 struct Restore(&'static Listener);
 
 impl Drop for Restore {
@@ -38,18 +40,19 @@ impl Drop for Restore {
     }
 }
 
-/// Passes on everything but the events and spans of the engine.
+/// A subscriber that forwards everything except the engine's events and spans.
 struct Filter(&'static Listener);
 
 impl Filter {
-    /// Asks whoever listens; `None` if the engine is not being polled.
+    /// Calls the saved subscriber. Returns `None` if the engine is not being polled.
     fn ask<T>(&self, ask: impl FnOnce(&Dispatch) -> T) -> Option<T> {
         self.0.with_borrow(|listener| listener.as_ref().map(ask))
     }
 }
 
 impl Subscriber for Filter {
-    /// It wants nothing for itself: what nobody else wants costs as little as without it.
+    /// Registers no interest, so that the filter adds no cost to callsites that other
+    /// subscribers disable.
     fn register_callsite(&self, _: &'static Metadata<'static>) -> Interest {
         Interest::never()
     }

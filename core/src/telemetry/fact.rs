@@ -1,4 +1,4 @@
-//! Any fact into a `tracing` event.
+//! Converts any event into a `tracing` event.
 
 use tracing::level_filters::LevelFilter;
 
@@ -7,17 +7,17 @@ use super::{boot, coordination, failure, membership, process, registry, store, s
 use crate::event::Event;
 use crate::runtime::{Incarnation, NodeId};
 
-/// Whether anybody may listen to facts. Costs one comparison.
+/// Returns `true` if a subscriber may be interested in events. Costs one comparison.
 pub(crate) fn is_heard() -> bool {
     LevelFilter::current() != LevelFilter::OFF
 }
 
-/// Whether anybody may listen to facts at `debug`, of which there are many.
+/// Returns `true` if a subscriber may be interested in the high-volume `debug` events.
 pub(crate) fn is_heard_in_detail() -> bool {
     LevelFilter::current() >= LevelFilter::DEBUG
 }
 
-/// Emits one fact of one incarnation of a node.
+/// Emits an event of one incarnation of a node.
 pub(crate) fn emit(node: NodeId, incarnation: Incarnation, event: &Event) {
     if !is_heard() {
         return;

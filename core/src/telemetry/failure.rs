@@ -1,4 +1,4 @@
-//! Facts about failures.
+//! Logs failure events.
 
 use super::emit::{Source, emit, facts};
 use super::words::settlement_word;

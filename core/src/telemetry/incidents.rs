@@ -1,4 +1,4 @@
-//! The last events that an operator should know of.
+//! A history of recent incidents for operators.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,10 +11,10 @@ use crate::failure::Severity;
 use crate::label::Label;
 use crate::runtime::Timestamp;
 
-/// How many are kept.
+/// The number of incidents retained.
 const KEPT: usize = 100;
 
-/// An event that an operator should know of.
+/// An event that needs an operator's attention.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Incident {
     pub(crate) at: Timestamp,
@@ -24,7 +24,7 @@ pub(crate) struct Incident {
     pub(crate) what: Label,
 }
 
-/// The last incidents of a node, oldest first.
+/// The most recent incidents of a node, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Incidents(Mutex<VecDeque<Incident>>);
 
@@ -47,8 +47,7 @@ impl Incidents {
     }
 }
 
-/// What an operator should know of an event: how bad it is, its name in the log, and a
-/// sentence.
+/// Returns the severity, log name and description of an event, if it is an incident.
 pub(super) fn describe(event: &Event) -> Option<(Severity, &'static str, Label)> {
     use Severity::{Error, Warning};
     let (severity, name, what): (_, _, Label) = match event {

@@ -1,11 +1,11 @@
-//! Facts about the cluster.
+//! Logs membership events.
 
 use super::emit::{Source, emit, facts};
 use super::peers::Away;
 use super::words::milliseconds;
 use crate::event::MembershipEvent;
 
-/// `away` is how long a member that is up again could not be reached.
+/// Logs a membership event. `away` is the outage of a member that is up again.
 pub(super) fn membership(source: Source, event: &MembershipEvent, away: Option<Away>) {
     use MembershipEvent as M;
     let away_ms = away.map(|away| milliseconds(away.lasted));

@@ -1,4 +1,4 @@
-//! Events as counts, for Prometheus.
+//! Prometheus metrics derived from events.
 
 use std::time::Duration;
 
@@ -15,18 +15,18 @@ use crate::event::{
 use crate::failure::Severity;
 use crate::types::ExitReason;
 
-/// One label, whose values are few and known here.
+/// A single label with a small, fixed set of values.
 type OneLabel = [(&'static str, &'static str); 1];
 
-/// From a millisecond to about a minute and a half.
+/// Histogram buckets for durations, from 1 ms to 90 s.
 const SECONDS: [f64; 11] = [
     0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0, 30.0, 90.0,
 ];
 
-/// Places in a queue.
+/// Histogram buckets for queue lengths.
 const PLACES: [f64; 9] = [1.0, 2.0, 3.0, 5.0, 10.0, 20.0, 50.0, 100.0, 500.0];
 
-/// What is counted of the events of one node.
+/// The metrics of one node.
 pub(crate) struct Metrics {
     registry: Registry,
     exits: Family<OneLabel, Counter>,
@@ -94,7 +94,7 @@ impl Metrics {
         }
     }
 
-    /// All of them, to be written.
+    /// Returns the metric registry, for encoding.
     pub(crate) const fn registry(&self) -> &Registry {
         &self.registry
     }
@@ -183,7 +183,7 @@ impl Metrics {
     }
 }
 
-/// What is counted of locks.
+/// Lock metrics.
 struct LockMetrics {
     wait: Histogram,
     hold: Histogram,
@@ -255,7 +255,8 @@ fn histogram<const N: usize>(
     add(registry, name, help, Histogram::new(buckets))
 }
 
-/// Each value is there from the beginning, so that its first count is an increase.
+/// Creates a counter family with every value initialized to zero, so that the first
+/// increment shows as an increase.
 fn family(label: &'static str, values: &[&'static str]) -> Family<OneLabel, Counter> {
     let family = Family::<OneLabel, Counter>::default();
     for value in values {

@@ -1,10 +1,10 @@
-//! Every fact as a `tracing` event with stable names.
+//! Logs every event through `tracing`, with stable names.
 //!
-//! One fact is one event with the target `steadfast`. Its field `event` says which
-//! fact it is, `node` and `incarnation` whose, and the other fields are those of
-//! the [`Event`](crate::event::Event), flat and under the same names: identities, names and reasons as
-//! text, counts as numbers, times in milliseconds under a name that ends in `_ms`.
-//! Fields without a value are left out.
+//! Each event becomes one `tracing` event with the target `steadfast`. The field `event`
+//! identifies its kind, and `node` and `incarnation` its source. The other fields are those
+//! of the [`Event`](crate::event::Event), flattened and with the same names. Ids, names and
+//! reasons are text, counts are numbers, and durations are milliseconds in a field ending
+//! in `_ms`. Fields without a value are omitted.
 //!
 //! | `event` | level | fields |
 //! |---|---|---|
@@ -118,18 +118,19 @@
 //! | `failure.incident` | warn or error, as its severity | `failure what peer suppressed` |
 //! | `peer.back` | info; debug below a second | `peer away_ms suppressed` |
 //!
-//! That a peer cannot be reached is noticed by every part of a node that sends, again and
-//! again. The log has one line when the peer goes and one when it is back: `member.down` and
-//! `member.up` of a member, `failure.incident` and `peer.back` of any other. `away_ms` says how
-//! long it could not be reached, and `suppressed` how many incidents were left out. There is a
-//! reminder every ten minutes, and `peer.back` alone if a member was away so shortly that it
-//! was not taken for dead. An [`Observer`](crate::runtime::Observer) gets all incidents.
+//! Every component that sends to an unreachable peer detects the outage repeatedly, so
+//! these incidents are deduplicated. The log has one line when the outage begins and one
+//! when it ends: `member.down` and `member.up` for a member, `failure.incident` and
+//! `peer.back` for any other peer. `away_ms` is the length of the outage, and `suppressed`
+//! is the number of incidents omitted. A reminder is logged every ten minutes. If a member
+//! recovers before it is declared dead, only `peer.back` is logged. An
+//! [`Observer`](crate::runtime::Observer) receives all incidents.
 //!
-//! The consensus engine of the replicated store, `openraft`, logs by itself, and much.
-//! What concerns an operator is among the facts above, so its events are left out unless
-//! the subscriber wants those of the target `openraft` at `debug`.
+//! `openraft`, the replicated store's consensus engine, has verbose logging of its own. The
+//! events above cover what operators need, so its output is suppressed unless the
+//! subscriber enables the target `openraft` at `debug`.
 //!
-//! While nobody listens an event costs one comparison.
+//! Without a subscriber, an event costs one comparison.
 
 mod boot;
 mod coordination;

@@ -1,9 +1,8 @@
-//! The other nodes, as one node sees them: each that goes is one line of the log, and each
-//! that is back.
+//! Tracks peer outages, so that each is logged once when it begins and once when it ends.
 //!
-//! Every part of a node that sends notices for itself, again and again, that a peer cannot be
-//! reached. Membership notices it too, a little later, and says whether the peer is taken for
-//! dead. Pure, except that the state is behind a lock.
+//! Every component that sends to an unreachable peer detects the outage repeatedly.
+//! Membership detects it slightly later and decides whether the peer is dead. The logic is
+//! pure, except that its state is behind a lock.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,21 +12,21 @@ use std::time::Duration;
 use crate::event::MembershipEvent;
 use crate::runtime::{Incarnation, NodeId, Timestamp};
 
-/// How long nothing more may be said of a peer before the next incident is news again: it
-/// may have been back without anybody noticing.
+/// The time without incidents after which the next one counts as a new outage, because the
+/// peer may have recovered unnoticed.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(60);
 
-/// How often an operator is reminded of a peer that stays away.
+/// The interval between log reminders about an ongoing outage.
 const REMINDED_AFTER: Duration = Duration::from_secs(600);
 
-/// How long membership has to find a peer dead, or alive. Then the log says that it cannot be
-/// reached although it is a member.
+/// The time that membership has to declare a peer dead or alive. After that, the peer is
+/// logged as unreachable even though it is a member.
 const LEFT_TO_MEMBERSHIP: Duration = Duration::from_secs(15);
 
 /// Membership's view of a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Presence {
-    /// Membership has said nothing of it.
+    /// Membership has not reported on the peer.
     Unknown,
     Up(Incarnation),
     Suspect(Incarnation),
@@ -41,14 +40,14 @@ impl Presence {
     }
 }
 
-/// The time in which a peer cannot be reached.
+/// A period during which a peer is unreachable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Outage {
     began: Timestamp,
-    /// When the log last said so, if it has.
+    /// The time at which the outage was last logged, if it was.
     told: Option<Timestamp>,
     last: Timestamp,
-    /// Incidents that the log left out, since the last one that it has.
+    /// The number of incidents suppressed since the last logged one.
     suppressed: u64,
 }
 
@@ -63,11 +62,11 @@ impl Outage {
     }
 }
 
-/// An outage that is over.
+/// An outage that has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Away {
     pub(super) lasted: Duration,
-    /// Incidents that the log left out.
+    /// The number of incidents suppressed.
     pub(super) suppressed: u64,
 }
 
@@ -78,7 +77,7 @@ struct Peer {
 }
 
 impl Peer {
-    /// Whether it may have been back without anybody noticing.
+    /// Returns `true` if the peer may have recovered unnoticed.
     fn is_forgotten(&self, now: Timestamp) -> bool {
         !self.is_gone()
             && self
@@ -86,40 +85,41 @@ impl Peer {
                 .is_some_and(|outage| now.since(outage.last) > FORGOTTEN_AFTER)
     }
 
-    /// Whether membership has said that it is gone, and will say when it is back.
+    /// Returns `true` if membership reported the peer as down or left, and so will report
+    /// its return.
     const fn is_gone(&self) -> bool {
         matches!(self.presence, Presence::Down(_) | Presence::Left(_))
     }
 
-    /// Whether the outage is over as soon as the peer is heard of.
+    /// Returns `true` if any contact from the peer ends its outage.
     fn ends_when_heard_of(&self) -> bool {
         self.outage.is_some() && !self.is_gone()
     }
 }
 
-/// A peer, for those who ask.
+/// A snapshot of a peer's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct PeerView {
     pub(crate) node: NodeId,
     pub(crate) presence: Presence,
-    /// Since when it cannot be reached, if it cannot.
+    /// The start of the current outage, if any.
     pub(crate) unreachable_since: Option<Timestamp>,
 }
 
 /// The peers of one node.
 #[derive(Debug, Default)]
 pub(super) struct Peers {
-    /// Whether there is an outage that ends when its peer is heard of.
+    /// Whether any outage would be ended by contact from its peer.
     any: AtomicBool,
     known: Mutex<BTreeMap<NodeId, Peer>>,
 }
 
 impl Peers {
-    /// An incident says that a peer cannot be reached. Answers how many were left out before
-    /// it, if the log should have it.
+    /// Records an incident about an unreachable peer. If it should be logged, returns the
+    /// number of incidents suppressed before it.
     pub(super) fn unreachable(&self, node: NodeId, now: Timestamp) -> Option<u64> {
         self.change(node, |peer| {
-            // That a node which has left does not answer is no news.
+            // A node that has left is expected to be unreachable.
             let is_known = peer.presence.is_up() || matches!(peer.presence, Presence::Left(_));
             let told = (!is_known).then_some(now);
             let is_old = peer.is_forgotten(now);
@@ -142,8 +142,8 @@ impl Peers {
         })
     }
 
-    /// A peer has been heard of. Answers the outage that this ends, and whether the log had
-    /// its beginning. Called for every message, so it costs little while all is well.
+    /// Records contact from a peer. Returns the outage that this ends, and whether its
+    /// start was logged. Called for every message, so it is cheap when there is no outage.
     pub(super) fn heard_of(
         &self,
         node: NodeId,
@@ -159,7 +159,7 @@ impl Peers {
         Some((away(ended, now()), ended.told.is_some()))
     }
 
-    /// Takes in what membership says. Answers the outage that ends with it.
+    /// Applies a membership event, and returns the outage that it ends, if any.
     pub(super) fn membership(&self, event: &MembershipEvent, now: Timestamp) -> Option<Away> {
         use MembershipEvent as M;
         let (member, presence) = match event {
@@ -182,7 +182,7 @@ impl Peers {
                 M::MemberUp { .. } => peer.outage.take().map(|outage| away(outage, now)),
                 M::MemberDown { .. } => {
                     let outage = peer.outage.get_or_insert(Outage::new(now, None));
-                    // The log says that it is down.
+                    // `member.down` logs the outage.
                     outage.told = Some(now);
                     None
                 }
@@ -199,7 +199,7 @@ impl Peers {
         })
     }
 
-    /// All that something is known of, in the order of their numbers.
+    /// Returns all known peers, ordered by node id.
     pub(super) fn view(&self, now: Timestamp) -> Vec<PeerView> {
         let known = self.lock();
         let view = known.iter().map(|(node, peer)| {
@@ -262,7 +262,7 @@ mod tests {
             [None; 3]
         );
         assert_eq!(peers.unreachable(NodeId(4), at(61)), Some(0));
-        // It was not spoken of for more than a minute.
+        // There was no incident for more than a minute.
         assert_eq!(peers.unreachable(PEER, at(122)), Some(3));
         let reminded: Vec<_> = (123..1_400)
             .filter_map(|second| peers.unreachable(PEER, at(second)))
@@ -286,7 +286,7 @@ mod tests {
         assert_eq!(peers.unreachable(PEER, at(10)), None);
         assert_eq!(peers.membership(&down, at(15)), None);
         assert_eq!(peers.unreachable(PEER, at(16)), None);
-        // A message of it that was still on its way says nothing.
+        // A message that was still in flight does not end the outage.
         assert_eq!(peers.heard_of(PEER, || at(17)), None);
         let view = peers.view(at(17));
         assert_eq!(view[0].presence, Presence::Down(Incarnation(1)));

@@ -1,11 +1,12 @@
-//! Facts about processes.
+//! Logs process events.
 
 use super::emit::{Source, emit, facts};
 use crate::event::ProcessEvent;
 use crate::label::Label;
 use crate::types::ExitReason;
 
-/// `path` is that of a process that has ended, and `place` where it panicked, if they are known.
+/// Logs a process event. For an exit, `path` is the process's path and `place` the location
+/// of its panic, if known.
 pub(super) fn process(
     source: Source,
     event: &ProcessEvent,

@@ -1,4 +1,4 @@
-//! Facts about registries.
+//! Logs registry events.
 
 use super::emit::{Source, emit, facts};
 use super::words::{health_word, keys_word};

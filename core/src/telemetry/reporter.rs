@@ -1,4 +1,4 @@
-//! What one node tells of its events, and what it keeps of them for operators.
+//! Logs a node's events and retains incidents and metrics for operators.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -14,18 +14,18 @@ use crate::label::Label;
 use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId};
 use crate::types::{ExitReason, ProcessId};
 
-/// Shorter absences of a peer are no line of the log.
+/// The shortest unreported outage whose end is logged at `info`.
 const NOTABLE: Duration = Duration::from_secs(1);
 
-/// Where the events of a node pass on their way to `tracing`. What is kept for operators costs
-/// one comparison until somebody wants it.
+/// Forwards a node's events to `tracing`. Retention for operators costs one comparison
+/// until it is enabled.
 #[derive(Default)]
 pub(crate) struct Reporter {
     peers: Peers,
     kept: OnceLock<Kept>,
 }
 
-/// What is kept of the events.
+/// The data retained for operators.
 #[derive(Default)]
 struct Kept {
     incidents: Incidents,
@@ -34,36 +34,36 @@ struct Kept {
 }
 
 impl Reporter {
-    /// Keeps the last incidents from here on.
+    /// Enables the incident history.
     pub(crate) fn keep_incidents(&self) {
         self.kept.get_or_init(Kept::default);
     }
 
-    /// Counts events from here on.
+    /// Enables metrics.
     #[cfg(feature = "http")]
     pub(crate) fn count_events(&self) {
         let kept = self.kept.get_or_init(Kept::default);
         kept.metrics.get_or_init(Metrics::new);
     }
 
-    /// What was counted, if anything is.
+    /// Returns the metrics, if enabled.
     #[cfg(feature = "http")]
     pub(crate) fn metrics(&self) -> Option<&Metrics> {
         self.kept.get()?.metrics.get()
     }
 
-    /// The last incidents, oldest first.
+    /// Returns the most recent incidents, oldest first.
     pub(crate) fn incidents(&self) -> Vec<Incident> {
         let kept = self.kept.get();
         kept.map_or_else(Vec::new, |kept| kept.incidents.list())
     }
 
-    /// The peers that something is known of.
+    /// Returns all known peers.
     pub(crate) fn peers(&self, runtime: &AnyRuntime) -> Vec<PeerView> {
         self.peers.view(runtime.now())
     }
 
-    /// Tells of an event.
+    /// Logs and records an event.
     pub(crate) fn announce(&self, runtime: &AnyRuntime, event: &Event) {
         if let Event::Membership(event) = event {
             self.membership(runtime, event);
@@ -73,7 +73,7 @@ impl Reporter {
         self.keep(runtime, event);
     }
 
-    /// Tells of the end of a process. `place` is where it panicked, if that is known.
+    /// Logs a process exit. `place` is the source location of the panic, if known.
     pub(crate) fn exited(
         &self,
         runtime: &AnyRuntime,
@@ -92,7 +92,7 @@ impl Reporter {
         super::process::process(source(runtime), &event, path().as_ref(), place);
     }
 
-    /// Tells that a peer cannot be reached, unless that was said.
+    /// Logs that a peer is unreachable, unless that would be a repeat.
     pub(crate) fn unreachable(&self, runtime: &AnyRuntime, incident: &Event, peer: NodeId) {
         if self.kept.get().is_none() && !super::is_heard() {
             return;
@@ -110,7 +110,7 @@ impl Reporter {
             failure = failure.map(tracing::field::display), %what, %peer, suppressed);
     }
 
-    /// A peer has been heard of. Called for every message.
+    /// Records contact from a peer. Called for every message.
     pub(crate) fn heard_of(&self, runtime: &AnyRuntime, peer: NodeId) {
         let Some((away, told)) = self.peers.heard_of(peer, || runtime.now()) else {
             return;
@@ -124,7 +124,7 @@ impl Reporter {
         }
     }
 
-    /// This node follows another leader of the store.
+    /// Logs that this node follows a new store leader.
     #[cfg(feature = "raft")]
     pub(crate) fn follows(&self, runtime: &AnyRuntime, store: &Label, leader: NodeId, term: u64) {
         let source = source(runtime);

@@ -1,7 +1,7 @@
-//! Work that takes time as `tracing` spans: processes, requests, and locks while they are held.
+//! `tracing` spans for processes, requests and held locks.
 //!
-//! All have the level `debug` and a target of their own, so that nobody gets them unasked.
-//! While nobody wants them, each costs one comparison.
+//! All spans have the level `debug` and a separate target, so they are opt-in. When
+//! disabled, each costs one comparison.
 
 use tracing::level_filters::LevelFilter;
 use tracing::{Span, debug_span};
@@ -9,13 +9,13 @@ use tracing::{Span, debug_span};
 use super::words::milliseconds;
 use crate::types::{FencingToken, LeaseId, ProcessId};
 
-/// Whether anybody may want spans.
+/// Returns `true` if a subscriber may be interested in spans.
 fn are_wanted() -> bool {
     LevelFilter::current() >= LevelFilter::DEBUG
 }
 
-/// The life of a process. One that works on behalf of others belongs to what they do; any other
-/// begins a trace of its own.
+/// Returns a span for the lifetime of a process. A process that works on behalf of a caller
+/// joins the caller's trace. Any other starts a new trace.
 pub(crate) fn process(process: ProcessId, path: &str, on_behalf: bool) -> Option<Span> {
     if !are_wanted() {
         return None;
@@ -30,7 +30,7 @@ pub(crate) fn process(process: ProcessId, path: &str, on_behalf: bool) -> Option
     (!span.is_disabled()).then_some(span)
 }
 
-/// A message to a process, until it is answered.
+/// Returns a span for a mailbox call, from send to reply.
 pub(crate) fn call(message: &str, limit: std::time::Duration) -> Span {
     if !are_wanted() {
         return Span::none();
@@ -39,7 +39,7 @@ pub(crate) fn call(message: &str, limit: std::time::Duration) -> Span {
         rpc.system.name = "steadfast", rpc.method = message, limit_ms = milliseconds(limit))
 }
 
-/// A request to the store.
+/// Returns a span for a store request.
 pub(crate) fn store(operation: &'static str, engine: &'static str) -> Span {
     if !are_wanted() {
         return Span::none();
@@ -48,7 +48,7 @@ pub(crate) fn store(operation: &'static str, engine: &'static str) -> Span {
         db.system.name = "steadfast", db.operation.name = operation, steadfast.engine = engine)
 }
 
-/// Waiting for a lock or a leadership.
+/// Returns a span for the wait for a lock or leadership.
 pub(crate) fn acquire(name: &str, session: LeaseId) -> Span {
     if !are_wanted() {
         return Span::none();
@@ -57,7 +57,7 @@ pub(crate) fn acquire(name: &str, session: LeaseId) -> Span {
         steadfast.lock = name, steadfast.session = session.0)
 }
 
-/// A lock or a leadership while it is held.
+/// Returns a span for the time that a lock or leadership is held.
 pub(crate) fn hold(name: &str, session: LeaseId, token: FencingToken) -> Span {
     if !are_wanted() {
         return Span::none();

@@ -1,4 +1,4 @@
-//! Facts about the log of a replicated store.
+//! Logs the events of a replicated store.
 
 use super::emit::{Source, emit, facts};
 use crate::event::{LogPosition, StoreEvent};

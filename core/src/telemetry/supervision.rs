@@ -1,4 +1,4 @@
-//! Facts about supervisors.
+//! Logs supervision events.
 
 use super::emit::{Source, emit, facts};
 use super::words::{auto_shutdown_word, milliseconds, restart_word, shutdown_words, strategy_word};

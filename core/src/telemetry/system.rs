@@ -1,4 +1,4 @@
-//! What happens to a whole node, which is no event of one of its parts.
+//! Logs node lifecycle events that do not belong to a single component.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -9,18 +9,18 @@ use super::words::milliseconds;
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, Identity as _};
 
-/// What a node was started with.
+/// The configuration that a node started with.
 pub(crate) struct Start<'a> {
     pub(crate) cluster: &'a Label,
-    /// Where other nodes reach it.
+    /// The address at which other nodes reach it.
     pub(crate) address: Option<&'a str>,
     pub(crate) data: Option<&'a Path>,
-    /// The parts that it has.
+    /// The enabled components.
     pub(crate) parts: &'a str,
     pub(crate) took: Duration,
 }
 
-/// All parts of the node can be used.
+/// Logs that all components of the node are ready.
 pub(crate) fn started(runtime: &AnyRuntime, start: &Start<'_>) {
     let source = source(runtime);
     emit!(source info "system.started" cluster = %start.cluster, address = start.address,
@@ -28,13 +28,13 @@ pub(crate) fn started(runtime: &AnyRuntime, start: &Start<'_>) {
         version = env!("CARGO_PKG_VERSION"), took_ms = milliseconds(start.took));
 }
 
-/// The node begins to stop.
+/// Logs that the node is stopping.
 pub(crate) fn stopping(runtime: &AnyRuntime) {
     let source = source(runtime);
     emit!(source info "system.stopping");
 }
 
-/// The node has stopped. `orderly` says whether all parts ended in time.
+/// Logs that the node has stopped. `orderly` is `true` if all components stopped in time.
 pub(crate) fn stopped(runtime: &AnyRuntime, orderly: bool, took: Duration) {
     let source = source(runtime);
     let took_ms = milliseconds(took);
@@ -45,7 +45,7 @@ pub(crate) fn stopped(runtime: &AnyRuntime, orderly: bool, took: Duration) {
     }
 }
 
-/// The server for operators listens.
+/// Logs that the status server is listening.
 #[cfg_attr(
     not(feature = "http"),
     expect(dead_code, reason = "only that feature has it")

@@ -1,4 +1,4 @@
-//! Values as words and numbers.
+//! Converts values into log fields.
 
 use std::time::Duration;
 

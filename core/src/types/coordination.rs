@@ -10,14 +10,14 @@ use super::Revision;
 /// grant of a lock has a higher token than all grants before it, on every node and across
 /// restarts.
 ///
-/// Pass it to the resource that the lock protects, and let that refuse tokens lower than the
-/// highest that it has seen. Then a holder that was paused past the end of its session does no
-/// harm, whatever its clock says.
+/// Pass the token to the resource that the lock protects, and have the resource reject
+/// tokens lower than the highest it has seen. A holder that was paused beyond the end of
+/// its session is then harmless, regardless of its clock.
 ///
-/// Tokens increase for as long as the data of the store exist. A replicated store keeps them
-/// although some nodes lose their disks, and waits if too many do. Only if all data are lost,
-/// or no node that has them answers while the cluster is founded, do tokens start again: see
-/// `RaftStore::start`. Those of a store in memory start again with its node.
+/// Tokens increase for as long as the store's data exists. A replicated store preserves
+/// this when some nodes lose their disks, and waits if too many do. Tokens restart only if
+/// all data is lost, or if no node with data responds while the cluster is bootstrapped;
+/// see `RaftStore::start`. The tokens of an in-memory store restart with its node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct FencingToken(pub Revision);
 
@@ -38,9 +38,9 @@ pub enum LockKind {
     Write,
     /// Permits of a semaphore.
     Semaphore {
-        /// How many are asked for.
+        /// The number of permits requested.
         permits: u64,
-        /// How many there are.
+        /// The total number of permits.
         capacity: u64,
     },
 }
@@ -56,18 +56,18 @@ impl fmt::Display for LockKind {
     }
 }
 
-/// Why a session ended.
+/// The reason a session ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum SessionEnd {
-    /// No renewal was answered in time. The store may keep the lease a little longer.
+    /// No renewal was confirmed in time. The store may keep the lease slightly longer.
     Lapsed,
-    /// The store has no such lease any more: it expired or was revoked there.
+    /// The lease expired or was revoked in the store.
     Gone,
-    /// It was closed, by its holder or because the coordinator stopped.
+    /// The session was closed by its holder, or because the coordinator stopped.
     Closed,
-    /// It is not renewed any more, and the lease expires: because of
-    /// [`orphan`](crate::coordination::Session::orphan), or because the process that renews it
-    /// was killed.
+    /// Renewal stopped, so the lease will expire. Caused by
+    /// [`orphan`](crate::coordination::Session::orphan), or by killing the process that
+    /// renews it.
     Orphaned,
 }
 
@@ -82,7 +82,7 @@ impl fmt::Display for SessionEnd {
     }
 }
 
-/// Why a lock or a leadership was lost.
+/// The reason a lock or leadership was lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum LossCause {
     /// The session under which it was held ended.

@@ -1,4 +1,4 @@
-//! Why a process ended.
+//! Process exit reasons.
 
 use std::error::Error;
 use std::fmt;
@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::label::Label;
 
-/// Why a process ended. The reasons and their meanings are those of Erlang/OTP.
+/// The reason a process exited. The variants and their semantics follow Erlang/OTP.
 ///
-/// | reason | abnormal | ends a linked process | restarts a transient child |
+/// | reason | abnormal | terminates a linked process | restarts a transient child |
 /// |---|---|---|---|
 /// | `Normal` | no | no | no |
 /// | `Shutdown` | no | yes | no |
@@ -17,18 +17,18 @@ use crate::label::Label;
 /// | `NoProcess` | yes | yes | never a child's own reason |
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ExitReason {
-    /// The work is done.
+    /// The process completed its work.
     Normal,
-    /// It was asked to stop, or stopped in an orderly way, perhaps with a detail.
+    /// The process was shut down or stopped gracefully, with an optional detail.
     Shutdown(Option<Label>),
-    /// It failed with an error.
+    /// The process failed with an error.
     Error(ErrorCause),
-    /// It panicked, with this text.
+    /// The process panicked with this message.
     Panic(Label),
-    /// It was ended without being asked.
+    /// The process was killed.
     Killed,
-    /// There was no such process. Seen only in link and monitor notices about a
-    /// process that had already gone.
+    /// The process did not exist. Seen only in link and monitor signals for a process that
+    /// had already exited.
     NoProcess,
 }
 
@@ -36,13 +36,13 @@ impl ExitReason {
     /// `Shutdown` without a detail.
     pub const SHUTDOWN: Self = Self::Shutdown(None);
 
-    /// An error exit with the cause chain of `error`.
+    /// Creates an error exit with the cause chain of `error`.
     #[must_use]
     pub fn error(error: &(dyn Error + 'static)) -> Self {
         Self::Error(ErrorCause::new(error))
     }
 
-    /// An error exit with this text and no deeper cause.
+    /// Creates an error exit with this message and no causes.
     #[must_use]
     pub fn failed(message: impl Into<Label>) -> Self {
         Self::Error(ErrorCause {
@@ -51,7 +51,7 @@ impl ExitReason {
         })
     }
 
-    /// Whether a transient child that ends so is restarted.
+    /// Returns `true` if the reason is abnormal, so that a transient child is restarted.
     #[must_use]
     pub const fn is_abnormal(&self) -> bool {
         match self {
@@ -75,20 +75,20 @@ impl fmt::Display for ExitReason {
     }
 }
 
-/// An error and what caused it, as text: errors cross nodes and files.
+/// An error and its causes, stored as text so that they can be serialized.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ErrorCause {
-    /// The error.
+    /// The error message.
     pub message: Label,
-    /// Its causes, nearest first. At most [`ErrorCause::DEPTH_MAX`].
+    /// The causes, nearest first. At most [`ErrorCause::DEPTH_MAX`].
     pub causes: Vec<Label>,
 }
 
 impl ErrorCause {
-    /// How many causes are kept.
+    /// The maximum number of causes retained.
     pub const DEPTH_MAX: usize = 16;
 
-    /// Reads the error and its chain of sources.
+    /// Captures an error and its source chain.
     #[must_use]
     pub fn new(error: &(dyn Error + 'static)) -> Self {
         let mut causes = Vec::new();
@@ -113,13 +113,13 @@ impl fmt::Display for ErrorCause {
     }
 }
 
-/// What the body of a process may return.
+/// A value that a process body can return.
 ///
-/// `()` ends it normally, `Ok` as its value says, `Err` ends it with the error and its causes
-/// (and settles a [`Failure`](crate::failure::Failure) as escalated), and an
-/// [`ExitReason`] says it outright.
+/// `()` is a normal exit, and an [`ExitReason`] is used as is. `Ok` converts its value.
+/// `Err` exits with the error and its causes, and settles a
+/// [`Failure`](crate::failure::Failure) as escalated.
 pub trait IntoExit {
-    /// The exit reason.
+    /// Converts the value into an exit reason.
     fn into_exit(self) -> ExitReason;
 }
 
@@ -162,7 +162,8 @@ impl From<&str> for ExitReason {
     }
 }
 
-/// Lets the body of a process end with each of these errors by `?`.
+/// Implements `From<E> for ExitReason` for each error type, so that process bodies can use
+/// `?`.
 macro_rules! ends_a_process {
     ($($error:ty),+ $(,)?) => {$(
         impl From<$error> for $crate::types::ExitReason {

@@ -1,4 +1,4 @@
-//! The identity of a failure, and what became of it.
+//! Failure ids, severities and settlements.
 
 use std::fmt;
 
@@ -6,14 +6,14 @@ use serde::{Deserialize, Serialize};
 
 use super::{Incarnation, NodeId};
 
-/// The identity of one failure. Displayed as `n1.2!7`.
+/// The id of a failure. Displayed as `n1.2!7`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct FailureId {
     /// The node where it happened.
     pub node: NodeId,
     /// The incarnation of that node.
     pub incarnation: Incarnation,
-    /// Counts the failures of that incarnation, from 1.
+    /// The failure's sequence number within that incarnation, starting at 1.
     pub ordinal: u64,
 }
 
@@ -23,7 +23,7 @@ impl fmt::Display for FailureId {
     }
 }
 
-/// How bad an incident is.
+/// The severity of an incident.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Severity {
     /// Expected in operation, such as an unreachable peer.
@@ -35,13 +35,13 @@ pub enum Severity {
 /// How a failure was settled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Settlement {
-    /// Given back to the caller as an error value.
+    /// Returned to the caller as an error value.
     Returned,
-    /// Became an exit reason, which a supervisor sees.
+    /// Converted into an exit reason, which a supervisor sees.
     Escalated,
     /// Reported as an incident.
     Reported,
-    /// Its holder was ended from outside while it held the failure; the exit of
-    /// the holder accounts for it.
+    /// The holder was terminated externally while it held the failure. The holder's exit
+    /// accounts for it.
     EndedWithHolder,
 }

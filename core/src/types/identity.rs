@@ -1,10 +1,10 @@
-//! Who is who: nodes, their starts, and processes.
+//! Identifiers of nodes, incarnations and processes.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// One member of the cluster. Displayed as `n1`.
+/// The id of a node in the cluster. Displayed as `n1`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeId(pub u32);
 
@@ -14,7 +14,7 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// Counts the starts of one node, from 1. A node is one incarnation at a time.
+/// A node's start counter, beginning at 1. A node has one incarnation at a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Incarnation(pub u32);
 
@@ -26,13 +26,13 @@ impl fmt::Display for Incarnation {
 
 /// One incarnation of one node of the cluster. Displayed as `n1.2`.
 ///
-/// Two members of one node are ordered by their incarnations: the greater one has
-/// replaced the smaller one for good.
+/// Members of the same node are ordered by incarnation. A greater one permanently
+/// supersedes a smaller one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Member {
     /// The node.
     pub node: NodeId,
-    /// Which start of it.
+    /// The incarnation of that node.
     pub incarnation: Incarnation,
 }
 
@@ -42,8 +42,8 @@ impl fmt::Display for Member {
     }
 }
 
-/// The identity of a process: unique across the cluster and across restarts of
-/// its node. Displayed as `<n1.2.7>`: node, incarnation, local number.
+/// The id of a process, unique across the cluster and across restarts of its node.
+/// Displayed as `<n1.2.7>`: node, incarnation, local number.
 ///
 /// Local numbers count up from 1 within an incarnation and are never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

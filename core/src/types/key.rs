@@ -1,4 +1,4 @@
-//! What a process is registered under: a name inside a scope.
+//! Registry keys: a name within a scope.
 
 use std::fmt;
 
@@ -27,9 +27,9 @@ impl fmt::Display for Keys {
 
 /// A name inside a scope. Displayed as `agents:planner`.
 ///
-/// Equal names in different scopes have nothing to do with each other. No character
-/// of a name has a meaning of its own, except that a name does not end in
-/// [`Key::SEPARATOR`], so that a prefix that does is never itself a name.
+/// Equal names in different scopes are unrelated. No character is special, except that a
+/// name cannot end with [`Key::SEPARATOR`], so a prefix that ends with it is never itself a
+/// name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Key {
     /// The scope.
@@ -39,13 +39,13 @@ pub struct Key {
 }
 
 impl Key {
-    /// Ends a prefix, and never a name.
+    /// The character that can end a prefix but not a name.
     pub const SEPARATOR: char = '/';
 
-    /// The longest scope and the longest name, in bytes.
+    /// The maximum length of a scope or name, in bytes.
     pub const LEN_MAX: usize = 512;
 
-    /// A key, not yet checked.
+    /// Creates a key without validating it.
     pub fn new(scope: impl Into<Label>, name: impl Into<Label>) -> Self {
         Self {
             scope: scope.into(),

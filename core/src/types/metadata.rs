@@ -1,4 +1,4 @@
-//! What is known of a registration beside its holder.
+//! Metadata attached to registrations.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,24 +8,25 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::label::Label;
 
-/// A value of a field. Values of different kinds are never equal; between kinds the
-/// order is that of declaration.
+/// The value of a metadata field. Different variants are never equal, and are ordered by
+/// declaration.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Value {
-    /// Known to be nothing, as opposed to a field that is absent.
+    /// An explicit null, as opposed to an absent field.
     Null,
-    /// Yes or no.
+    /// A boolean.
     Bool(bool),
-    /// A number.
+    /// An integer.
     Int(i64),
-    /// A text.
+    /// A string.
     Text(Label),
-    /// A list, of which an index knows each element.
+    /// A list. An index covers each of its elements.
     List(Vec<Self>),
 }
 
 impl Value {
-    /// What it weighs against [`Metadata::WEIGHT_MAX`]: its bytes, roughly.
+    /// Returns the approximate size in bytes, which counts against
+    /// [`Metadata::WEIGHT_MAX`].
     fn weight(&self) -> usize {
         match self {
             Self::Null | Self::Bool(_) => 1,
@@ -92,27 +93,27 @@ impl fmt::Display for Value {
     }
 }
 
-/// Fields with values, in the order of their names. Immutable and cheap to clone; an
-/// empty one costs nothing.
+/// An immutable map of fields to values, ordered by field name. Cheap to clone. An empty
+/// map does not allocate.
 ///
-/// An update replaces the whole: fields are never merged with those before.
+/// An update replaces the whole map. Fields are never merged with previous ones.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Metadata(
-    // `None` without fields, and never an empty map: one for all would have a count that
-    // processors take from each other whenever somebody clones it.
+    // `None` if there are no fields, and never an empty map. A shared empty map would cause
+    // contention on its reference count.
     Option<Arc<BTreeMap<Label, Value>>>,
 );
 
 static EMPTY: BTreeMap<Label, Value> = BTreeMap::new();
 
 impl Metadata {
-    /// The most that one registration may carry, in bytes, roughly.
+    /// The maximum approximate size of one registration's metadata, in bytes.
     pub const WEIGHT_MAX: usize = 16 * 1024;
 
-    /// How deep lists may lie in lists.
+    /// The maximum nesting depth of lists.
     pub const DEPTH_MAX: usize = 8;
 
-    /// No fields.
+    /// Creates empty metadata.
     #[must_use]
     pub const fn new() -> Self {
         Self(None)
@@ -122,7 +123,7 @@ impl Metadata {
         self.0.as_deref().unwrap_or(&EMPTY)
     }
 
-    /// The same with one more field, or with another value for it.
+    /// Returns the metadata with `field` set to `value`.
     #[must_use]
     pub fn with(mut self, field: impl Into<Label>, value: impl Into<Value>) -> Self {
         let fields = self.0.get_or_insert_default();
@@ -130,7 +131,7 @@ impl Metadata {
         self
     }
 
-    /// The same without a field.
+    /// Returns the metadata with `field` removed.
     #[must_use]
     pub fn without(mut self, field: &str) -> Self {
         if let Some(fields) = &mut self.0
@@ -142,30 +143,30 @@ impl Metadata {
         self
     }
 
-    /// The value of a field; `None` if it is absent.
+    /// Returns the value of a field, or `None` if it is absent.
     #[must_use]
     pub fn get(&self, field: &str) -> Option<&Value> {
         self.fields().get(field)
     }
 
-    /// All fields, in the order of their names.
+    /// Iterates over the fields in name order.
     pub fn iter(&self) -> impl Iterator<Item = (&Label, &Value)> {
         self.fields().iter()
     }
 
-    /// How many fields there are.
+    /// Returns the number of fields.
     #[must_use]
     pub fn len(&self) -> usize {
         self.fields().len()
     }
 
-    /// Whether there is none.
+    /// Returns `true` if there are no fields.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_none()
     }
 
-    /// Its bytes, roughly.
+    /// Returns the approximate size in bytes.
     #[must_use]
     pub fn weight(&self) -> usize {
         let fields = self.fields().iter();

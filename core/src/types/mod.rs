@@ -1,5 +1,5 @@
-//! Plain types that events name: identities, reasons, policies. The modules that they
-//! belong to re-export them.
+//! Plain types used in events: ids, reasons and policies. Each is re-exported by the module
+//! that it belongs to.
 
 mod coordination;
 mod exit;

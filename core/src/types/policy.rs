@@ -1,10 +1,10 @@
-//! The closed words of supervision: when to restart, how to stop, whom to take along.
+//! Supervision policies: restart, shutdown, strategy and auto-shutdown.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// When a child is restarted after its process ended. As in OTP.
+/// The policy that determines whether a child is restarted after it exits, as in OTP.
 ///
 /// | | normal, shutdown | error, panic, killed |
 /// |---|---|---|
@@ -13,48 +13,50 @@ use serde::{Deserialize, Serialize};
 /// | `Temporary` | not restarted, spec dropped | not restarted, spec dropped |
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Restart {
-    /// Always.
+    /// Always restart.
     Permanent,
-    /// After an abnormal end.
+    /// Restart after an abnormal exit.
     Transient,
-    /// Never.
+    /// Never restart.
     Temporary,
 }
 
-/// How a child is stopped. As in OTP.
+/// The policy that determines how a child is stopped, as in OTP.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ShutdownPolicy {
-    /// Killed without being asked.
+    /// Kill the child immediately.
     Brutal,
-    /// Asked; killed if it has not ended within the time.
+    /// Send a shutdown signal, and kill the child if it has not exited within the timeout.
     Timeout(Duration),
-    /// Asked; waited for as long as it takes.
+    /// Send a shutdown signal, and wait indefinitely.
     Infinite,
 }
 
-/// Which siblings the failure of a child takes along. As in OTP.
+/// The strategy that selects the siblings to restart with a failed child, as in OTP.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Strategy {
-    /// None.
+    /// Restart only the failed child.
     OneForOne,
-    /// All of them: stopped in reverse order, started in order.
+    /// Restart all children, stopping them in reverse order and starting them in order.
     OneForAll,
-    /// Those that started after it.
+    /// Restart the failed child and the siblings that started after it.
     RestForOne,
-    /// Those that depend on it, directly or through others; see
-    /// [`ChildSpec::depends_on`](crate::supervision::ChildSpec::depends_on). Stopped in reverse
-    /// order, started in order. OTP has no such strategy: it is `RestForOne` without
-    /// the bystanders.
+    /// Restart the failed child and its transitive dependents, stopping them in reverse
+    /// order and starting them in order.
+    ///
+    /// See [`ChildSpec::depends_on`](crate::supervision::ChildSpec::depends_on). OTP has no
+    /// such strategy. It is `RestForOne` without the unrelated siblings.
     DependentsForOne,
 }
 
-/// When the end of significant children ends their supervisor. As in OTP.
+/// The policy that determines when exits of significant children shut down their
+/// supervisor, as in OTP.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum AutoShutdown {
-    /// Never. Significant children are then refused.
+    /// Never shut down automatically. Significant children are rejected.
     Never,
-    /// When one has ended.
+    /// Shut down when any significant child has exited.
     AnySignificant,
-    /// When the last one has ended.
+    /// Shut down when all significant children have exited.
     AllSignificant,
 }

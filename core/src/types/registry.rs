@@ -1,4 +1,4 @@
-//! Why a registration ended, and which rule decided a conflict.
+//! Causes of unregistration, and conflict resolution rules.
 
 use std::fmt;
 
@@ -6,24 +6,23 @@ use serde::{Deserialize, Serialize};
 
 use super::ProcessId;
 
-/// Why a registration went away.
+/// The reason a registration was removed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Cause {
-    /// Somebody took it away.
+    /// The name was explicitly unregistered.
     Unregistered,
-    /// The holder ended.
+    /// The holder exited.
     Exited,
-    /// The holder's node is down, or has left, as far as this node knows. The name
-    /// comes back if that turns out to be wrong.
+    /// The holder's node is down or has left, in this node's view. The name is restored if
+    /// that turns out to be wrong.
     NodeGone,
-    /// Two nodes had given the same name away while they could not see each other,
-    /// and the other holder won, as far as this node knows. The loser has given the
-    /// name up for good where its own node announces
+    /// Two partitioned nodes registered the same name, and the other holder won, in this
+    /// node's view. The loss is final once the loser's own node emits
     /// [`ConflictLost`](crate::event::RegistryEvent::ConflictLost).
     Conflict {
-        /// Who holds the name now.
+        /// The new holder.
         winner: ProcessId,
-        /// Which rule decided.
+        /// The rule that decided the conflict.
         rule: Rule,
     },
     /// The scope was closed or cleared.
@@ -42,9 +41,10 @@ impl fmt::Display for Cause {
     }
 }
 
-/// Which rule decided a conflict. Every node decides alike, because each rule but the last
-/// is a total order of what was fixed when the names were given away, and the last is
-/// decided in one place.
+/// The rule that decided a name conflict.
+///
+/// All nodes reach the same decision: each rule except the last is a total order on values
+/// fixed at registration, and the last is decided centrally.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Rule {
@@ -54,9 +54,9 @@ pub enum Rule {
     Priority,
     /// The winner was registered first, in the order of logical clocks.
     Earlier,
-    /// Neither was first; the winner has the lower identity.
+    /// Neither was first, and the winner has the lower id.
     Identity,
-    /// The winner holds the name in a store, which takes it from nobody.
+    /// The winner holds the name in a store, which never displaces a holder.
     Store,
 }
 

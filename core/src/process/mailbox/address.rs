@@ -1,4 +1,4 @@
-//! The sending end of a mailbox.
+//! The sending half of a mailbox.
 
 use std::fmt;
 use std::future::Future;
@@ -12,9 +12,8 @@ use crate::runtime::{Clock, timeout};
 
 /// Sends messages to one mailbox. Cheap to clone.
 ///
-/// Messages of one address arrive in the order in which they were sent. Once the
-/// last address is gone, the receiver gets what is queued and then learns that no
-/// more can come.
+/// Messages sent through one address arrive in order. After the last address is dropped,
+/// the receiver drains the queued messages and then sees the mailbox as closed.
 pub struct Address<M>(pub(super) Queue<M>);
 
 impl<M> Address<M> {
@@ -23,12 +22,11 @@ impl<M> Address<M> {
         Self(queue)
     }
 
-    /// Sends a message, and waits for room if the mailbox is full and its policy is
-    /// [`Wait`](super::FullPolicy::Wait). Those who wait are served in the order in
-    /// which they began to.
+    /// Sends a message, waiting for capacity if the mailbox is full and its policy is
+    /// [`Wait`](super::FullPolicy::Wait). Waiting senders are served in FIFO order.
     ///
-    /// The wait has no limit of its own: use [`send_within`](Self::send_within)
-    /// unless the receiver is known to outpace its senders.
+    /// The wait has no timeout. Use [`send_within`](Self::send_within) unless the receiver
+    /// is known to outpace its senders.
     ///
     /// # Errors
     ///
@@ -36,8 +34,8 @@ impl<M> Address<M> {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future withdraws a message that is still waiting; the message
-    /// is dropped with it.
+    /// If the future is dropped while waiting for capacity, the message is dropped and not
+    /// delivered.
     pub async fn send(&self, message: M) -> Result<(), DeliveryError<M>> {
         match self.0.admit(message) {
             Admission::Done(result) => result,
@@ -45,15 +43,15 @@ impl<M> Address<M> {
         }
     }
 
-    /// As [`send`](Self::send), but waits for at most `limit`.
+    /// Like [`send`](Self::send), but waits for at most `limit`.
     ///
     /// # Errors
     ///
-    /// See [`DeliveryError`]; `Full` if there was no room within the limit.
+    /// See [`DeliveryError`]. Returns `Full` if the timeout elapses.
     ///
     /// # Cancel safety
     ///
-    /// As [`send`](Self::send).
+    /// See [`send`](Self::send).
     pub async fn send_within<C: Clock>(
         &self,
         clock: &C,
@@ -78,12 +76,12 @@ impl<M> Address<M> {
     ///
     /// # Errors
     ///
-    /// See [`DeliveryError`]; `Full` also where the policy is to wait.
+    /// See [`DeliveryError`]. Returns `Full` even if the policy is to wait.
     pub fn try_send(&self, message: M) -> Result<(), DeliveryError<M>> {
         self.0.offer(message)
     }
 
-    /// Whether sends are refused for good.
+    /// Returns `true` if the mailbox has permanently stopped accepting messages.
     #[must_use]
     pub fn is_closed(&self) -> bool {
         !self.0.is_accepting()
@@ -110,7 +108,7 @@ impl<M> fmt::Debug for Address<M> {
     }
 }
 
-/// A message that waits for room. Dropping it withdraws the message.
+/// A send that is waiting for capacity. Dropping it cancels the send.
 struct Waiting<'a, M> {
     queue: &'a Queue<M>,
     ticket: Option<u64>,

@@ -1,4 +1,4 @@
-//! A message that is answered, within a time limit.
+//! Request-response calls over a mailbox.
 
 use std::fmt;
 use std::time::Duration;
@@ -11,22 +11,21 @@ use crate::process::reply::{ReplySender, reply};
 use crate::runtime::{Clock, timeout};
 use crate::telemetry::spans;
 
-/// Where the answer to one message goes. Dropping it unanswered tells the caller.
+/// The reply channel of a call. Dropping it without replying fails the call.
 #[must_use = "dropping it tells the caller that no answer will come"]
 pub struct Reply<T>(ReplySender<T>);
 
 impl<T> Reply<T> {
-    /// Gives the answer. If the caller waits no more, it has been told so already
-    /// and the answer is dropped.
+    /// Sends the reply. If the caller has stopped waiting, the reply is dropped.
     pub fn answer(self, answer: T) {
         drop(self.try_answer(answer));
     }
 
-    /// Gives the answer, for answers that must not be lost.
+    /// Sends the reply, or returns it if it cannot be delivered.
     ///
     /// # Errors
     ///
-    /// The answer, if the caller waits no more.
+    /// Returns the reply if the caller has stopped waiting.
     pub fn try_answer(self, answer: T) -> Result<(), T> {
         self.0.send(answer)
     }
@@ -39,8 +38,8 @@ impl<T> fmt::Debug for Reply<T> {
 }
 
 impl<M> Address<M> {
-    /// Sends the message that `message` makes around a [`Reply`], and waits for the
-    /// answer. Room in the mailbox and the answer together take at most `limit`.
+    /// Sends the message that `message` builds from a [`Reply`], and waits for the reply.
+    /// `limit` covers both the wait for capacity and the wait for the reply.
     ///
     /// # Errors
     ///
@@ -48,8 +47,8 @@ impl<M> Address<M> {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future withdraws a message that is still waiting for room; one
-    /// that was delivered is handled, and its answer dropped.
+    /// If the future is dropped while waiting for capacity, the message is not delivered. A
+    /// message that was already delivered is still handled, and its reply is dropped.
     pub async fn call<C, T>(
         &self,
         clock: &C,

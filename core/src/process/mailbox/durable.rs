@@ -10,16 +10,16 @@ use super::receiver::Mailbox;
 use crate::process::Context;
 use crate::runtime::Runtime;
 
-/// A mailbox that survives the restarts of the process that receives from it.
+/// A mailbox that survives restarts of its receiving process.
 ///
-/// Keep it where the process is started from, such as the child factory, and let
-/// each start [`lend`](Self::lend) it. What is queued when a process ends waits for
-/// the next one; the message that was being handled is gone, so that one which
-/// kills its receiver does so once. Sends go on as ever in between.
+/// Store it outside the process, for example in the child factory, and call
+/// [`lend`](Self::lend) on each start. Messages that are queued when a process exits are
+/// kept for the next one. The message being handled is lost, so a poison message crashes
+/// its receiver only once. Senders are unaffected by restarts.
 ///
-/// Dropping the durable mailbox gives it up: sends are refused, a process that
-/// still holds the loan may take what is queued, and what is left after that goes
-/// to the hook of [`on_undelivered`](Self::on_undelivered).
+/// Dropping the durable mailbox closes it. Sends are rejected, a process that still borrows
+/// it can drain the queue, and any remaining messages are passed to the
+/// [`on_undelivered`](Self::on_undelivered) hook.
 ///
 /// ```
 /// use steadfast::process::{DurableMailbox, FullPolicy};
@@ -33,16 +33,16 @@ use crate::runtime::Runtime;
 /// # Ok::<(), Box<dyn std::error::Error + Send + Sync>>(())
 /// ```
 pub struct DurableMailbox<M> {
-    // Keeps the queue open between the last address and the next.
+    // Keeps the queue open while no other address exists.
     address: Address<M>,
 }
 
 impl<M> DurableMailbox<M> {
-    /// A durable mailbox for up to `capacity` queued messages.
+    /// Creates a durable mailbox that holds up to `capacity` messages.
     ///
     /// # Panics
     ///
-    /// If `capacity` is zero.
+    /// Panics if `capacity` is zero.
     #[must_use]
     pub fn new(capacity: usize, policy: FullPolicy) -> Self {
         Self {
@@ -50,24 +50,26 @@ impl<M> DurableMailbox<M> {
         }
     }
 
-    /// Sets who takes the messages that nobody will receive: called at most once,
-    /// after the mailbox is given up, never at a mere restart, and not at all if
-    /// nothing is left. Runs in a destructor, so it must neither block nor panic.
+    /// Sets a hook that receives the undelivered messages.
+    ///
+    /// The hook is called at most once, after the durable mailbox is dropped and only if
+    /// messages remain. It is not called on a restart. It runs in a destructor, so it must
+    /// not block or panic.
     #[must_use]
     pub fn on_undelivered(self, hook: impl FnOnce(Vec<M>) + Send + 'static) -> Self {
         self.address.0.set_hook(Box::new(hook));
         self
     }
 
-    /// An address.
+    /// Returns an address of the mailbox.
     #[must_use]
     pub fn address(&self) -> Address<M> {
         self.address.clone()
     }
 
-    /// Lends the mailbox to a process, until the answer is dropped. What the policy
-    /// discards meanwhile, or has discarded since the last loan, is announced as
-    /// that of this process.
+    /// Lends the mailbox to a process until the returned receiver is dropped. Messages
+    /// discarded during this loan, or since the previous one, are reported as events of
+    /// this process.
     ///
     /// # Errors
     ///

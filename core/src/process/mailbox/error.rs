@@ -1,25 +1,25 @@
-//! What may go wrong with a mailbox.
+//! Mailbox errors.
 
 use std::fmt;
 use std::time::Duration;
 
 use crate::process::ExitReason;
 
-/// A message was not delivered; it comes back to the sender.
+/// An error sending a message. Contains the undelivered message.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DeliveryError<M> {
-    /// The mailbox is full, or stayed full for the whole time limit. It is
-    /// unchanged; a retry helps once the receiver has made room.
+    /// The mailbox is full, or stayed full until the timeout. It is unchanged. Retry once
+    /// the receiver has freed capacity.
     #[error("the mailbox is full")]
     Full(M),
-    /// The mailbox was closed, or its receiver is gone. A retry cannot help.
+    /// The mailbox was closed, or its receiver was dropped. Retrying will not help.
     #[error("the mailbox is closed")]
     Closed(M),
 }
 
 impl<M> DeliveryError<M> {
-    /// The message that was not delivered.
+    /// Returns the undelivered message.
     pub fn into_message(self) -> M {
         match self {
             Self::Full(message) | Self::Closed(message) => message,
@@ -27,7 +27,7 @@ impl<M> DeliveryError<M> {
     }
 }
 
-// By hand, so that messages need not be `Debug`.
+// Implemented manually so that messages need not be `Debug`.
 impl<M> fmt::Debug for DeliveryError<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -43,28 +43,27 @@ impl<M: 'static> From<DeliveryError<M>> for ExitReason {
     }
 }
 
-/// A call got no answer.
+/// An error calling a process through its mailbox.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CallError<M> {
-    /// The mailbox was full, for the whole time limit if its policy is to wait.
-    /// The message comes back; a retry may help.
+    /// The mailbox was full (until the timeout, if its policy is to wait). Contains the
+    /// message. A retry may succeed.
     #[error("the mailbox is full")]
     Full(M),
-    /// The mailbox was closed, or its receiver is gone. The message comes back; a
-    /// retry cannot help.
+    /// The mailbox was closed, or its receiver was dropped. Contains the message. Retrying
+    /// will not help.
     #[error("the mailbox is closed")]
     Closed(M),
-    /// The message was delivered, but no answer came within the limit. It may still
-    /// be handled; the answer will then be dropped.
+    /// The message was delivered, but the reply timed out. The message may still be
+    /// handled, in which case its reply is dropped.
     #[error("no answer within {limit:?}")]
     TimedOut {
-        /// The limit that was set.
+        /// The timeout.
         limit: Duration,
     },
-    /// The message was delivered and then dropped unanswered: the receiver ended,
-    /// the policy of the mailbox discarded it, or the receiver gave no answer. A
-    /// retry may help.
+    /// The message was delivered and then dropped without a reply: the receiver exited, the
+    /// mailbox policy discarded it, or the receiver did not reply. A retry may succeed.
     #[error("the message was dropped unanswered")]
     Unanswered,
 }
@@ -78,7 +77,7 @@ impl<M> From<DeliveryError<M>> for CallError<M> {
     }
 }
 
-// By hand, so that messages need not be `Debug`.
+// Implemented manually so that messages need not be `Debug`.
 impl<M> fmt::Debug for CallError<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -96,11 +95,12 @@ impl<M: 'static> From<CallError<M>> for ExitReason {
     }
 }
 
-/// A durable mailbox could not be lent.
+/// An error lending a durable mailbox.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LendError {
-    /// Another process holds it. No effect; a retry helps once that one has ended.
+    /// Another process is borrowing the mailbox. The call had no effect. Retry after that
+    /// process has exited.
     #[error("the mailbox is lent already")]
     AlreadyLent,
 }

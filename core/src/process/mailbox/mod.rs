@@ -1,26 +1,26 @@
-//! Bounded typed mailboxes of processes.
+//! Bounded, typed process mailboxes.
 //!
-//! A mailbox is a queue of messages of one type with one receiver and any number
-//! of [`Address`]es. It holds at most the number of messages that it was made
-//! for, and its [`FullPolicy`] states what happens to one more.
+//! A mailbox is a queue of messages of one type, with one receiver and any number of
+//! [`Address`]es. Its capacity is fixed, and its [`FullPolicy`] determines what happens
+//! when it is full.
 //!
-//! | wanted | way |
+//! | task | API |
 //! |---|---|
-//! | a mailbox of this process | [`Context::mailbox`](super::Context::mailbox) |
-//! | the next signal or message, the urgent first | [`Context::next`](super::Context::next) |
-//! | an answer to a message, within a time limit | [`Address::call`] |
-//! | an orderly end: take what is queued, refuse the rest | [`Mailbox::close`] |
-//! | messages that survive a restart of their receiver | [`DurableMailbox`] |
+//! | create a mailbox for this process | [`Context::mailbox`](super::Context::mailbox) |
+//! | receive signals and messages in priority order | [`Context::next`](super::Context::next) |
+//! | send a request and wait for the reply, with a timeout | [`Address::call`] |
+//! | reject new messages and drain the queue | [`Mailbox::close`] |
+//! | keep messages across restarts of the receiver | [`DurableMailbox`] |
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
-//! | `policy.rs` | what happens to a message that finds the mailbox full |
-//! | `queue.rs` | the queue and every decision about it |
-//! | `address.rs`, `receiver.rs` | its two ends |
-//! | `call.rs` | a message that is answered |
-//! | `next.rs` | signals and messages in one stated order |
+//! | `policy.rs` | overflow policies |
+//! | `queue.rs` | the queue and its logic |
+//! | `address.rs`, `receiver.rs` | the sending and receiving halves |
+//! | `call.rs` | request-response calls |
+//! | `next.rs` | prioritized receiving of signals and messages |
 //! | `durable.rs` | a queue that outlives its receiver |
-//! | `error.rs` | what may go wrong |
+//! | `error.rs` | errors |
 
 mod address;
 mod call;

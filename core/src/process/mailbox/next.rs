@@ -1,4 +1,4 @@
-//! Signals and messages in one stated order, and mailboxes of a process.
+//! Process-owned mailboxes, and prioritized receiving of signals and messages.
 
 use std::task::Poll;
 
@@ -10,25 +10,25 @@ use crate::event::{Event, ProcessEvent};
 use crate::process::{Context, Signal};
 use crate::runtime::Runtime;
 
-/// What a process deals with next.
+/// The next input of a process.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Next<M> {
     /// A signal.
     Signal(Signal),
     /// A message.
     Message(M),
-    /// There is no message, and none can come any more.
+    /// The mailbox is empty and can receive no more messages.
     Closed,
 }
 
 impl<R: Runtime> Context<R> {
-    /// A mailbox of this process for up to `capacity` queued messages, and its first
-    /// address. What the policy discards is announced as
-    /// [`MessageDiscarded`](ProcessEvent::MessageDiscarded).
+    /// Creates a mailbox for this process that holds up to `capacity` messages, and its
+    /// first address. Discards are emitted as
+    /// [`MessageDiscarded`](ProcessEvent::MessageDiscarded) events.
     ///
     /// # Panics
     ///
-    /// If `capacity` is zero.
+    /// Panics if `capacity` is zero.
     #[must_use]
     pub fn mailbox<M>(&self, capacity: usize, policy: FullPolicy) -> (Address<M>, Mailbox<M>) {
         Mailbox::open(capacity, policy, Some(self.discard_notice()))
@@ -36,17 +36,18 @@ impl<R: Runtime> Context<R> {
 
     /// Waits for the next signal or message.
     ///
-    /// What is urgent goes first: the end of this process by force, then requests to
-    /// exit, then the other signals (the ends of children, linked and monitored
-    /// processes) in the order in which they happened, then messages.
+    /// The priority order is: forced termination of this process, exit requests, other
+    /// signals (exits of children, linked processes and monitored processes) in order of
+    /// occurrence, and messages.
     ///
     /// # Cancel safety
     ///
-    /// Cancel-safe: a dropped call takes neither signal nor message.
+    /// This method is cancel safe: dropping the future does not consume a signal or
+    /// message.
     pub async fn next<M>(&self, mailbox: &mut Mailbox<M>) -> Next<M> {
         std::future::poll_fn(|context| {
             if self.is_ending() {
-                // Whoever ended the process has woken its task, which will drop this.
+                // The process's task has already been woken and will drop this future.
                 return Poll::Pending;
             }
             if let Poll::Ready(signal) = self.poll_urgent_signal(context.waker()) {

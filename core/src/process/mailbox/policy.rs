@@ -1,25 +1,24 @@
-//! What happens to a message that finds its mailbox full.
+//! Mailbox overflow policies.
 
-/// What happens to a message that finds its mailbox full.
+/// The behavior of a send when the mailbox is full.
 ///
-/// | policy | the sender | the message | announced |
+/// | policy | sender | message | event |
 /// |---|---|---|---|
-/// | `Wait` | waits for room, first come first served | is delivered | no |
-/// | `Reject` | gets an error | comes back in the error | no |
-/// | `DropOldest` | goes on | is delivered, the oldest queued one is lost | yes |
-/// | `DropNewest` | goes on | is lost | yes |
+/// | `Wait` | waits for capacity, in FIFO order | delivered | no |
+/// | `Reject` | receives an error | returned in the error | no |
+/// | `DropOldest` | continues | delivered; the oldest queued message is dropped | yes |
+/// | `DropNewest` | continues | dropped | yes |
 ///
-/// An announced loss is a
-/// [`MessageDiscarded`](crate::event::ProcessEvent::MessageDiscarded) event of the
-/// process that the mailbox belongs to.
+/// The event is a [`MessageDiscarded`](crate::event::ProcessEvent::MessageDiscarded) of the
+/// process that owns the mailbox.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FullPolicy {
-    /// The sender waits until the receiver has made room.
+    /// The sender waits for capacity.
     Wait,
-    /// The send is refused.
+    /// The send is rejected.
     Reject,
-    /// The oldest queued message makes room.
+    /// The oldest queued message is dropped.
     DropOldest,
-    /// The new message is not taken.
+    /// The new message is dropped.
     DropNewest,
 }

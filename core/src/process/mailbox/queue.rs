@@ -1,8 +1,8 @@
-//! The queue behind a mailbox, and every decision about it.
+//! The queue behind a mailbox.
 //!
-//! `State` is plain bookkeeping without waiting. `Queue` puts it behind a lock,
-//! and drops messages and wakes tasks only after the lock is released, because a
-//! message may hold addresses of the very same queue.
+//! `State` is synchronous bookkeeping. `Queue` wraps it in a lock, and drops messages and
+//! wakes tasks only after releasing the lock, because a message may hold an address of the
+//! same queue.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,17 +11,17 @@ use std::task::{Poll, Waker};
 use super::error::{DeliveryError, LendError};
 use super::policy::FullPolicy;
 
-/// Announces how many messages the mailbox has discarded so far. Called with the
-/// queue locked, so that the counts arrive in order.
+/// A callback that reports the total number of discarded messages. Called with the queue
+/// locked, so that the counts are in order.
 pub(super) type DiscardNotice = Box<dyn Fn(u64) + Send>;
 
-/// Takes the messages that nobody will receive any more.
+/// A callback that receives the undelivered messages.
 pub(super) type UndeliveredHook<M> = Box<dyn FnOnce(Vec<M>) + Send>;
 
-/// What came of handing a message in.
+/// The result of submitting a message.
 pub(super) enum Admission<M> {
     Done(Result<(), DeliveryError<M>>),
-    /// It waits for room under this ticket.
+    /// The message is waiting for capacity under this ticket.
     Waiting(u64),
 }
 
@@ -31,11 +31,11 @@ struct Waiter<M> {
     sender: Option<Waker>,
 }
 
-/// Whose queue it is besides the receiver's.
+/// The owner of the queue.
 enum Ownership<M> {
-    /// The receiver's alone: it ends with the receiver.
+    /// The receiver owns the queue, which closes when the receiver is dropped.
     Receiver,
-    /// A durable mailbox's, which lends it.
+    /// A durable mailbox owns the queue and lends it to receivers.
     Durable {
         lent: bool,
         given_up: bool,
@@ -50,8 +50,8 @@ struct State<M> {
     accepting: bool,
     addresses: usize,
     receiver: Option<Waker>,
-    // Not empty only while the queue is full, so a new sender never overtakes one
-    // that waits. One entry for each sender that waits, in the order of their tickets.
+    // The waiting senders, in ticket order. Non-empty only while the queue is full, so a
+    // new sender never overtakes a waiting one.
     waiting: VecDeque<Waiter<M>>,
     tickets: u64,
     discarded: u64,
@@ -60,7 +60,7 @@ struct State<M> {
     ownership: Ownership<M>,
 }
 
-/// What is left to do once the lock is released.
+/// Work deferred until the lock is released.
 struct Leftovers<M> {
     messages: Vec<M>,
     hook: Option<UndeliveredHook<M>>,
@@ -95,7 +95,7 @@ impl<M> State<M> {
         self.announce();
     }
 
-    /// Discards of a time without a receiver are announced when there is one.
+    /// Reports new discards. Without a receiver, the report is deferred until there is one.
     fn announce(&mut self) {
         if let (Some(notice), true) = (&self.notice, self.discarded > self.announced) {
             notice(self.discarded);
@@ -103,8 +103,8 @@ impl<M> State<M> {
         }
     }
 
-    /// Takes the message if there is room, else does what the policy says. Gives
-    /// back a discarded message, to be dropped by the caller.
+    /// Enqueues the message, or applies the policy if the queue is full. Returns any
+    /// discarded message for the caller to drop.
     fn offer(&mut self, message: M) -> (Result<(), DeliveryError<M>>, Option<M>) {
         if !self.accepting {
             return (Err(DeliveryError::Closed(message)), None);
@@ -128,8 +128,8 @@ impl<M> State<M> {
         }
     }
 
-    /// As `offer`, but a message that finds no room under the policy to wait goes
-    /// to the end of those that wait.
+    /// Like `offer`, but under the `Wait` policy a message that does not fit joins the wait
+    /// list.
     fn admit(&mut self, message: M) -> (Admission<M>, Option<M>) {
         match self.offer(message) {
             (Err(DeliveryError::Full(message)), _) if self.policy == FullPolicy::Wait => {
@@ -146,7 +146,8 @@ impl<M> State<M> {
         }
     }
 
-    /// The next message, and the sender whose message took the free place.
+    /// Returns the next message, and the waker of the sender whose message took the freed
+    /// slot.
     fn take(&mut self) -> (Option<M>, Option<Waker>) {
         let message = self.messages.pop_front();
         if message.is_none() || !self.accepting {
@@ -159,7 +160,8 @@ impl<M> State<M> {
         (message, waiter.sender)
     }
 
-    /// Refuses everything from here on. Senders that wait find out when they wake.
+    /// Stops accepting messages, and returns the wakers of the waiting senders and the
+    /// receiver.
     fn close(&mut self) -> Vec<Waker> {
         self.accepting = false;
         let senders = self.waiting.iter_mut();
@@ -168,7 +170,7 @@ impl<M> State<M> {
         wakers
     }
 
-    /// The end of the queue: nobody will receive what is left.
+    /// Closes the queue and drains the undelivered messages.
     fn finish(&mut self) -> Leftovers<M> {
         Leftovers {
             wakers: self.close(),
@@ -190,12 +192,12 @@ impl<M> Clone for Queue<M> {
 }
 
 impl<M> Queue<M> {
-    /// A queue that ends with its receiver.
+    /// Creates a queue owned by its receiver.
     pub(super) fn new(capacity: usize, policy: FullPolicy, notice: Option<DiscardNotice>) -> Self {
         Self::with(capacity, policy, notice, Ownership::Receiver)
     }
 
-    /// A queue that a durable mailbox keeps.
+    /// Creates a queue owned by a durable mailbox.
     pub(super) fn durable(capacity: usize, policy: FullPolicy) -> Self {
         let ownership = Ownership::Durable {
             lent: false,
@@ -236,7 +238,7 @@ impl<M> Queue<M> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Hands a message in without waiting.
+    /// Submits a message without waiting.
     pub(super) fn offer(&self, message: M) -> Result<(), DeliveryError<M>> {
         let (result, _discarded, receiver) = {
             let mut state = self.lock();
@@ -250,7 +252,7 @@ impl<M> Queue<M> {
         result
     }
 
-    /// Hands a message in, and lets it wait for room if the policy is to wait.
+    /// Submits a message, which waits for capacity under the `Wait` policy.
     pub(super) fn admit(&self, message: M) -> Admission<M> {
         let (admission, _discarded, receiver) = {
             let mut state = self.lock();
@@ -266,7 +268,7 @@ impl<M> Queue<M> {
         admission
     }
 
-    /// Whether the message that waits under `ticket` has found room.
+    /// Polls whether the message waiting under `ticket` has been enqueued.
     pub(super) fn poll_waiting(
         &self,
         ticket: u64,
@@ -291,7 +293,7 @@ impl<M> Queue<M> {
         Poll::Pending
     }
 
-    /// Takes a waiting message back; `None` if it has been delivered.
+    /// Removes a waiting message. Returns `None` if it was already delivered.
     pub(super) fn withdraw(&self, ticket: u64) -> Option<M> {
         let mut state = self.lock();
         let position = state.position(ticket)?;
@@ -299,7 +301,7 @@ impl<M> Queue<M> {
         Some(waiter.message)
     }
 
-    /// The next message; `None` once no more can come.
+    /// Polls for the next message. Yields `None` once no more can arrive.
     pub(super) fn poll_take(&self, waker: &Waker) -> Poll<Option<M>> {
         let (message, sender) = {
             let mut state = self.lock();
@@ -322,7 +324,7 @@ impl<M> Queue<M> {
         Poll::Ready(message)
     }
 
-    /// The next message if one is queued.
+    /// Returns the next message, if one is queued.
     pub(super) fn try_take(&self) -> Option<M> {
         let (message, sender) = self.lock().take();
         if let Some(sender) = sender {
@@ -382,7 +384,7 @@ impl<M> Queue<M> {
         Ok(())
     }
 
-    /// The receiver is gone.
+    /// Called when the receiver is dropped.
     pub(super) fn release(&self) {
         let (leftovers, _receiver, _notice) = {
             let mut state = self.lock();
@@ -400,8 +402,8 @@ impl<M> Queue<M> {
         leftovers.settle();
     }
 
-    /// The durable mailbox is gone. A receiver that holds the loan may still take
-    /// what is queued.
+    /// Called when the durable mailbox is dropped. A current receiver can still drain the
+    /// queue.
     pub(super) fn give_up(&self) {
         let leftovers = {
             let mut state = self.lock();

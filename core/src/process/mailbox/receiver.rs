@@ -1,4 +1,4 @@
-//! The receiving end of a mailbox.
+//! The receiving half of a mailbox.
 
 use std::fmt;
 use std::task::{Context, Poll};
@@ -9,28 +9,29 @@ use super::queue::{DiscardNotice, Queue};
 
 /// Receives the messages of one mailbox.
 ///
-/// Dropping it refuses later sends and drops what is queued, unless it was lent by
-/// a [`DurableMailbox`](super::DurableMailbox), which then keeps both.
+/// Dropping it closes the mailbox and drops the queued messages, unless it was lent by a
+/// [`DurableMailbox`](super::DurableMailbox), which stays open and keeps them.
 pub struct Mailbox<M> {
     queue: Queue<M>,
     burst: u32,
 }
 
-/// A mailbox for up to `capacity` queued messages, and its first address. It belongs
-/// to no process, so its discards are counted but not announced; prefer
+/// Creates a mailbox that holds up to `capacity` messages, and its first address.
+///
+/// It is not owned by a process, so discards are counted but emit no events. Prefer
 /// [`Context::mailbox`](crate::process::Context::mailbox).
 ///
 /// # Panics
 ///
-/// If `capacity` is zero.
+/// Panics if `capacity` is zero.
 #[must_use]
 pub fn mailbox<M>(capacity: usize, policy: FullPolicy) -> (Address<M>, Mailbox<M>) {
     Mailbox::open(capacity, policy, None)
 }
 
 impl<M> Mailbox<M> {
-    // A receiver that never finds its queue empty still lets others run, and can
-    // still be ended, after this many messages.
+    // A receiver whose queue is never empty yields after this many messages, so that other
+    // tasks can run and the process can be terminated.
     const BURST_MAX: u32 = 128;
 
     pub(super) fn open(
@@ -46,44 +47,44 @@ impl<M> Mailbox<M> {
         Self { queue, burst: 0 }
     }
 
-    /// Waits for the next message; `None` once the queue is empty and no more can
-    /// come, because the mailbox was closed or has no address left.
+    /// Waits for the next message. Returns `None` once the queue is empty and the mailbox
+    /// is closed or has no addresses left.
     ///
-    /// Signals are not looked at: a process that traps exits or supervises uses
-    /// [`Context::next`](crate::process::Context::next).
+    /// This method does not receive signals. A process that traps exits or has children
+    /// should use [`Context::next`](crate::process::Context::next).
     ///
     /// # Cancel safety
     ///
-    /// Cancel-safe: a dropped call takes no message.
+    /// This method is cancel safe: dropping the future does not consume a message.
     pub async fn receive(&mut self) -> Option<M> {
         std::future::poll_fn(|context| self.poll_receive(context)).await
     }
 
-    /// The next message if one is queued.
+    /// Returns the next message, if one is queued.
     pub fn try_receive(&mut self) -> Option<M> {
         self.queue.try_take()
     }
 
-    /// Begins an orderly end: what is queued can still be received, then
-    /// [`receive`](Self::receive) answers `None`. Later sends are refused, and so
-    /// are those that still wait for room. Idempotent.
+    /// Closes the mailbox. Queued messages can still be received, after which
+    /// [`receive`](Self::receive) returns `None`. Later sends and sends waiting for
+    /// capacity are rejected. Idempotent.
     pub fn close(&mut self) {
         self.queue.close();
     }
 
-    /// How many messages are queued. Senders that wait for room do not count.
+    /// Returns the number of queued messages, excluding those of waiting senders.
     #[must_use]
     pub fn len(&self) -> usize {
         self.queue.len()
     }
 
-    /// Whether no message is queued.
+    /// Returns `true` if no message is queued.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// How many messages the policy has discarded so far.
+    /// Returns the number of messages that the policy has discarded.
     #[must_use]
     pub fn discarded(&self) -> u64 {
         self.queue.discarded()

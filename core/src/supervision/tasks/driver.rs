@@ -16,15 +16,15 @@ use crate::runtime::Clock;
 use crate::supervision::ShutdownPolicy;
 use crate::supervision::stop_step::StopStep;
 
-/// What the driver handles next.
+/// An input to the driver.
 enum Input {
     Signal(Signal),
     Request(Request),
     Deadline,
 }
 
-/// Answers all waiting callers when the driver ends, for whatever reason. Made before the
-/// driver first runs: it may have tasks, and be killed, before that.
+/// Completes all pending waits when the driver exits for any reason. Created before the
+/// driver is first polled, because it can have tasks and be killed before then.
 pub(super) struct CloseOnDrop(pub(super) Arc<SharedState>);
 
 impl Drop for CloseOnDrop {
@@ -33,7 +33,7 @@ impl Drop for CloseOnDrop {
     }
 }
 
-/// Runs a task supervisor until it is asked to exit.
+/// Runs a task supervisor until it receives an exit signal.
 pub(super) async fn run(context: Context, closing: CloseOnDrop) -> ExitReason {
     let driver = Driver {
         context: &context,
@@ -50,7 +50,7 @@ struct Driver<'a> {
 }
 
 impl Driver<'_> {
-    /// Handles inputs until a request to exit.
+    /// Handles inputs until an exit signal arrives.
     async fn supervise(&self) -> ExitReason {
         loop {
             if let Some(reason) = self.step().await {
@@ -59,7 +59,8 @@ impl Driver<'_> {
         }
     }
 
-    /// Stops all tasks concurrently, each by its own policy, and waits until they have ended.
+    /// Stops all tasks concurrently, each according to its own policy, and waits for them
+    /// to exit.
     async fn stop(&self, reason: &ExitReason) {
         let supervisor = self.context.id();
         let shared = self.shared;
@@ -75,13 +76,13 @@ impl Driver<'_> {
             self.stop_task(process, None);
         }
         while !shared.with_table(|table| table.is_finished()) {
-            // Further requests to exit change nothing.
+            // Further exit signals are ignored.
             drop(self.step().await);
         }
         shared.announce(SupervisionEvent::SupervisorStopped { supervisor });
     }
 
-    /// Handles one input; returns the reason if it was a request to exit.
+    /// Handles one input. Returns the reason if it was an exit signal.
     async fn step(&self) -> Option<ExitReason> {
         match self.input().await {
             Input::Signal(Signal::ChildExited { process, reason })
@@ -91,8 +92,7 @@ impl Driver<'_> {
                 linked: false,
                 ..
             }) => return Some(reason),
-            // As in OTP, a supervisor ignores the ends of other processes that are linked to
-            // it.
+            // As in OTP, a supervisor ignores the exits of other linked processes.
             Input::Signal(Signal::Exit { linked: true, .. } | Signal::Down { .. }) => {}
             Input::Request(Request::Stop(process, policy)) => self.stop_task(process, policy),
             Input::Request(Request::Recheck) => {}
@@ -180,7 +180,7 @@ impl Driver<'_> {
         });
         let left = match answer {
             Some(answer) => {
-                // This may drop a value that nobody takes, whose destructor may panic.
+                // This may drop an unclaimed value, whose destructor may panic.
                 let told = AssertUnwindSafe(|| answer(End::Exited { reason, failure }));
                 std::panic::catch_unwind(told).unwrap_or_else(|payload| {
                     let text = crate::runtime::panic_text(&*payload);
@@ -194,7 +194,7 @@ impl Driver<'_> {
             None => failure,
         };
         match left {
-            // The caller gets the reason by the link.
+            // The caller receives the reason through the link.
             Some(failure) if linked => drop(failure.escalate()),
             Some(failure) => failure.report(Severity::Error),
             None => {}

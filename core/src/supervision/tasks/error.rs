@@ -1,30 +1,29 @@
-//! Errors of tasks.
+//! Task errors.
 
 use std::time::Duration;
 
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, SpawnError, ends_a_process};
 
-/// A task could not be started.
+/// An error starting a task. The task was not started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartTaskError {
-    /// The task supervisor has as many tasks as it may. No effect; a retry helps
-    /// once one of them has ended.
+    /// The task supervisor has reached its maximum number of tasks. Retry after a task has
+    /// exited.
     #[error("the task supervisor has its maximum of {limit} tasks")]
     MaxChildren {
-        /// The limit.
+        /// The maximum number of tasks.
         limit: usize,
     },
-    /// The task supervisor is stopping. No effect; a retry helps only if it is
-    /// restarted.
+    /// The task supervisor is stopping. A retry can succeed only after it restarts.
     #[error("the task supervisor is stopping")]
     Stopping,
-    /// The task supervisor has not been started, or has ended. No effect; a retry
-    /// helps once its own supervisor has started it.
+    /// The task supervisor has not started or has exited. Retry after its parent has
+    /// started it.
     #[error("the task supervisor is not running")]
     NotRunning,
-    /// The node refused to start the process; the source says why. No effect.
+    /// The node could not spawn the task's process.
     #[error("the node refused the task")]
     Refused(#[from] SpawnError),
 }
@@ -33,41 +32,41 @@ pub enum StartTaskError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum TaskError {
-    /// The task ended without a value: it failed, panicked, or was stopped by something other
-    /// than this handle. Running it again may help.
+    /// The task exited without a value: it failed, panicked, or was stopped by something
+    /// other than this handle. Running it again may succeed.
     #[error("task {name} {process} ended: {reason}")]
     Exited {
-        /// Its name.
+        /// The task's name.
         name: Label,
-        /// Its process.
+        /// The task's process.
         process: ProcessId,
-        /// Why it ended.
+        /// The exit reason.
         reason: ExitReason,
     },
     /// The task did not finish in time. It is being stopped, and a late value is discarded.
     #[error("task {name} {process} did not answer within {limit:?}")]
     TimedOut {
-        /// Its name.
+        /// The task's name.
         name: Label,
-        /// Its process.
+        /// The task's process.
         process: ProcessId,
-        /// The limit.
+        /// The timeout.
         limit: Duration,
     },
     /// The task supervisor was killed, and the task with it.
     #[error("task {name} {process} ended with its supervisor")]
     SupervisorEnded {
-        /// Its name.
+        /// The task's name.
         name: Label,
-        /// Its process.
+        /// The task's process.
         process: ProcessId,
     },
     /// The result was returned by an earlier [`poll_for`](super::Task::poll_for).
     #[error("the answer of task {name} {process} was taken already")]
     AnswerTaken {
-        /// Its name.
+        /// The task's name.
         name: Label,
-        /// Its process.
+        /// The task's process.
         process: ProcessId,
     },
     /// The task could not be started. Only streams return this.
@@ -75,18 +74,18 @@ pub enum TaskError {
     NotStarted(#[from] StartTaskError),
 }
 
-/// The options of a stream are wrong. Nothing was started.
+/// Invalid stream options. No task was started, and retrying with the same options will not
+/// help.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum StreamOptionsError {
-    /// `max_concurrency` is 0: nothing could ever run. A retry cannot help.
+    /// `max_concurrency` is 0, so no task could run.
     #[error("a stream needs a max_concurrency of at least 1")]
     NoConcurrency,
-    /// `timeout` is zero: every task would be late. A retry cannot help.
+    /// `timeout` is zero, so every task would time out.
     #[error("a stream needs a timeout above zero")]
     NoTime,
-    /// `waiting_max` is 0: an ordered stream could not hold a result that came
-    /// before its turn. A retry cannot help.
+    /// `waiting_max` is 0, so an ordered stream could not buffer an out-of-order result.
     #[error("a stream needs room for at least 1 waiting result")]
     NoRoom,
 }

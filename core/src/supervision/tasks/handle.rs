@@ -16,26 +16,27 @@ use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
 
 /// A handle to a task supervisor, for starting tasks. Cheap to clone.
 ///
-/// It stays valid when the supervisor is restarted: it always refers to the current process.
-/// While there is none, starts return [`StartTaskError::NotRunning`].
+/// The handle remains valid across restarts of the supervisor and always refers to its
+/// current process. While there is none, starting a task returns
+/// [`StartTaskError::NotRunning`].
 ///
-/// In all methods `work` is an async function that takes the [`Context`] of the task's own
-/// process. It is called inside that process, so that a panic ends only the task.
+/// In all methods, `work` is an async function that takes the [`Context`] of the task's own
+/// process. It is called inside that process, so a panic terminates only the task.
 #[derive(Clone)]
 pub struct TaskSupervisorRef<R: Runtime = AnyRuntime> {
-    /// That of the current process, or of the last one.
+    /// The state of the current or most recent supervisor process.
     current: Arc<Mutex<Option<Arc<SharedState>>>>,
     runtime: PhantomData<fn() -> R>,
 }
 
 impl<R: Runtime> TaskSupervisorRef<R> {
-    /// The same task supervisor, for code that does not name the type of the runtime.
+    /// Returns a handle with the runtime type erased.
     #[must_use]
     pub fn erased(&self) -> TaskSupervisorRef {
         self.cast()
     }
 
-    /// The same for another type of runtime: see [`Node::cast`](crate::process::Node).
+    /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
     pub(crate) fn cast<S: Runtime>(&self) -> TaskSupervisorRef<S> {
         TaskSupervisorRef {
             current: self.current.clone(),
@@ -43,8 +44,10 @@ impl<R: Runtime> TaskSupervisorRef<R> {
         }
     }
 
-    /// Starts a task whose result nobody waits for. If it fails, the task supervisor reports
-    /// that. It goes on when the caller ends, and ends with the task supervisor.
+    /// Starts a fire-and-forget task.
+    ///
+    /// If the task fails, the task supervisor reports the failure. The task can outlive the
+    /// caller, but not the task supervisor.
     ///
     /// # Errors
     ///
@@ -68,8 +71,8 @@ impl<R: Runtime> TaskSupervisorRef<R> {
         shared.spawn(callers, spec.into(), None, None, Box::new(body))
     }
 
-    /// Starts a task that returns a value, linked to the caller: if one of them fails, the
-    /// other gets an exit signal with the reason.
+    /// Starts a task that returns a value and is linked to the caller. If either fails, the
+    /// other receives an exit signal with the reason.
     ///
     /// # Errors
     ///
@@ -88,8 +91,8 @@ impl<R: Runtime> TaskSupervisorRef<R> {
         Task::start(self.shared()?, caller, spec.into(), true, work)
     }
 
-    /// Starts a task that returns a value, not linked to the caller: if it fails, waiting for
-    /// it returns an error, and nothing else happens.
+    /// Starts a task that returns a value and is not linked to the caller. If it fails,
+    /// waiting for it returns an error and the caller keeps running.
     ///
     /// # Errors
     ///
@@ -108,8 +111,8 @@ impl<R: Runtime> TaskSupervisorRef<R> {
         Task::start(self.shared()?, caller, spec.into(), false, work)
     }
 
-    /// Runs `work` for each input, a bounded number at once, each in a task that is linked to
-    /// the caller. Starts nothing before the first [`next`](TaskStream::next).
+    /// Runs `work` on each input with bounded concurrency, in tasks linked to the caller.
+    /// No task starts before the first call to [`next`](TaskStream::next).
     ///
     /// # Errors
     ///
@@ -138,8 +141,8 @@ impl<R: Runtime> TaskSupervisorRef<R> {
         )
     }
 
-    /// As [`stream`](Self::stream), with tasks that are not linked: if one fails, its result
-    /// in the stream is an error.
+    /// Like [`stream`](Self::stream), but the tasks are not linked. A failed task yields an
+    /// error item.
     ///
     /// # Errors
     ///
@@ -168,33 +171,34 @@ impl<R: Runtime> TaskSupervisorRef<R> {
         )
     }
 
-    /// The process of the supervisor; `None` if it has not been started.
+    /// Returns the supervisor's process id, or `None` if it has not been started.
     #[must_use]
     pub fn id(&self) -> Option<ProcessId> {
         self.current().map(|shared| shared.supervisor())
     }
 
-    /// The tasks that exist, oldest first, with their names in events.
+    /// Returns the current tasks and the names used for them in events, oldest first.
     #[must_use]
     pub fn tasks(&self) -> Vec<(ProcessId, Label)> {
         let shared = self.current();
         shared.map_or_else(Vec::new, |shared| shared.with_table(|table| table.list()))
     }
 
-    /// How many tasks exist, including those that are being stopped.
+    /// Returns the number of tasks, including those being stopped.
     #[must_use]
     pub fn task_count(&self) -> usize {
         let shared = self.current();
         shared.map_or(0, |shared| shared.with_table(|table| table.len()))
     }
 
-    /// Asks the supervisor to shut down and waits until it and all tasks have ended. For one
-    /// without a supervisor above it. If the caller is one of the tasks and traps exits, this
-    /// does not wait: the caller would wait for itself.
+    /// Shuts down the supervisor and waits until it and all its tasks have exited.
+    ///
+    /// Intended for top-level task supervisors. If the caller is one of the tasks and traps
+    /// exits, this returns without waiting, to avoid a deadlock.
     ///
     /// # Cancel safety
     ///
-    /// Cancel-safe: dropping the future only ends the wait.
+    /// This method is cancel safe. If the future is dropped, the shutdown continues.
     pub async fn stop(&self) {
         if let Some(shared) = self.current() {
             shared.stop().await;
@@ -214,7 +218,7 @@ impl<R: Runtime> TaskSupervisorRef<R> {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .replace(shared);
-        // Not under the lock: this may be the last reference to a node.
+        // Drop outside the lock: this may be the last reference to a node.
         drop(before);
     }
 

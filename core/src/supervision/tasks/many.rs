@@ -9,31 +9,32 @@ use super::task::Task;
 use crate::runtime::{AnyRuntime, Runtime, timeout};
 use crate::supervision::ShutdownPolicy;
 
-/// How to wait for several tasks.
+/// Options for [`wait_many`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct WaitMany {
-    /// How long to wait for all of them together.
+    /// The timeout for the whole wait.
     pub limit: Duration,
-    /// How many results are enough.
+    /// The number of results after which the wait completes.
     pub count: usize,
-    /// What happens to tasks that still run after `limit`.
+    /// The handling of tasks that are still running after `limit`.
     pub late: LateTasks,
 }
 
-/// What happens to tasks that have not finished in time.
+/// The handling of tasks that have not finished by the timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LateTasks {
-    /// They are returned, still running.
+    /// Return them, still running.
     Keep,
-    /// They go on without a handle; see [`Task::ignore`].
+    /// Detach them. See [`Task::ignore`].
     Ignore,
-    /// They are killed.
+    /// Kill them.
     Kill,
 }
 
 impl WaitMany {
-    /// Waits for all tasks, at most `limit`, and returns those that still run.
+    /// Creates options that wait up to `limit` for all tasks, and return those still
+    /// running.
     #[must_use]
     pub const fn new(limit: Duration) -> Self {
         Self {
@@ -60,13 +61,13 @@ impl WaitMany {
 
 /// The result of waiting for one of several tasks.
 pub enum Waited<R: Runtime = AnyRuntime, T = ()> {
-    /// It has finished.
+    /// The task finished.
     Done(Result<T, TaskError>),
-    /// It still runs.
+    /// The task is still running.
     Pending(Task<R, T>),
-    /// It did not finish in time and goes on without a handle.
+    /// The task timed out and was detached.
     Ignored,
-    /// It did not finish in time and was killed: [`TaskError::TimedOut`].
+    /// The task timed out and was killed. The error is [`TaskError::TimedOut`].
     Killed(TaskError),
 }
 
@@ -82,11 +83,11 @@ impl<R: Runtime, T: fmt::Debug> fmt::Debug for Waited<R, T> {
     }
 }
 
-/// Waits for several tasks: until `options.count` of them, or all, have finished, or the
-/// limit has passed. Returns the results in the order of `tasks`. Elixir's `yield_many`.
+/// Waits until `options.count` tasks or all tasks have finished, or the timeout elapses,
+/// like Elixir's `yield_many`. Returns the results in the order of `tasks`.
 ///
-/// When enough have finished in time, the others are returned as [`Waited::Pending`];
-/// [`WaitMany::late`] only applies after the limit.
+/// If enough tasks finish in time, the others are returned as [`Waited::Pending`].
+/// [`WaitMany::late`] applies only after a timeout.
 ///
 /// # Cancel safety
 ///
@@ -131,7 +132,7 @@ async fn settle_late<R: Runtime, T>(
     options: WaitMany,
 ) -> Vec<Waited<R, T>> {
     if options.late == LateTasks::Kill {
-        // All are killed before the first is waited for.
+        // Kill all tasks before waiting for any of them.
         for place in &mut waited {
             if let Waited::Pending(task) = place {
                 task.begin_stop(ShutdownPolicy::Brutal);

@@ -1,10 +1,9 @@
-//! Supervised tasks: short work with a result, a limit to their number, and a timeout.
+//! Supervised tasks: short-lived work with a result, a concurrency limit and a timeout.
 //!
-//! A [`TaskSupervisor`] is a process whose children are tasks. Tasks are temporary:
-//! they are never restarted. The words are those of Elixir's `Task` and
-//! `Task.Supervisor`, where they have one:
+//! A [`TaskSupervisor`] is a process whose children are tasks. Tasks are temporary, so they
+//! are never restarted. The API follows Elixir's `Task` and `Task.Supervisor`:
 //!
-//! | here | there |
+//! | Steadfast | Elixir |
 //! |---|---|
 //! | [`TaskSupervisorRef::start_child`] | `Task.Supervisor.start_child` |
 //! | [`TaskSupervisorRef::spawn_async`] | `Task.Supervisor.async` |
@@ -15,9 +14,9 @@
 //! | [`Task::shutdown`], [`Task::ignore`] | `Task.shutdown`, `Task.ignore` |
 //! | [`Context::callers`](crate::process::Context::callers) | `$callers` |
 //!
-//! Three rules differ from Elixir's: a [`Task`] that is dropped is stopped; a timeout is an
-//! error value and not an exit; and if a linked task ends normally, its owner gets the value
-//! from the handle and no exit signal.
+//! There are three differences from Elixir: dropping a [`Task`] stops it; a timeout is an
+//! error value, not an exit; and when a linked task exits normally, its owner receives the
+//! value through the handle and no exit signal.
 //!
 //! ```
 //! use std::time::Duration;
@@ -41,8 +40,8 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! If a task fails, the failure goes to one place: to whoever waits for the task, to the
-//! caller that is linked to it, or else into a report of the task supervisor.
+//! A task's failure is delivered exactly once: to the process waiting for the task, to the
+//! linked caller, or otherwise as an incident reported by the task supervisor.
 
 mod driver;
 mod error;

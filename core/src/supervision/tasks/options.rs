@@ -11,9 +11,9 @@ use crate::supervision::ShutdownPolicy;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TaskSupervisorOptions {
-    /// How many tasks may exist at once, including those that are being stopped.
+    /// The maximum number of concurrent tasks, including those being stopped.
     pub max_children: usize,
-    /// How a task is stopped, unless its [`TaskSpec`] says otherwise.
+    /// The shutdown policy for tasks whose [`TaskSpec`] does not set one.
     pub shutdown: ShutdownPolicy,
 }
 
@@ -34,7 +34,8 @@ impl TaskSupervisorOptions {
 }
 
 impl Default for TaskSupervisorOptions {
-    /// 100,000 tasks; each has 5 s to stop, as a worker has in OTP.
+    /// Returns a limit of 100,000 tasks and a shutdown timeout of 5 s, as for an OTP
+    /// worker.
     fn default() -> Self {
         Self {
             max_children: 100_000,
@@ -43,9 +44,9 @@ impl Default for TaskSupervisorOptions {
     }
 }
 
-/// The name of a task, which need not be unique, and how it is stopped.
+/// The name and shutdown policy of a task. Names need not be unique.
 ///
-/// Wherever a `TaskSpec` is expected, a name alone is enough.
+/// A name converts into a `TaskSpec`, so it can be passed wherever a spec is expected.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskSpec {
     pub(super) name: Label,
@@ -53,7 +54,7 @@ pub struct TaskSpec {
 }
 
 impl TaskSpec {
-    /// A task with this name, stopped as the options of its supervisor say.
+    /// Creates a spec that uses the supervisor's default shutdown policy.
     pub fn new(name: impl Into<Label>) -> Self {
         Self {
             name: name.into(),
@@ -61,8 +62,8 @@ impl TaskSpec {
         }
     }
 
-    /// How the task is stopped when its handle is dropped, when a wait for it times
-    /// out, and when its supervisor ends.
+    /// Sets the shutdown policy, which applies when the task's handle is dropped, when
+    /// waiting for it times out, and when its supervisor shuts down.
     #[must_use]
     pub const fn shutdown(mut self, shutdown: ShutdownPolicy) -> Self {
         self.shutdown = Some(shutdown);
@@ -88,18 +89,18 @@ impl From<Label> for TaskSpec {
     }
 }
 
-/// What a stream does with a task that takes too long.
+/// The action that a stream takes when a task times out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum OnTimeout {
-    /// Kills the task; its result is the timeout, and the others go on.
+    /// Kills the task and yields a timeout error for it. Other tasks continue.
     Kill,
-    /// Ends the stream with all its tasks, and asks the caller to exit with the timeout as
-    /// its reason, as in Elixir. A caller that traps exits gets that as a signal, and the
-    /// timeout as the last result of the stream.
+    /// Stops the stream and all its tasks, and sends the caller an exit signal with the
+    /// timeout as the reason, as in Elixir. A caller that traps exits receives the signal,
+    /// and the timeout as the stream's last item.
     Exit,
 }
 
-/// How a stream runs its tasks; `I` is the type of its inputs.
+/// Options for a task stream with inputs of type `I`.
 pub struct StreamOptions<I> {
     pub(super) name: Label,
     pub(super) max_concurrency: usize,
@@ -111,8 +112,9 @@ pub struct StreamOptions<I> {
 }
 
 impl<I> StreamOptions<I> {
-    /// At most `max_concurrency` tasks at once, results in the order of the inputs,
-    /// 5 s for each task, [`OnTimeout::Exit`]; Elixir's defaults.
+    /// Creates options for at most `max_concurrency` concurrent tasks, with Elixir's
+    /// defaults: results in input order, a timeout of 5 s per task, and
+    /// [`OnTimeout::Exit`].
     #[must_use]
     pub fn new(max_concurrency: usize) -> Self {
         Self {
@@ -126,29 +128,28 @@ impl<I> StreamOptions<I> {
         }
     }
 
-    /// The name of the tasks.
+    /// Sets the name of the tasks.
     #[must_use]
     pub fn name(mut self, name: impl Into<Label>) -> Self {
         self.name = name.into();
         self
     }
 
-    /// Whether results come in the order of the inputs, or as soon as they are there.
+    /// Sets whether results are yielded in input order or in completion order.
     #[must_use]
     pub const fn ordered(mut self, ordered: bool) -> Self {
         self.ordered = ordered;
         self
     }
 
-    /// How many finished results may wait for an earlier one before no more tasks are
-    /// started.
+    /// Sets the number of buffered results at which the stream stops starting new tasks.
     #[must_use]
     pub const fn waiting_max(mut self, waiting_max: usize) -> Self {
         self.waiting_max = waiting_max;
         self
     }
 
-    /// How long each task may take, and what happens to one that takes longer.
+    /// Sets the per-task timeout and the action to take when it elapses.
     #[must_use]
     pub const fn timeout(mut self, timeout: Duration, on_timeout: OnTimeout) -> Self {
         self.timeout = timeout;
@@ -156,7 +157,7 @@ impl<I> StreamOptions<I> {
         self
     }
 
-    /// Returns the input of a failed task with its error.
+    /// Includes the input of a failed task in its error.
     #[must_use]
     pub const fn keep_inputs(mut self) -> Self
     where

@@ -1,7 +1,7 @@
-//! What the driver of a task supervisor and all handles share.
+//! State shared between a task supervisor's driver and its handles.
 //!
 //! Handles start tasks and send requests to the driver, which stops tasks and handles their
-//! ends. The lock is never held while code of the user runs or is dropped.
+//! exits. The lock is never held while user code runs or user values are dropped.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -17,25 +17,24 @@ use crate::process::{Context, ExitReason, Node, ProcessId, ProcessSpec};
 use crate::runtime::{AnyRuntime, BoxFuture, Clock, Timestamp};
 use crate::supervision::{Restart, ShutdownPolicy};
 
-/// How a task ended, for whoever waits for it.
+/// The outcome of a task, delivered to its handle.
 pub(super) enum End {
-    /// Its process has ended; `failure` if that end must be settled.
+    /// The process exited. `failure` is set if the exit must be settled.
     Exited {
         reason: ExitReason,
         failure: Option<Failure<TaskError>>,
     },
-    /// Its supervisor was killed, and the task with it.
+    /// The supervisor was killed, and the task with it.
     SupervisorEnded,
 }
 
-/// Tells the handle of a task how the task ended. Returns the failure if the handle is
-/// gone.
+/// Delivers a task's outcome to its handle. Returns the failure if the handle was dropped.
 pub(super) type Answer = Box<dyn FnOnce(End) -> Option<Failure<TaskError>> + Send>;
 
 /// Runs a task, inside its process.
 pub(super) type Body = Box<dyn FnOnce(Context) -> BoxFuture<'static, ExitReason> + Send>;
 
-/// What is needed at the end of a task.
+/// The data needed to handle a task's exit.
 pub(super) struct TaskRecord {
     pub(super) name: Label,
     pub(super) linked: bool,
@@ -44,11 +43,11 @@ pub(super) struct TaskRecord {
 
 /// A request to the driver.
 pub(super) enum Request {
-    /// Stop a task, by this policy or by its own.
+    /// Stop a task with this policy, or with its own if `None`.
     Stop(ProcessId, Option<ShutdownPolicy>),
-    /// A task ended before it was in the table.
+    /// A task exited before it was added to the table.
     Ended(ProcessId, ExitReason),
-    /// Check again whether the supervisor can end.
+    /// Check again whether the supervisor can exit.
     Recheck,
 }
 
@@ -133,7 +132,7 @@ impl SharedState {
         }
     }
 
-    /// The next request; `waker` is woken when there is one.
+    /// Polls for the next request.
     pub(super) fn poll_request(&self, waker: &Waker) -> Poll<Request> {
         let mut state = self.lock();
         if let Some(request) = state.requests.pop_front() {
@@ -146,8 +145,8 @@ impl SharedState {
         Poll::Pending
     }
 
-    /// Unlinks a task from its caller. Whether the task had ended before, so that the caller
-    /// got an exit signal.
+    /// Unlinks a task from its caller. Returns `true` if the task had already exited, in
+    /// which case the caller received an exit signal.
     pub(super) fn unlink(&self, process: ProcessId, caller: ProcessId) -> bool {
         // Under the lock, since the driver treats the failure of a linked task differently.
         self.with_table(|table| {
@@ -159,7 +158,7 @@ impl SharedState {
         })
     }
 
-    /// A failure that `holder` must settle.
+    /// Creates a failure that `holder` must settle.
     pub(super) fn failure(&self, holder: ProcessId, error: TaskError) -> Failure<TaskError> {
         let id = self.node.next_failure();
         Failure::deliver(id, Some(holder), None, self.node.book(), error)
@@ -173,13 +172,13 @@ impl SharedState {
         self.node.runtime().now()
     }
 
-    /// Asks the supervisor to shut down and waits for its end.
+    /// Requests a shutdown and waits for the supervisor to exit.
     pub(super) fn stop(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let ended = self.node.exited(self.supervisor);
             self.node.exit(self.supervisor, &ExitReason::SHUTDOWN);
             let caller = self.node.caller_below(self.supervisor);
-            // A task that traps exits would wait for its own end.
+            // A task that traps exits would wait for its own exit.
             if caller.is_none_or(|caller| !caller.traps_exits) {
                 // The reason does not matter.
                 drop(ended.await);
@@ -187,7 +186,7 @@ impl SharedState {
         })
     }
 
-    /// The driver has ended: answers all callers who still wait.
+    /// Completes all pending waits after the driver has exited.
     pub(super) fn close(&self) {
         let left = {
             let mut state = self.lock();
@@ -201,7 +200,7 @@ impl SharedState {
         let supervisor = self.supervisor;
         let added = self.with_table(|table| {
             let index = u32::try_from(table.len()).unwrap_or(u32::MAX);
-            // Under the lock, so that events have the order of the table.
+            // Emit under the lock, so that events are ordered like the table's updates.
             self.announce(SupervisionEvent::ChildAdded {
                 supervisor,
                 child: child.clone(),
@@ -243,7 +242,7 @@ impl SharedState {
     }
 }
 
-/// The callers of a task that `caller` starts: itself, and its own callers.
+/// Returns the caller chain of a task started by `caller`: `caller`, then its own callers.
 pub(super) fn callers(caller: ProcessId, above: &[ProcessId]) -> Arc<[ProcessId]> {
     std::iter::once(caller)
         .chain(above.iter().copied())

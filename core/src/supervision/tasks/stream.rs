@@ -19,9 +19,9 @@ use crate::supervision::ShutdownPolicy;
 /// The task for one input of a stream failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StreamError<I> {
-    /// Why.
+    /// The cause of the failure.
     pub error: TaskError,
-    /// The input, if [`StreamOptions::keep_inputs`] asked for it.
+    /// The input, if [`StreamOptions::keep_inputs`] is set.
     pub input: Option<I>,
 }
 
@@ -50,19 +50,19 @@ enum State<R: Runtime, T> {
     Done(Result<T, TaskError>),
 }
 
-/// The time limit of a running task.
+/// The timeout state of a running task.
 enum Limit {
     At(Timestamp),
-    /// It has passed: the task is being killed, and this is its result.
+    /// The task timed out and is being killed. The error is its result.
     Passed(TaskError),
 }
 
-/// Runs a task for each input, a bounded number at once, and gives the results; made by
-/// [`TaskSupervisorRef::stream`].
+/// A stream that runs a task for each input with bounded concurrency and yields the
+/// results. Created by [`TaskSupervisorRef::stream`].
 ///
-/// Tasks are started only while [`next`](Self::next) is awaited, but run on between the
-/// calls. At most `max_concurrency` exist at any time, including those that are being
-/// killed. Dropping the stream stops its tasks.
+/// Tasks start only while [`next`](Self::next) is awaited, but keep running between calls.
+/// At most `max_concurrency` exist at any time, including those being killed. Dropping the
+/// stream stops its tasks.
 #[must_use = "a stream does nothing until its items are asked for"]
 pub struct TaskStream<'a, R: Runtime, Inputs: Iterator, W, T> {
     tasks: TaskSupervisorRef<R>,
@@ -107,18 +107,17 @@ where
         })
     }
 
-    /// The next result; `None` after the last one.
+    /// Returns the next result, or `None` if the stream is exhausted.
     ///
     /// # Errors
     ///
-    /// Inside the `Option`: [`TaskError::TimedOut`] for a task that took too long,
-    /// [`TaskError::Exited`] for one that failed, [`TaskError::NotStarted`] for one
-    /// that the task supervisor refused. The stream goes on after each of them,
-    /// except after a timeout under [`OnTimeout::Exit`].
+    /// Yields [`TaskError::TimedOut`] if a task timed out, [`TaskError::Exited`] if it
+    /// failed, and [`TaskError::NotStarted`] if the task supervisor rejected it. The stream
+    /// continues after an error, except after a timeout under [`OnTimeout::Exit`].
     ///
     /// # Cancel safety
     ///
-    /// Cancel-safe: dropping the future loses no result and stops no task.
+    /// This method is cancel safe: dropping the future loses no result and stops no task.
     pub async fn next(&mut self) -> Option<Result<T, StreamError<Inputs::Item>>> {
         while !self.over {
             self.fill();
@@ -189,7 +188,7 @@ where
         }
     }
 
-    /// Waits until a task has ended or has reached its time limit.
+    /// Waits until a task exits or times out.
     async fn progress(&mut self) -> Woken {
         let deadline = self.places.iter().filter_map(Place::deadline).min();
         let runtime = self.caller.runtime();
@@ -213,7 +212,8 @@ where
         .await
     }
 
-    /// Handles the tasks that have reached their time limit; an item if that ends the stream.
+    /// Handles tasks that have timed out. Returns the final item if that terminates the
+    /// stream.
     fn handle_late(&mut self) -> Option<Item<Inputs::Item, T>> {
         let now = self.caller.runtime().now();
         let timeout = self.options.timeout;
@@ -245,7 +245,7 @@ where
     }
 }
 
-/// Why a wait has ended.
+/// The reason a wait completed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Woken {
     Ended,
@@ -271,7 +271,7 @@ impl<R: Runtime, I, T> Place<R, I, T> {
         }
     }
 
-    /// Whether the task of this place has ended just now.
+    /// Returns `true` if this slot's task completed during this poll.
     fn poll(&mut self, context: &mut PollContext<'_>) -> bool {
         let State::Running { task, limit } = &mut self.state else {
             return false;

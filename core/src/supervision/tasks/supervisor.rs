@@ -13,16 +13,16 @@ use crate::process::{Context, ExitReason, Node, ProcessSpec, SpawnError, StartIn
 use crate::runtime::Runtime;
 use crate::supervision::{AutoShutdown, ChildKind, ChildSpec, Strategy};
 
-/// Starts task supervisors: processes whose children are tasks, like Elixir's
-/// `Task.Supervisor`.
+/// The entry point for starting task supervisors: processes whose children are tasks, like
+/// Elixir's `Task.Supervisor`.
 ///
-/// When a task supervisor is asked to exit, it refuses new tasks, asks all tasks to shut
-/// down, kills those that take too long, and ends after the last one.
+/// On an exit signal, a task supervisor rejects new tasks, sends all tasks a shutdown
+/// signal, kills those that time out, and exits after the last one.
 #[derive(Debug)]
 pub enum TaskSupervisor {}
 
 impl TaskSupervisor {
-    /// Starts a task supervisor at the top of a node.
+    /// Starts a top-level task supervisor.
     ///
     /// # Errors
     ///
@@ -36,10 +36,11 @@ impl TaskSupervisor {
         Ok(tasks.cast())
     }
 
-    /// The spec of a task supervisor below another supervisor, and its handle. The handle
-    /// stays valid over restarts; before the first start it returns
-    /// [`NotRunning`](super::StartTaskError::NotRunning). Use the spec for one child only: of
-    /// several, the handle refers to the one that started last.
+    /// Returns the child spec and the handle of a nested task supervisor.
+    ///
+    /// The handle remains valid across restarts. Before the first start, it returns
+    /// [`NotRunning`](super::StartTaskError::NotRunning). Use the spec for only one child:
+    /// with several, the handle refers to the one that started last.
     pub fn child_spec<R: Runtime>(
         id: impl Into<Label>,
         options: TaskSupervisorOptions,
@@ -67,13 +68,13 @@ fn child(id: Label, options: TaskSupervisorOptions) -> (ChildSpec, TaskSuperviso
     (ChildSpec::new(id, ChildKind::Supervisor, body), tasks)
 }
 
-/// The body of a task supervisor, which makes `tasks` refer to itself.
+/// Points `tasks` at this process and returns the task supervisor's body.
 fn run(
     context: Context,
     tasks: &TaskSupervisorRef,
     options: TaskSupervisorOptions,
 ) -> impl Future<Output = ExitReason> + Send + use<> {
-    // Before the handle can start tasks, so that no task is announced earlier.
+    // Emit before the handle can start tasks, so that this event precedes theirs.
     context.announce(&Event::Supervision(SupervisionEvent::SupervisorStarted {
         supervisor: context.id(),
         strategy: Strategy::OneForOne,

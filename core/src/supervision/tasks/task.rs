@@ -18,10 +18,10 @@ use crate::process::{Context, ExitReason, ProcessId};
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime, timeout};
 use crate::supervision::ShutdownPolicy;
 
-/// What the handle gets after the process of the task has ended.
+/// The outcome that the handle receives after the task's process exits.
 enum Conclusion<T> {
     Value(T),
-    /// It ended without a value, but normally.
+    /// The task exited without a value, but did not fail.
     Ended(ExitReason),
     Failed(Failure<TaskError>),
     SupervisorEnded,
@@ -29,9 +29,9 @@ enum Conclusion<T> {
 
 /// A handle to a running task whose result is a `T`.
 ///
-/// Like tokio's `JoinHandle`, but dropping it stops the task, by the shutdown policy of its
-/// [`TaskSpec`]. To let the task go on without a handle, call [`ignore`](Self::ignore). The
-/// value is available once the process of the task, and all below it, has ended.
+/// Unlike tokio's `JoinHandle`, dropping the handle stops the task, using the shutdown
+/// policy of its [`TaskSpec`]. To detach the task, call [`ignore`](Self::ignore). The value
+/// is available once the task's process and all its descendants have exited.
 #[must_use = "dropping the handle shuts the task down"]
 pub struct Task<R: Runtime = AnyRuntime, T = ()> {
     shared: Arc<SharedState>,
@@ -39,10 +39,10 @@ pub struct Task<R: Runtime = AnyRuntime, T = ()> {
     process: ProcessId,
     caller: ProcessId,
     linked: bool,
-    // Whether the caller may have got a signal of the task's end by the link.
+    // Whether the caller may have received the task's exit signal through the link.
     notified: bool,
     answer: ReplyReceiver<Conclusion<T>>,
-    // Whether dropping the handle leaves the task alone.
+    // Whether the task is unaffected by dropping the handle.
     released: bool,
     runtime: PhantomData<fn() -> R>,
 }
@@ -88,22 +88,23 @@ impl<R: Runtime, T: Send + 'static> Task<R, T> {
 }
 
 impl<R: Runtime, T> Task<R, T> {
-    /// The process of the task.
+    /// Returns the task's process id.
     pub const fn id(&self) -> ProcessId {
         self.process
     }
 
-    /// The name that it was started with.
+    /// Returns the task's name.
     pub const fn name(&self) -> &Label {
         &self.name
     }
 
-    /// Waits for the value.
+    /// Waits for the task's value.
     ///
     /// # Errors
     ///
-    /// [`TaskError::TimedOut`] after `limit`; the task is then stopped, and a late value is
-    /// discarded. [`TaskError::Exited`] if it ended without a value.
+    /// Returns [`TaskError::TimedOut`] after `limit`, in which case the task is stopped and
+    /// a late value is discarded. Returns [`TaskError::Exited`] if the task exited without
+    /// a value.
     ///
     /// # Cancel safety
     ///
@@ -115,32 +116,31 @@ impl<R: Runtime, T> Task<R, T> {
         }
     }
 
-    /// Waits for the value, but at most `limit`. `None` if the task still runs; it goes on,
-    /// and can be waited for again.
+    /// Waits up to `limit` for the task's value. Returns `None` on timeout, in which case
+    /// the task keeps running and can be waited for again.
     ///
     /// # Errors
     ///
-    /// Inside the `Option`: as [`wait`](Self::wait), without `TimedOut`. After the value or an
-    /// error was returned, every later call returns [`TaskError::AnswerTaken`].
+    /// Returns the same errors as [`wait`](Self::wait), except `TimedOut`. Once a value or
+    /// error has been returned, later calls return [`TaskError::AnswerTaken`].
     ///
     /// # Cancel safety
     ///
-    /// Cancel-safe: dropping the future loses no value.
+    /// This method is cancel safe: dropping the future does not lose the value.
     pub async fn poll_for(&mut self, limit: Duration) -> Option<Result<T, TaskError>> {
         let shared = self.shared.clone();
         let answered = std::future::poll_fn(|context| self.poll_answer(context));
         timeout(shared.node().runtime(), limit, answered).await.ok()
     }
 
-    /// Stops the task: asks it to exit and kills it if it takes too long, as `policy` says.
-    /// Returns its value if it had one, or still finished while it was stopping; otherwise
-    /// `None`. Unlinks the caller first.
+    /// Unlinks the task from the caller and stops it according to `policy`. Returns its
+    /// value if it finished before or during the shutdown, and `None` otherwise.
     ///
     /// # Errors
     ///
-    /// [`TaskError::Exited`] if the task failed, with
-    /// [`Killed`](ExitReason::Killed) if it took too long to stop;
-    /// [`TaskError::AnswerTaken`] if its value or error was returned before.
+    /// Returns [`TaskError::Exited`] if the task failed, with
+    /// [`Killed`](ExitReason::Killed) if its shutdown timed out. Returns
+    /// [`TaskError::AnswerTaken`] if its result was already returned.
     ///
     /// # Cancel safety
     ///
@@ -153,12 +153,12 @@ impl<R: Runtime, T> Task<R, T> {
         std::future::poll_fn(|context| self.poll_stopped(context)).await
     }
 
-    /// Kills the task without asking: [`shutdown`](Self::shutdown) with
+    /// Kills the task immediately. Equivalent to [`shutdown`](Self::shutdown) with
     /// [`ShutdownPolicy::Brutal`].
     ///
     /// # Errors
     ///
-    /// As [`shutdown`](Self::shutdown).
+    /// See [`shutdown`](Self::shutdown).
     ///
     /// # Cancel safety
     ///
@@ -167,9 +167,9 @@ impl<R: Runtime, T> Task<R, T> {
         self.shutdown(ShutdownPolicy::Brutal).await
     }
 
-    /// Lets the task go on without this handle, and unlinks it from the caller, as if
+    /// Detaches the task and unlinks it from the caller, as if
     /// [`start_child`](super::TaskSupervisorRef::start_child) had started it. Its value is
-    /// discarded; if it fails, that is reported.
+    /// discarded, and a failure is reported.
     pub fn ignore(mut self) {
         self.withdraw();
         self.released = true;
@@ -179,7 +179,7 @@ impl<R: Runtime, T> Task<R, T> {
         self.shared.node().runtime()
     }
 
-    /// Begins to stop the task; its result can still be polled for.
+    /// Begins stopping the task. Its result can still be polled.
     pub(super) fn begin_stop(&mut self, policy: ShutdownPolicy) {
         self.unlink();
         self.shared
@@ -204,8 +204,8 @@ impl<R: Runtime, T> Task<R, T> {
         })
     }
 
-    /// As [`poll_answer`](Self::poll_answer), for a task that this handle is stopping: an end
-    /// without a value is no error.
+    /// Like [`poll_answer`](Self::poll_answer), for a task that this handle is stopping. An
+    /// exit without a value is not an error.
     pub(super) fn poll_stopped(
         &mut self,
         context: &mut PollContext<'_>,
@@ -220,7 +220,7 @@ impl<R: Runtime, T> Task<R, T> {
         })
     }
 
-    /// The failure of a task that has reached its time limit.
+    /// Creates the failure for a task that timed out.
     pub(super) fn timed_out(&self, limit: Duration) -> Failure<TaskError> {
         let (name, process) = (self.name.clone(), self.process);
         self.shared.failure(
@@ -233,13 +233,13 @@ impl<R: Runtime, T> Task<R, T> {
         )
     }
 
-    /// The handle has got the result: nothing is left to do when it is dropped.
+    /// Marks the result as received, so that dropping the handle does nothing.
     fn conclude(&mut self) {
         self.released = true;
         self.forget_normal_end();
     }
 
-    /// Removes the signal of a normal end that the caller got by the link.
+    /// Removes the normal exit signal that the caller received through the link.
     fn forget_normal_end(&mut self) {
         if std::mem::take(&mut self.notified) {
             let node = self.shared.node();
@@ -270,12 +270,13 @@ impl<R: Runtime, T> Task<R, T> {
         }
     }
 
-    /// Unlinks the task from its caller. Whether the caller has got a failure by the link.
+    /// Unlinks the task from its caller. Returns `true` if the link has already signalled
+    /// the caller.
     fn unlink(&mut self) -> bool {
         std::mem::take(&mut self.linked) && self.shared.unlink(self.process, self.caller)
     }
 
-    /// Discards the result. Whether the task has ended.
+    /// Discards the result. Returns `true` if the task has exited.
     fn withdraw(&mut self) -> bool {
         let told = self.unlink();
         self.forget_normal_end();

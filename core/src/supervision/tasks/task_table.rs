@@ -1,7 +1,7 @@
-//! The tasks of one task supervisor and how they are being stopped.
+//! The table of a task supervisor's tasks and their shutdown states.
 //!
-//! Without side effects: functions change the table and return what is to be done. `P` is
-//! what else is kept with a task until its end.
+//! The table performs no side effects: methods update it and return the actions to take.
+//! `P` is a payload stored with each task until it exits.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,16 +20,16 @@ enum Phase {
     Over,
 }
 
-/// Whether a task is being stopped.
+/// The shutdown state of a task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stop {
-    /// It is not.
+    /// Not being stopped.
     Running,
-    /// It was asked to exit, and is killed at this time if there is a limit.
+    /// Sent an exit signal, and to be killed at the deadline, if any.
     Asked(Option<Timestamp>),
-    /// It was killed on request.
+    /// Killed on request.
     Killed,
-    /// It was killed because it did not stop in time.
+    /// Killed because its shutdown timed out.
     KilledLate,
 }
 
@@ -58,22 +58,22 @@ impl<P> Entry<P> {
 
 /// The result of adding a task.
 pub(super) enum Added<P> {
-    /// It is in the table.
+    /// The task was added.
     Running,
-    /// It is in the table, but has ended already: its end is to be handled now.
+    /// The task was added but has already exited, and its exit must be handled.
     EndedBefore(ExitReason),
-    /// It is in the table, and is to be stopped because the supervisor is stopping.
+    /// The task was added and must be stopped, because the supervisor is stopping.
     ToStop,
-    /// The supervisor has ended, and the task with it.
+    /// The supervisor has exited, and the task with it.
     Over(Entry<P>),
 }
 
-/// A task that has ended.
+/// A task that has exited.
 pub(super) struct Ended<P> {
     pub(super) child: Label,
-    /// Whether it was being stopped.
+    /// Whether the task was being stopped.
     pub(super) expected: bool,
-    /// Whether its end is a failure: abnormal, and not because it was killed on request.
+    /// Whether the exit is a failure: abnormal, and not caused by a requested kill.
     pub(super) failed: bool,
     pub(super) payload: P,
 }
@@ -81,10 +81,10 @@ pub(super) struct Ended<P> {
 pub(super) struct TaskTable<P> {
     supervisor: ProcessId,
     entries: BTreeMap<ProcessId, Entry<P>>,
-    // How many tasks are being spawned, and those of them that ended before they were added.
+    // The number of tasks being spawned, and those that exited before they were added.
     reserved: usize,
     early: BTreeMap<ProcessId, ExitReason>,
-    // The tasks that were asked to stop and have a limit, soonest first.
+    // The shutdown deadlines of stopping tasks, earliest first.
     deadlines: BTreeSet<(Timestamp, ProcessId)>,
     max_children: usize,
     started: u64,
@@ -109,12 +109,12 @@ impl<P> TaskTable<P> {
         self.entries.len()
     }
 
-    /// Whether all tasks have ended and none can be added.
+    /// Returns `true` if all tasks have exited and none can be added.
     pub(super) fn is_finished(&self) -> bool {
         self.phase != Phase::Open && self.entries.is_empty() && self.reserved == 0
     }
 
-    /// Processes and child ids, oldest first.
+    /// Returns the processes and child ids, oldest first.
     pub(super) fn list(&self) -> Vec<(ProcessId, Label)> {
         let entries = self.entries.iter();
         entries
@@ -122,8 +122,8 @@ impl<P> TaskTable<P> {
             .collect()
     }
 
-    /// Reserves a place for a task, to be followed by [`add`](Self::add) or
-    /// [`release`](Self::release). Returns a unique id for it.
+    /// Reserves a slot for a task and returns a unique id for it. Must be followed by
+    /// [`add`](Self::add) or [`release`](Self::release).
     pub(super) fn reserve(&mut self, name: &Label) -> Result<Label, StartTaskError> {
         match self.phase {
             Phase::Open if self.entries.len() + self.reserved < self.max_children => {
@@ -139,7 +139,7 @@ impl<P> TaskTable<P> {
         }
     }
 
-    /// Releases a reserved place.
+    /// Releases a reserved slot.
     pub(super) fn release(&mut self) {
         self.reserved = self.reserved.saturating_sub(1);
         if self.reserved == 0 {
@@ -147,7 +147,7 @@ impl<P> TaskTable<P> {
         }
     }
 
-    /// Adds a task in a reserved place.
+    /// Adds a task in a reserved slot.
     pub(super) fn add(&mut self, process: ProcessId, entry: Entry<P>) -> Added<P> {
         let ended = self.early.remove(&process);
         self.release();
@@ -162,15 +162,15 @@ impl<P> TaskTable<P> {
         }
     }
 
-    /// What is kept with a task, while it exists.
+    /// Returns the task's payload, if the task is in the table.
     pub(super) fn payload_mut(&mut self, process: ProcessId) -> Option<&mut P> {
         let entry = self.entries.get_mut(&process)?;
         Some(&mut entry.payload)
     }
 
-    /// Stops a task by `policy`, or by its own. `None` if there is nothing to do: it has
-    /// ended, or is being stopped already. A later stop can only make the limit of an
-    /// earlier one shorter.
+    /// Stops a task with `policy`, or with its own. Returns `None` if the task has exited
+    /// or is already stopping. A later stop can only shorten the deadline of an earlier
+    /// one.
     pub(super) fn stop(
         &mut self,
         process: ProcessId,
@@ -211,12 +211,13 @@ impl<P> TaskTable<P> {
         }
     }
 
-    /// When the next task is to be killed because it takes too long to stop.
+    /// Returns the earliest shutdown deadline.
     pub(super) fn next_deadline(&self) -> Option<Timestamp> {
         self.deadlines.first().map(|(deadline, _)| *deadline)
     }
 
-    /// Kills the tasks that have taken too long to stop, soonest deadline first.
+    /// Returns kill steps for the tasks whose shutdown has timed out, earliest deadline
+    /// first.
     pub(super) fn kill_late(&mut self, now: Timestamp) -> Vec<StopStep> {
         let mut late = Vec::new();
         while let Some((deadline, process)) = self.deadlines.first().copied() {
@@ -233,7 +234,8 @@ impl<P> TaskTable<P> {
         late
     }
 
-    /// Removes a task whose process has ended; `None` if it is not, or not yet, in the table.
+    /// Removes a task whose process has exited. Returns `None` if it is not, or not yet, in
+    /// the table.
     pub(super) fn ended(&mut self, process: ProcessId, reason: &ExitReason) -> Option<Ended<P>> {
         let Some(entry) = self.entries.remove(&process) else {
             if self.reserved > 0 {
@@ -248,7 +250,7 @@ impl<P> TaskTable<P> {
                 (true, reason.is_abnormal())
             }
             Stop::Killed => (true, reason.is_abnormal() && *reason != ExitReason::Killed),
-            // As in Elixir, it is a failure that the task had to be killed.
+            // As in Elixir, a shutdown timeout is a failure.
             Stop::KilledLate => (true, reason.is_abnormal()),
         };
         Some(Ended {
@@ -259,14 +261,14 @@ impl<P> TaskTable<P> {
         })
     }
 
-    /// Refuses new tasks from now on.
+    /// Stops accepting new tasks.
     pub(super) fn begin_stop(&mut self) {
         if self.phase == Phase::Open {
             self.phase = Phase::Stopping;
         }
     }
 
-    /// The supervisor has ended: returns what was kept with the remaining tasks, oldest
+    /// Closes the table after the supervisor exits. Returns the remaining payloads, oldest
     /// first.
     pub(super) fn close(&mut self) -> Vec<P> {
         self.phase = Phase::Over;
@@ -368,7 +370,7 @@ mod tests {
         assert!(table.kill_late(Timestamp(9)).is_empty());
         assert_eq!(table.kill_late(Timestamp(10)).len(), 1);
         assert!(table.kill_late(Timestamp(11)).is_empty());
-        // That it had to be killed stays a failure, whoever else wants it gone.
+        // The shutdown timeout remains a failure, even if a kill is requested later.
         let killed = table.stop(process(1), Some(ShutdownPolicy::Brutal), Timestamp(12));
         assert_eq!(killed, None);
         let ended = table.ended(process(1), &ExitReason::Killed).unwrap();
