@@ -1,4 +1,4 @@
-//! When a failure became inevitable.
+//! Estimates when a failure became inevitable.
 
 use std::time::Duration;
 
@@ -8,40 +8,40 @@ use crate::run::Reseed;
 use crate::scenario::Scenario;
 use crate::sweep::{Keep, PlannedRun, Watchdog, run_reseeded};
 
-/// How many times are tried at even distances, and how many more where the curve is
+/// Number of evenly spaced intervals to sample, and of extra samples where the curve is
 /// steepest.
 const EVEN: u32 = 5;
 const STEEP: u32 = 5;
 
-/// How long all runs may take in wall-clock time.
+/// Wall-clock time limit for all runs together.
 const TIME_MAX: Duration = Duration::from_secs(60);
 
-/// How many runs fail in the same way if they are the same up to some time and decide
-/// otherwise from then on.
+/// The number of runs that reproduce a failure when they are reseeded at a given time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CurvePoint {
-    /// The time up to which they are the same, in simulated time.
+    /// The simulated time up to which the runs are identical.
     pub after: Duration,
-    /// How many runs there were.
+    /// Number of runs.
     pub runs: u32,
-    /// How many of them failed in the same way.
+    /// Number of runs that failed in the same way as the original.
     pub failed: u32,
 }
 
 impl CurvePoint {
-    /// How likely the failure still is, from 0 to 1.
+    /// Returns the estimated probability of the failure, from 0 to 1.
     #[must_use]
     pub fn probability(&self) -> f64 {
         f64::from(self.failed) / f64::from(self.runs.max(1))
     }
 }
 
-/// Runs a failed plan again and again, the same up to `after` and otherwise from then on.
+/// Repeats a failed plan `runs` times, reseeding it at time `after`, and counts the runs
+/// that fail in the same way.
 ///
 /// # Errors
 ///
-/// See [`IsolationError`].
+/// Returns [`IsolationError`] if a run cannot be executed in its own process.
 pub fn chance_after(
     scenario: &dyn Scenario,
     failed: &PlannedRun,
@@ -76,12 +76,13 @@ fn chance(
     Ok(point)
 }
 
-/// How likely a failure was at about ten times of its run, in ascending order; most of them
-/// where that changes most. The failed run needs its trace.
+/// Estimates the probability of a failure at about ten points in its run, in ascending
+/// order of time. Sampling is densest where the probability changes most. `failed` must
+/// include its trace.
 ///
 /// # Errors
 ///
-/// See [`IsolationError`].
+/// Returns [`IsolationError`] if a run cannot be executed in its own process.
 pub fn curve(
     scenario: &dyn Scenario,
     failed: &PlannedRun,
@@ -109,7 +110,8 @@ pub fn curve(
     Ok(points)
 }
 
-/// After which point the failure becomes so much more likely; `None` if it never does.
+/// Returns the index of the point after which the probability rises most, or `None` if it
+/// never rises.
 #[must_use]
 pub fn steepest(points: &[CurvePoint]) -> Option<usize> {
     let rise = |step: &usize| points[step + 1].probability() - points[*step].probability();

@@ -1,4 +1,4 @@
-//! What led to a failure, in lines.
+//! Renders the records that led to a failure.
 
 use std::collections::BTreeMap;
 
@@ -10,20 +10,19 @@ use crate::history::{Kind, event_of_note, history_of};
 use crate::trace::render::{Domain, Domains, Options, Renderer, domain};
 use crate::trace::{Record, RunEvent, TraceEvent};
 
-/// The most records that an explanation keeps.
+/// Maximum number of records in an explanation.
 const RECORDS_MAX: usize = 64;
 
-/// How many domains of what is left out are named.
+/// Maximum number of domains that the summary of omitted records lists.
 const DOMAINS_MAX: usize = 4;
 
-/// What led to a failure: the records that have to do with it, and how many there are
-/// besides.
+/// The records that are relevant to a failure, and counts of all other records.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Explanation {
-    /// In the order of the trace.
+    /// The relevant records, in trace order.
     shown: Vec<Shown>,
     indices: Vec<u64>,
-    /// How many records the trace has, by domain.
+    /// Number of records in the trace, by domain.
     counts: BTreeMap<Domain, u64>,
 }
 
@@ -78,14 +77,14 @@ impl Explanation {
         }
     }
 
-    /// The numbers of the records that have to do with the failure, ascending.
+    /// Returns the indices of the relevant records, in ascending order.
     #[must_use]
     pub fn records(&self) -> &[u64] {
         &self.indices
     }
 
-    /// At most `max` lines: the most relevant records in the order of the trace, each with
-    /// its number, then how many were left out.
+    /// Returns at most `max` lines: the most relevant records in trace order, each with its
+    /// index, followed by a count of the omitted records.
     #[must_use]
     pub fn lines(&self, max: usize) -> Vec<String> {
         let room = max.saturating_sub(1);
@@ -108,7 +107,7 @@ impl Explanation {
     }
 }
 
-/// The line of a record; `None` if it is nothing for people.
+/// Renders a record, or returns `None` if it only carries machine-readable data.
 pub(super) fn line(renderer: &mut Renderer, record: &Record) -> Option<String> {
     let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
         return renderer.line(record);
@@ -139,7 +138,7 @@ pub(super) fn line(renderer: &mut Renderer, record: &Record) -> Option<String> {
     renderer.line(&plain)
 }
 
-/// How many records are not shown, and what most of them are about.
+/// Summarizes the omitted records: their total and their most common domains.
 fn folded(left: &BTreeMap<Domain, u64>) -> Option<String> {
     let all: u64 = left.values().sum();
     if all == 0 {
@@ -159,7 +158,7 @@ fn folded(left: &BTreeMap<Domain, u64>) -> Option<String> {
     Some(format!("… {all} other records: {}", most.join(", ")))
 }
 
-/// What the records of a domain are about.
+/// Returns the label that follows a domain's record count.
 const fn things(domain: Domain) -> &'static str {
     match domain {
         Domain::Process => "of processes",

@@ -1,4 +1,4 @@
-//! What the text of a failure names.
+//! Extracts the identifiers that a failure message mentions.
 
 use std::collections::BTreeSet;
 
@@ -10,10 +10,10 @@ use super::subject::{Kind, Subject};
 use crate::outcome::Outcome;
 use crate::trace::TaskId;
 
-/// How much of a text is read, in bytes.
+/// Maximum number of bytes of a message that are scanned.
 const TEXT_MAX: usize = 16 * 1024;
 
-/// Words that say nothing about what a note is about.
+/// Stop words, which are ignored when matching notes.
 const COMMON: [&str; 40] = [
     "a", "after", "all", "and", "are", "as", "at", "been", "before", "beside", "but", "by", "does",
     "failed", "for", "from", "has", "have", "in", "is", "it", "its", "more", "no", "not", "now",
@@ -30,13 +30,13 @@ pub(super) struct Mentions {
     tasks: BTreeSet<TaskId>,
     failures: BTreeSet<FailureId>,
     sessions: BTreeSet<u64>,
-    /// Numbers that are called tokens.
+    /// Numbers that follow the word `token` or `term`.
     tokens: BTreeSet<u64>,
     revisions: BTreeSet<u64>,
     entries: BTreeSet<u64>,
-    /// Every other number.
+    /// All other numbers.
     numbers: BTreeSet<u64>,
-    /// The records that are named: those of operations that contradict each other.
+    /// Indices of the mentioned records, which belong to conflicting operations.
     pub(super) records: BTreeSet<u64>,
 }
 
@@ -44,7 +44,7 @@ impl Mentions {
     pub(super) fn of(outcome: &Outcome) -> Self {
         let mut mentions = Self::default();
         match outcome {
-            // What was open at the end says more than which tasks there were.
+            // For a stall, the pending operations are more informative than the live tasks.
             Outcome::Passed | Outcome::Stalled { .. } => {}
             Outcome::Violated(violation) => mentions.read(&violation.detail),
             Outcome::Diverged { found, .. } => mentions.read(found),
@@ -60,7 +60,8 @@ impl Mentions {
         }
         for line in text[..end].lines() {
             match operation(line) {
-                // What explains the rest has nothing to do with the failure.
+                // Skip the linearization of the other operations: it is not part of the
+                // failure.
                 Some(_) if line.contains("  => ") => {}
                 Some(records) => self.records.extend(records),
                 None => self.line(line),
@@ -134,7 +135,7 @@ impl Mentions {
         }
     }
 
-    /// How much the failure speaks of this, in percent.
+    /// Returns how strongly the failure refers to `subject`, in percent.
     pub(super) fn share(&self, subject: &Subject<'_>) -> u32 {
         let word = |word: &str| self.words.contains(word);
         let (has, share) = match subject {
@@ -147,7 +148,7 @@ impl Mentions {
             Subject::Task(task) => (self.tasks.contains(task), 100),
             Subject::Failure(failure) => (self.failures.contains(failure), 100),
             Subject::Session(session) => (self.sessions.contains(session), 100),
-            // Where operations are named, the others say nothing.
+            // If specific operations are mentioned, other operations are irrelevant.
             Subject::Named(Kind::Text | Kind::History, _) if !self.records.is_empty() => (false, 0),
             Subject::Named(Kind::Text, text) => {
                 (COMMON.binary_search(text).is_err() && word(text), 30)
@@ -175,19 +176,19 @@ impl Mentions {
         if has { share } else { 0 }
     }
 
-    /// Whether it names processes by their numbers.
+    /// Returns `true` if the failure mentions a process ID.
     pub(super) fn has_processes(&self) -> bool {
         !self.processes.is_empty()
     }
 
-    /// Whether the text has this name, which may be several words.
+    /// Returns `true` if the failure mentions `name`, which may consist of several words.
     fn names(&self, name: &str) -> bool {
         self.words.contains(name)
             || (name.contains(' ') && words(name).all(|word| self.words.contains(word)))
     }
 }
 
-/// The words of a text, without what stands around them.
+/// Splits text into words, without surrounding punctuation.
 pub(super) fn words(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|c: char| c.is_whitespace() || "()[]{}<>\",;=".contains(c));
     words
@@ -199,7 +200,7 @@ fn node_id(number: u64) -> Option<NodeId> {
     u32::try_from(number).ok().map(NodeId)
 }
 
-/// The word with `#` for each number, and the numbers.
+/// Returns `word` with each number replaced by `#`, and the numbers.
 fn shape(word: &str) -> (String, Vec<u64>) {
     let (mut shape, mut numbers) = (String::new(), Vec::new());
     let mut rest = word;
@@ -217,7 +218,7 @@ fn shape(word: &str) -> (String, Vec<u64>) {
     (shape, numbers)
 }
 
-/// The records of the invocation and the completion in the line of an operation, such as
+/// Parses the invocation and completion indices from an operation line, such as
 /// `  12 to 34  process a: read -> 1`.
 fn operation(line: &str) -> Option<impl Iterator<Item = u64>> {
     let mut words = line.split_whitespace();

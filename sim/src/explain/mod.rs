@@ -1,8 +1,8 @@
-//! What led to a failure, found in the trace.
+//! Finds the events in a trace that led to a failure.
 //!
-//! Of a trace with thousands of records a few say why a run failed: those about the same
-//! lock, name, process or key as the failure, and the crashes, faults and lost data before
-//! them. [`explain()`] finds them in linear time.
+//! Only a few of a trace's thousands of records explain a failure: those about the same
+//! lock, name, process or key, and the crashes, faults and data loss that precede them.
+//! [`explain()`] selects these in linear time.
 
 mod curve;
 mod explanation;
@@ -30,8 +30,7 @@ pub use explanation::Explanation;
 pub use nearest::{Nearest, nearest_passing};
 pub use parting::{Parting, parting, story_between};
 
-/// Finds what led to the outcome of a run in its trace. Of a trace that is not whole it
-/// finds what is there.
+/// Selects the records that led to the outcome of a run. The trace may be partial.
 #[must_use]
 pub fn explain(records: &[Record], outcome: &Outcome) -> Explanation {
     let mut mentions = Mentions::of(outcome);
@@ -40,7 +39,7 @@ pub fn explain(records: &[Record], outcome: &Outcome) -> Explanation {
             .binary_search_by_key(index, |record| record.index)
             .ok()
     };
-    // A workload that judges its history by itself has other numbers than the trace.
+    // A workload that checks its own history uses positions that are not trace indices.
     mentions.records.retain(|index| {
         place(index).is_some_and(|place| match &records[place].event {
             TraceEvent::Run(RunEvent::Note { text }) => history_of(text).is_some(),
@@ -55,7 +54,7 @@ pub fn explain(records: &[Record], outcome: &Outcome) -> Explanation {
     });
     let named: Vec<usize> = mentions.records.iter().filter_map(place).collect();
     let last = records.len().saturating_sub(1);
-    // What contradicts each other may have happened long before it was noticed.
+    // Conflicting operations may have occurred long before the violation was detected.
     let end = match outcome {
         Outcome::Violated(violation) => named.last().copied().or(place(&violation.index)),
         Outcome::Passed
@@ -83,7 +82,8 @@ pub fn explain(records: &[Record], outcome: &Outcome) -> Explanation {
         let heard = past::heard(records, end);
         for fact in ranked.iter().filter(|ranked| ranked.is_fact) {
             let known = |on| heard.get(&on).is_some_and(|last| fact.place <= *last);
-            // What the world does to a node is nothing that others are told.
+            // Only library and workload events can propagate to other nodes through
+            // messages.
             let told = matches!(
                 records[fact.place].event,
                 TraceEvent::Core(_) | TraceEvent::Run(_)
@@ -95,6 +95,6 @@ pub fn explain(records: &[Record], outcome: &Outcome) -> Explanation {
             }
         }
     }
-    // Numbers of processes help only those who read them in the failure.
+    // Show process IDs only if the failure message contains some.
     Explanation::new(records, ranked, &remarks, mentions.has_processes())
 }

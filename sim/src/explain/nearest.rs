@@ -1,4 +1,4 @@
-//! The run most like a failed one that passes.
+//! Finds the passing run that is most similar to a failed run.
 
 use std::time::Duration;
 
@@ -12,47 +12,47 @@ use crate::scenario::Scenario;
 use crate::sweep::{Keep, PlannedRun, Watchdog, run_reseeded};
 use crate::trace::Record;
 
-/// How many episodes and operations are left out, one at a time.
+/// Maximum number of episodes and operations to try removing, one at a time.
 const CHANGES_MAX: usize = 60;
 
-/// How many other ways are tried from each time.
+/// Number of reseeded runs per point in time.
 const WAYS: u32 = 4;
 
-/// How many times are tried.
+/// Number of points in time at which to reseed.
 const TIMES: u32 = 6;
 
-/// How long the search may take in wall-clock time.
+/// Wall-clock time limit for the search.
 const TIME_MAX: Duration = Duration::from_secs(30);
 
-/// Later than any run ends.
+/// A time after the end of any run.
 const NEVER: Duration = Duration::from_secs(100 * 365 * 24 * 60 * 60);
 
-/// A run that passes although it is almost the failed one.
+/// A passing run that differs minimally from a failed run.
 #[derive(Debug, Clone, PartialEq)]
 #[non_exhaustive]
 pub struct Nearest {
-    /// What is different, such as `without fault 2: crash on n2 at 1.2s`.
+    /// A description of the difference, such as `without fault 2: crash on n2 at 1.2s`.
     pub change: String,
     /// The run, with its trace.
     pub planned: PlannedRun,
-    /// How many runs it took to find it.
+    /// Number of runs that the search took.
     pub runs: u64,
 }
 
-/// One change of a plan.
+/// A plan with a single change.
 struct Candidate {
     change: String,
     plan: Plan,
     reseed: Option<Reseed>,
 }
 
-/// Looks for the passing run that has the longest beginning in common with a failed one:
-/// without one fault, without one operation, or the same plan with other decisions from some
-/// time on. `None` if none of them passes.
+/// Searches for the passing run that shares the longest prefix with a failed run. Each
+/// candidate removes one fault, removes one operation, or reseeds the same plan at some
+/// point in time. Returns `None` if no candidate passes.
 ///
 /// # Errors
 ///
-/// See [`IsolationError`].
+/// Returns [`IsolationError`] if a run cannot be executed in its own process.
 pub fn nearest_passing(
     scenario: &dyn Scenario,
     failed: &PlannedRun,
@@ -99,7 +99,7 @@ pub fn nearest_passing(
     }))
 }
 
-/// The candidates, those first that say most.
+/// Returns the candidates, most informative first.
 fn candidates(failed: &PlannedRun) -> Vec<Candidate> {
     let plan = &failed.plan;
     let became = |index: usize| failed.run.report.episodes.get(index);
@@ -107,7 +107,8 @@ fn candidates(failed: &PlannedRun) -> Vec<Candidate> {
         .filter(|index| became(*index).is_none_or(|episode| episode.effective));
     let faults = effective.map(|index| {
         let mut changed = plan.clone();
-        // It stays in the plan and never begins, so that all else keeps its number.
+        // Disable the episode instead of removing it, so that the others keep their
+        // indices.
         changed.episodes[index].start = Start::At(NEVER);
         Candidate {
             change: format!(
@@ -133,7 +134,7 @@ fn candidates(failed: &PlannedRun) -> Vec<Candidate> {
     let changes = faults.chain(operations).take(CHANGES_MAX);
     let end = end(failed);
     let reseeds = (0..TIMES).flat_map(|step| {
-        // The nearer to the end, the closer they lie.
+        // The points in time are denser near the end of the run.
         let after = end.saturating_sub(end / 3_u32.pow(TIMES - 1 - step));
         (0..WAYS).map(move |way| (after, way))
     });
@@ -145,7 +146,7 @@ fn candidates(failed: &PlannedRun) -> Vec<Candidate> {
     changes.chain(reseeds).collect()
 }
 
-/// When a run had failed, in simulated time.
+/// Returns the simulated time at which a run failed.
 pub(super) fn end(failed: &PlannedRun) -> Duration {
     let trace = &failed.run.trace;
     let explained = super::explain(trace, &failed.run.report.outcome);

@@ -1,11 +1,11 @@
-//! Records that a failure does not name, but that are behind what it names.
+//! Finds records that a failure does not mention but that caused what it mentions.
 
 use super::mentions::Mentions;
 use super::subject::Subject;
 use crate::history::{Entry, Kind, Value, event_of_note, history_of};
 use crate::trace::{Record, RunEvent, TaskEvent, TraceEvent};
 
-/// The places of such records up to `end`, each with what to say of it.
+/// Returns the positions of such records up to `end`, each with a remark.
 pub(super) fn origins(records: &[Record], end: usize, mentions: &Mentions) -> Vec<(usize, String)> {
     let records = &records[..records.len().min(end + 1)];
     let mut found = ends_of_owners(records, mentions);
@@ -15,7 +15,7 @@ pub(super) fn origins(records: &[Record], end: usize, mentions: &Mentions) -> Ve
     found
 }
 
-/// Where the owners of the tasks that the failure names have ended.
+/// Finds the exit records of the owners of the tasks that the failure mentions.
 fn ends_of_owners(records: &[Record], mentions: &Mentions) -> Vec<(usize, String)> {
     let (mut owned, mut ends) = (Vec::new(), Vec::new());
     for (place, record) in records.iter().enumerate() {
@@ -38,8 +38,8 @@ fn ends_of_owners(records: &[Record], mentions: &Mentions) -> Vec<(usize, String
     ends
 }
 
-/// If the last record answers an operation with a value: the last operation on its key that has
-/// this value as its last argument, and how that one ended.
+/// If the last record completes an operation with a value, finds the latest operation on
+/// the same key that has this value as its last argument, and that operation's completion.
 fn write_of_answer(records: &[Record]) -> Option<Vec<(usize, String)>> {
     let history = history_of(note(records.last()?)?)?;
     let entry = |place: usize| Some((place, event_of_note(note(&records[place])?, history)?.ok()?));

@@ -1,28 +1,28 @@
-//! Where two traces part, with what was before and what comes after.
+//! Finds where two traces diverge, with context before and after.
 
 use super::explanation::line;
 use crate::trace::render::{Domain, Domains, Options, Renderer, domain};
 use crate::trace::{DiskEvent, FaultEvent, Record, TraceEvent};
 
-/// How many records are shown before and after.
+/// Number of records shown before and after the divergence.
 const BEFORE_MAX: usize = 3;
 const AFTER_MAX: usize = 6;
 
-/// The first event that differs between two traces, with its surroundings.
+/// The first event that differs between two traces, with its context.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Parting {
-    /// The number of the first record that differs.
+    /// The index of the first record that differs.
     pub index: u64,
-    /// The last lines that both have.
+    /// The last lines that the traces have in common.
     pub both: Vec<String>,
-    /// What follows in the first trace; its first line is the first difference.
+    /// The following lines of the first trace, starting with the differing record.
     pub left: Vec<String>,
-    /// What follows in the second trace.
+    /// The following lines of the second trace.
     pub right: Vec<String>,
 }
 
-/// Finds where two traces part; `None` if they are the same.
+/// Finds where two traces diverge. Returns `None` if they are identical.
 #[must_use]
 pub fn parting(left: &[Record], right: &[Record]) -> Option<Parting> {
     let pairs = left.iter().zip(right);
@@ -56,7 +56,7 @@ pub fn parting(left: &[Record], right: &[Record]) -> Option<Parting> {
     })
 }
 
-/// The lines of the records at these places, each with its number.
+/// Renders the records at the given positions, each prefixed with its index.
 pub(super) fn lines(records: &[Record], places: &[usize]) -> Vec<String> {
     let options = Options::STORY.only(Domains::ALL);
     let mut renderer = Renderer::new(options).quoted();
@@ -75,8 +75,8 @@ pub(super) fn lines(records: &[Record], places: &[usize]) -> Vec<String> {
     lines
 }
 
-/// The story of a trace from one simulated time to another, in nanoseconds: at most `max`
-/// lines.
+/// Renders the high-level events between two simulated times, given in nanoseconds. Returns
+/// at most `max` lines.
 #[must_use]
 pub fn story_between(records: &[Record], from: u64, to: u64, max: usize) -> Vec<String> {
     let start = records.partition_point(|record| record.time < from);

@@ -1,4 +1,4 @@
-//! What a node had heard of the others when something happened on it.
+//! Computes the causal past of a record.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,10 +6,10 @@ use steadfast::runtime::NodeId;
 
 use crate::trace::{MessageId, NetEvent, Record, TraceEvent};
 
-/// For each node the place of its last record that the node of the record at `end` can have
-/// known of by then: a message that was sent after it, or a chain of messages, had arrived.
-/// One pass back through the records; the [clocks](crate::trace::Clocks) say the same of
-/// every record, and take longer.
+/// Returns, for each node, the position of its last record that happens before the record
+/// at `end`, through a message or a chain of messages. This takes one backward pass. The
+/// [clocks](crate::trace::Clocks) give the same information for every record, but are
+/// slower.
 pub(super) fn heard(records: &[Record], end: usize) -> BTreeMap<NodeId, usize> {
     let mut last = BTreeMap::new();
     let Some(node) = records.get(end).and_then(|record| record.node) else {
@@ -87,7 +87,7 @@ mod tests {
         let heard = heard(&records, 8);
         let places = |node| heard.get(&NodeId(node)).copied();
         assert_eq!([1, 2, 3, 4].map(places), [Some(1), Some(4), Some(8), None]);
-        // The clocks say the same.
+        // The vector clocks agree.
         let mut clocks = Clocks::new();
         let all: Vec<_> = records.iter().map(|record| clocks.next(record)).collect();
         for (place, record) in records.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! Which records led to a failure.
+//! Ranks records by their relevance to a failure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,45 +14,46 @@ use super::subject::{Subject, subjects};
 use crate::fault::Fault;
 use crate::trace::{DiskEvent, FaultEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
-/// The weight of what the most relevant records are about besides; what the failure names
-/// has up to 100.
+/// Weight of the other subjects of the most relevant records. Subjects that the failure
+/// mentions have a weight of up to 100.
 const RELATED: u32 = 35;
 
-/// How many of the most relevant records say what is related.
+/// Number of top-ranked records from which related subjects are taken.
 const SEEDS_MAX: usize = 6;
 
-/// The most that a rare subject counts more than a frequent one.
+/// Maximum factor by which a rare subject outweighs a frequent one.
 const RARITY_MAX: u32 = 8;
 
-/// What a record is worth that the failure names by its number.
+/// Score of a record that the failure mentions by index.
 const NAMED: u32 = 10_000;
 
-/// How many times less than the best a record may be worth before it only distracts.
+/// A record is noise if the best record's score exceeds its own by more than this factor.
 const NOISE: u32 = 5;
 
-/// What a record must be worth if anything is known of what the failure names.
+/// Minimum score of a record, if the trace has strong matches for the failure's subjects.
 const WORTH_MIN: u32 = 80;
 
-/// How many of the last events of a run count for being the last.
+/// Number of final events that get a recency bonus.
 const RECENT_MAX: u32 = 16;
 
-/// A record with what it is worth.
+/// A record and its relevance score.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Ranked {
-    /// Its place among the records.
+    /// The position of the record in the slice.
     pub(super) place: usize,
     pub(super) worth: u32,
-    /// Whether it is about what the failure names, and not only near it.
+    /// Whether the record concerns a subject that the failure mentions, rather than just
+    /// being nearby.
     pub(super) is_fact: bool,
 }
 
-/// What the records are about, each subject with a number.
+/// The numbered subjects of all records.
 struct Subjects {
-    /// How many records are about each.
+    /// Number of records per subject.
     counts: Vec<u32>,
-    /// How much the failure speaks of each, in percent.
+    /// How strongly the failure refers to each subject, in percent.
     shares: Vec<u32>,
-    /// Places of records with their subjects, in order.
+    /// Pairs of record position and subject number, in trace order.
     links: Vec<(usize, usize)>,
 }
 
@@ -78,7 +79,7 @@ impl Subjects {
         found
     }
 
-    /// How much more a subject says than one that everything is about.
+    /// Returns a subject's weight relative to one that appears in every record.
     fn rarity(&self, subject: usize) -> u32 {
         let all = u32::try_from(self.links.len()).unwrap_or(u32::MAX);
         let share = all / self.counts[subject].max(1);
@@ -86,9 +87,9 @@ impl Subjects {
     }
 }
 
-/// The records that may have led to the failure, the most relevant first. `end` is the
-/// place of the record that showed it, `named` are the places of those that matter in any
-/// case.
+/// Returns the records that may have led to the failure, most relevant first. `end` is the
+/// position of the record that revealed it, and `named` are the positions of records that
+/// are always relevant.
 pub(super) fn rank(
     records: &[Record],
     end: usize,
@@ -103,16 +104,16 @@ pub(super) fn rank(
     let stop = stop_phase(records, end);
     let mut direct = weigh(records, &subjects, &weights, stop);
     for (order, place) in named.into_iter().enumerate() {
-        // Of too many the first ones say most.
+        // Rank earlier entries higher, in case there are too many to show.
         let order = u32::try_from(order).unwrap_or(u32::MAX);
         direct[place] += NAMED - order.min(NAMED / 2);
     }
-    // The record at which a failure is noticed may have nothing to do with it.
+    // The record at which a failure is detected may be unrelated to it.
     if direct.get(end).is_some_and(|worth| *worth > 0) {
         direct[end] += NAMED;
     }
     let facts: BTreeSet<usize> = best(&direct, SEEDS_MAX).into_iter().collect();
-    // Where the failure names its records, nobody has to guess what else may matter.
+    // If the failure identifies its records, there is no need to infer related subjects.
     if mentions.records.is_empty() {
         for (place, subject) in &subjects.links {
             if facts.contains(place) && weights[*subject] == 0 {
@@ -149,8 +150,8 @@ pub(super) fn rank(
         .collect()
 }
 
-/// Where the orderly stop begins, if the failure was found when all was over: what
-/// happens from there on has nothing to do with it.
+/// Returns the start of the stop phase if the failure was detected at the end of the run,
+/// because later records are irrelevant. Otherwise returns the length of the trace.
 fn stop_phase(records: &[Record], end: usize) -> usize {
     let over = matches!(
         records.get(end).map(|record| &record.event),
@@ -166,8 +167,8 @@ fn stop_phase(records: &[Record], end: usize) -> usize {
     }
 }
 
-/// What each record is worth by its subjects: the last records about a subject say more
-/// than earlier ones.
+/// Scores each record by its subjects. Later records about a subject score higher than
+/// earlier ones.
 fn weigh(records: &[Record], subjects: &Subjects, weights: &[u32], stop: usize) -> Vec<u32> {
     let mut later = vec![0_u32; weights.len()];
     let mut worth = vec![0_u32; records.len()];
@@ -182,7 +183,8 @@ fn weigh(records: &[Record], subjects: &Subjects, weights: &[u32], stop: usize) 
     worth
 }
 
-/// How much an event says, in percent: many only announce what another one tells better.
+/// Returns how informative an event is, in percent. Many events only precede or repeat a
+/// more informative one.
 const fn substance(event: &TraceEvent) -> u32 {
     match event {
         TraceEvent::Core(event) => match event {
@@ -234,8 +236,8 @@ const fn supervision(event: &SupervisionEvent) -> u32 {
     }
 }
 
-/// Adds a little for the last events before the failure: where it names nothing, they are
-/// what there is.
+/// Adds a small bonus to the last events before the failure, as a fallback for failures
+/// that mention no subject.
 fn add_recent(records: &[Record], stop: usize, worth: &mut [u32]) {
     let tells = |record: &Record| match &record.event {
         TraceEvent::Core(Event::Store(_) | Event::Failure(FailureEvent::Settled { .. })) => false,
@@ -256,8 +258,8 @@ fn add_recent(records: &[Record], stop: usize, worth: &mut [u32]) {
     }
 }
 
-/// Adds what crashes, restarts, faults and lost data are worth: most where and while
-/// something happened that the failure is about.
+/// Adds scores for crashes, restarts, faults and data loss. They are highest on the nodes
+/// and during the period that the failure concerns.
 fn add_world(
     records: &[Record],
     since: usize,
@@ -284,11 +286,12 @@ fn add_world(
         let Some(what) = world(&record.event, &effective) else {
             continue;
         };
-        // An operation that was answered wrong may have been asked for twice.
+        // Errors matter for a history violation, because the operation may have been
+        // retried.
         if what == World::Trouble && !has_operations {
             continue;
         }
-        // A fault holds until it is healed.
+        // A fault stays active until it is healed.
         let until = match &record.event {
             TraceEvent::Fault(FaultEvent::Healed { episode, .. }) => {
                 healed.insert(*episode, place);
@@ -313,7 +316,7 @@ fn add_world(
     }
 }
 
-/// What the world does to nodes.
+/// A category of disruption that affects nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum World {
     Crash,
@@ -325,9 +328,9 @@ enum World {
     Fault,
     Healing,
     Lead,
-    /// An error that somebody was told of.
+    /// An error that was delivered to a caller.
     Trouble,
-    /// What a part of the system says only when something is out of order.
+    /// An event that a component emits only when something is wrong.
     Alarm,
 }
 
@@ -364,7 +367,7 @@ fn world(event: &TraceEvent, effective: &BTreeSet<u32>) -> Option<World> {
         },
         TraceEvent::Fault(event) => match event {
             FaultEvent::Fired { episode, fault, .. } if effective.contains(episode) => {
-                // The node's own record says what these do.
+                // The node's own record already reports these faults.
                 let told = matches!(fault, Fault::Crash { .. } | Fault::Pause);
                 (!told).then_some(World::Fault)
             }
@@ -402,8 +405,8 @@ fn world(event: &TraceEvent, effective: &BTreeSet<u32>) -> Option<World> {
     }
 }
 
-/// The places of the records that are worth something, the best first; of equal ones the
-/// later.
+/// Returns the positions of records with a positive score, highest first. Ties go to the
+/// later record.
 fn best(worth: &[u32], max: usize) -> Vec<usize> {
     let mut places: Vec<usize> = (0..worth.len()).filter(|place| worth[*place] > 0).collect();
     places.sort_unstable_by_key(|place| std::cmp::Reverse((worth[*place], *place)));

@@ -1,4 +1,4 @@
-//! What a record is about.
+//! Extracts the subjects of a record: the entities that it concerns.
 
 use steadfast::event::{
     BarrierEvent, BootEvent, ConsensusEvent, CoordinationEvent, CounterEvent, ElectionEvent, Event,
@@ -15,7 +15,7 @@ use crate::history::history_of;
 use crate::trace::subject::subject as supervisor_and_child;
 use crate::trace::{DiskEvent, NodeEvent, Record, RunEvent, TaskEvent, TaskId, TraceEvent};
 
-/// The kinds of things that have a name of their own.
+/// The kinds of named entities.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     Lock,
@@ -27,13 +27,13 @@ pub(super) enum Kind {
     File,
     /// The path of a process.
     Path,
-    /// A client that records a history, or an object that it is about.
+    /// A client or an object in a recorded history.
     History,
-    /// What was proposed, decided, or said.
+    /// A proposed or decided value, or a word of a note.
     Text,
 }
 
-/// One thing that a record is about.
+/// An entity that a record concerns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Subject<'a> {
     Node(NodeId),
@@ -42,15 +42,15 @@ pub(super) enum Subject<'a> {
     Failure(FailureId),
     Session(u64),
     Named(Kind, &'a str),
-    /// A fencing token or a term, of the lock or the election of this name.
+    /// A fencing token or term of the named lock or election.
     Token(&'a str, u64),
-    /// The state of the barrier of this name that counts these arrivals.
+    /// A generation of the named barrier.
     Generation(&'a str, u64),
-    /// Who observes an election.
+    /// An observer of an election.
     Observer(u64),
-    /// What the first node thinks of the second.
+    /// The first node's membership view of the second.
     View(NodeId, NodeId),
-    /// An entry of a log.
+    /// A log entry.
     Entry(u64),
     /// A child of this supervisor.
     Child(ProcessId, &'a str),
@@ -60,11 +60,11 @@ pub(super) enum Subject<'a> {
     Scope(&'a str),
 }
 
-/// The most words of a note that are looked at.
+/// Maximum number of words of a note that are used.
 const WORDS_MAX: usize = 24;
 
-/// Calls `take` with each subject of a record. Messages have none: there are too many of
-/// them, and they say nothing about what they carry.
+/// Calls `take` with each subject of a record. Messages have no subjects, because they are
+/// numerous and their payloads are opaque.
 pub(super) fn subjects<'a>(record: &'a Record, mut take: impl FnMut(Subject<'a>)) {
     match &record.event {
         TraceEvent::Core(Event::Membership(event)) => {
@@ -75,7 +75,7 @@ pub(super) fn subjects<'a>(record: &'a Record, mut take: impl FnMut(Subject<'a>)
             }
         }
         TraceEvent::Core(event) => core(event, &mut take),
-        // What the workload claims is the failure itself.
+        // A workload's claim is the failure itself, not its cause.
         TraceEvent::Run(RunEvent::Note { text }) if text.starts_with(Claims::PREFIX) => {}
         TraceEvent::Run(RunEvent::Note { text }) => match history_of(text) {
             Some(_) => {
@@ -111,13 +111,13 @@ pub(super) fn subjects<'a>(record: &'a Record, mut take: impl FnMut(Subject<'a>)
     }
 }
 
-/// The text of a field in a line of JSON of our own, if it has no escapes.
+/// Returns a string field of a JSON line that this crate wrote. Does not handle escapes.
 fn value_of<'a>(line: &'a str, field: &str) -> Option<&'a str> {
     let (_, rest) = line.split_once(&format!("\"{field}\":\""))?;
     rest.split('"').next()
 }
 
-/// The words of a note, up to where data begin.
+/// Returns the words of a note, up to the start of any structured data.
 fn words(text: &str) -> impl Iterator<Item = Subject<'_>> {
     let said = text.split(['{', '[']).next().unwrap_or(text);
     let words = super::mentions::words(said).take(WORDS_MAX);
@@ -163,7 +163,7 @@ fn process<'a>(event: &'a ProcessEvent, take: &mut impl FnMut(Subject<'a>)) {
     }
 }
 
-/// The process of a child, where the event names it.
+/// Returns the child's process, if the event includes it.
 const fn child_process(event: &steadfast::event::SupervisionEvent) -> Option<ProcessId> {
     use steadfast::event::SupervisionEvent as E;
     match event {
@@ -280,7 +280,7 @@ const fn member(event: &MembershipEvent) -> NodeId {
     }
 }
 
-/// The subjects of an event of coordination.
+/// Calls `take` with each subject of a coordination event.
 pub(super) fn coordination<'a>(event: &'a CoordinationEvent, take: &mut impl FnMut(Subject<'a>)) {
     match event {
         CoordinationEvent::Session(event) => match event {

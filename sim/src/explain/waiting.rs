@@ -1,4 +1,4 @@
-//! What was still open when a run stalled.
+//! Finds the operations that were still pending when a run stalled.
 
 use std::collections::BTreeMap;
 
@@ -13,15 +13,15 @@ use super::subject::{Kind, Subject, coordination as coordination_subjects};
 use crate::history::{event_of_note, history_of};
 use crate::trace::{NetEvent, NodeEvent, Record, RunEvent, TraceEvent};
 
-/// How long a node must have been silent before the end for its last message to matter, in
+/// Minimum silence before the end of the run for a node's last message to be relevant, in
 /// nanoseconds.
 const SILENCE: u64 = 1_000_000_000;
 
-/// Something that has a beginning and an end.
+/// An operation or state that has a start and an end.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Open<'a> {
     Lock(&'a str, u64),
-    /// A place in the queue of a lock.
+    /// An entry in a lock's queue.
     Place(&'a str, u64),
     Election(&'a str, u64),
     Barrier(&'a str, u64),
@@ -35,7 +35,7 @@ enum Open<'a> {
 }
 
 impl Open<'_> {
-    /// What is said of the record that began it.
+    /// Returns the remark for the record that started it.
     const fn remark(&self) -> &'static str {
         match self {
             Self::Down => "and never started again",
@@ -53,7 +53,8 @@ impl Open<'_> {
     }
 }
 
-/// The places of the records that began what has not ended, each with what to say of it.
+/// Returns the positions of the records that started something unfinished, each with a
+/// remark.
 pub(super) fn waiting(records: &[Record]) -> BTreeMap<usize, &'static str> {
     let mut open: BTreeMap<(Option<NodeId>, Open<'_>), usize> = BTreeMap::new();
     let mut told: BTreeMap<NodeId, usize> = BTreeMap::new();
@@ -76,7 +77,7 @@ pub(super) fn waiting(records: &[Record]) -> BTreeMap<usize, &'static str> {
                 }
                 open.insert((node, Open::Down), place);
             }
-            // Its places go with its lease.
+            // A session's queue entries are removed with its lease.
             TraceEvent::Core(Event::Coordination(CoordinationEvent::Session(
                 SessionEvent::Ended { session, .. },
             ))) => {
@@ -127,7 +128,8 @@ pub(super) fn waiting(records: &[Record]) -> BTreeMap<usize, &'static str> {
     waiting
 }
 
-/// Whether a place in the queue of a lock comes or goes. Whoever lets go of a lock removes it.
+/// Returns the lock queue entry that an event affects, and whether its removal is pending
+/// (`true`) or done (`false`). A client that releases a lock removes its entry.
 fn place_in_line(event: &TraceEvent) -> Option<(Open<'_>, bool)> {
     let TraceEvent::Core(Event::Coordination(CoordinationEvent::Lock(event))) = event else {
         return None;
@@ -147,7 +149,8 @@ fn place_in_line(event: &TraceEvent) -> Option<(Open<'_>, bool)> {
     }
 }
 
-/// What clients share that an event is about.
+/// Returns the name of the lock, election, barrier or consensus instance that an event
+/// concerns.
 fn shared(event: &TraceEvent) -> Option<&str> {
     let mut name = None;
     if let TraceEvent::Core(Event::Coordination(event)) = event {
@@ -164,7 +167,7 @@ fn shared(event: &TraceEvent) -> Option<&str> {
     name
 }
 
-/// What an event begins, or ends.
+/// Returns the operation or state that an event starts (`true`) or ends (`false`).
 fn step(event: &TraceEvent) -> Option<(Open<'_>, bool)> {
     match event {
         TraceEvent::Node(event) => match event {

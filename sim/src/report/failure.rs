@@ -1,4 +1,4 @@
-//! A failed run on one screen.
+//! Formats a failed run as a report that fits on one screen.
 
 use std::fmt;
 use std::path::Path;
@@ -11,46 +11,47 @@ use crate::run_report::{EpisodeReport, RunReport};
 use crate::sweep::PlannedRun;
 use crate::trace::Recorder;
 
-/// The most lines that the text of a failure has.
+/// Maximum number of lines in a failure report.
 pub const LINES_MAX: usize = 40;
 
-/// The most characters of a line, but for those of paths and commands.
+/// Maximum number of characters per line, except for lines with paths and commands.
 pub const LINE_CHARS_MAX: usize = 160;
 
-/// The most lines of each part: what went wrong, episodes.
+/// Maximum number of lines for the failure details and for the fault episodes.
 const DETAIL_LINES_MAX: usize = 11;
 const EPISODE_LINES_MAX: usize = 6;
 
-/// How many lines the commands take, with all that a caller may add.
+/// Number of lines reserved for commands, including those that a caller may add.
 const COMMANDS_LINES: usize = 8;
 
-/// The most lines that one line of a detail is wrapped into.
+/// Maximum number of lines that one detail line is wrapped into.
 const WRAPPED_MAX: usize = 4;
 
-/// What is to be told of a run that did not pass.
+/// A human-readable report of a failed run.
 #[derive(Debug, Clone, Copy)]
 pub struct FailureReport<'a> {
-    /// The run, with the last lines of its story.
+    /// The run, including the lines that explain its failure.
     pub planned: &'a PlannedRun,
-    /// The file that replays it, if one was written.
+    /// The capsule that replays the run, if one was written.
     pub capsule: Option<&'a Path>,
-    /// The command that shows all that happened, if there is one.
+    /// The command that prints the full trace, if any.
     pub trace: Option<&'a str>,
-    /// The exact command that runs it again.
+    /// The exact command that reproduces the run.
     pub command: &'a str,
 }
 
 impl fmt::Display for FailureReport<'_> {
-    /// At most [`LINES_MAX`] lines without a line end after the last; the last one is
-    /// the command.
+    /// Writes at most [`LINES_MAX`] lines, without a trailing newline. The last line is the
+    /// command.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text_with(&[]))
     }
 }
 
 impl FailureReport<'_> {
-    /// The text with more lines, such as further commands, before the last two. They count
-    /// towards [`LINES_MAX`], and none of them is cut: they may hold paths.
+    /// Returns the report with extra lines, such as further commands, inserted before the
+    /// last two. They count towards [`LINES_MAX`] and are never truncated, because they may
+    /// contain paths.
     #[must_use]
     pub fn text_with(&self, more: &[String]) -> String {
         let (plan, report) = (&self.planned.plan, &self.planned.run.report);
@@ -66,7 +67,7 @@ impl FailureReport<'_> {
         commands.extend(more.iter().map(|line| format!("  {line}")));
         commands.push("reproduce with:".to_owned());
         commands.push(self.command.to_owned());
-        // One line more for the heading.
+        // Add one line for the heading.
         let taken = lines.len() + circumstances.len() + commands.len() + 1;
         let room = LINES_MAX.saturating_sub(taken);
         let story = &report.tail[report.tail.len().saturating_sub(room)..];
@@ -81,13 +82,13 @@ impl FailureReport<'_> {
     }
 }
 
-/// How many lines are left for what led to a failure when the rest of its report is told.
+/// Returns the number of lines that the rest of the report leaves for the relevant events.
 pub(crate) fn story_lines_max(plan: &Plan, report: &RunReport) -> usize {
     let rest = failure(plan, report).len() + circumstances(plan, report).len();
     LINES_MAX.saturating_sub(rest + COMMANDS_LINES + 1)
 }
 
-/// What went wrong, and when.
+/// Describes the failure and when it occurred.
 fn failure(plan: &Plan, report: &RunReport) -> Vec<String> {
     let heading = format!(
         "{} seed {}: {}",
@@ -103,7 +104,7 @@ fn failure(plan: &Plan, report: &RunReport) -> Vec<String> {
     lines
 }
 
-/// The plan and what went wrong by it.
+/// Describes the plan and its fault episodes.
 fn circumstances(plan: &Plan, report: &RunReport) -> Vec<String> {
     let mut lines = vec![format!("  plan: {}", describe_plan(plan))];
     if plan.episodes.is_empty() {
@@ -124,14 +125,14 @@ fn circumstances(plan: &Plan, report: &RunReport) -> Vec<String> {
             describe_episode(&plan.episodes[index])
         )
     };
-    // Those without effect have nothing to do with it.
+    // List effective episodes first: the others cannot have caused the failure.
     let ordered = effective.into_iter().chain(others);
     let episodes: Vec<_> = ordered.map(told).collect();
     lines.extend(capped_end(&episodes, EPISODE_LINES_MAX, "    "));
     lines
 }
 
-/// What became of an episode, in the word that says most.
+/// Returns the most informative status of an episode.
 const fn fate(episode: &EpisodeReport) -> &'static str {
     match episode {
         EpisodeReport {
@@ -148,7 +149,7 @@ const fn fate(episode: &EpisodeReport) -> &'static str {
     }
 }
 
-/// What went wrong, in lines.
+/// Returns the detail lines of an outcome.
 fn detail(outcome: &Outcome, limits: &Limits) -> Vec<String> {
     match outcome {
         Outcome::Passed => Vec::new(),
@@ -192,7 +193,7 @@ fn detail(outcome: &Outcome, limits: &Limits) -> Vec<String> {
     }
 }
 
-/// What a bound of the plan means, and how it is set.
+/// Explains an exceeded plan limit and how to configure it.
 fn remedy(bound: &str, limits: &Limits) -> Vec<String> {
     match bound {
         "safety" => vec![
@@ -220,7 +221,7 @@ fn remedy(bound: &str, limits: &Limits) -> Vec<String> {
     }
 }
 
-/// When it went wrong, as far as that is known.
+/// Describes when the failure occurred, if known.
 fn place(report: &RunReport) -> String {
     let Some(digest) = report.known_digest() else {
         return "its process is gone, and its trace with it".to_owned();
@@ -243,8 +244,7 @@ fn place(report: &RunReport) -> String {
     }
 }
 
-/// The live tasks, those of a node in one line, without those that only have others below
-/// them.
+/// Lists the live tasks, one line per node. Tasks that have live descendants are omitted.
 fn tasks(live: &[String]) -> Vec<String> {
     let path = |task: &str| task.split(" (").next().unwrap_or(task).to_owned();
     let paths: Vec<String> = live.iter().map(|task| path(task)).collect();
@@ -264,8 +264,8 @@ fn tasks(live: &[String]) -> Vec<String> {
     nodes.into_iter().map(line).collect()
 }
 
-/// The lines with an indent. Of too many, the first ones and the last one, which may be what
-/// all the others come to.
+/// Indents `lines`. If there are too many, keeps the first ones and the last one, which may
+/// be the conclusion.
 fn capped(lines: &[String], lines_max: usize, indent: &str) -> Vec<String> {
     if lines.len() <= lines_max {
         return lines.iter().map(|line| format!("{indent}{line}")).collect();
@@ -278,7 +278,7 @@ fn capped(lines: &[String], lines_max: usize, indent: &str) -> Vec<String> {
     capped
 }
 
-/// The lines with an indent; of too many the first ones and how many there are more.
+/// Indents `lines`. If there are too many, keeps the first ones and counts the rest.
 fn capped_end(lines: &[String], lines_max: usize, indent: &str) -> Vec<String> {
     let more = lines.len().saturating_sub(lines_max - 1);
     let shown = if more > 1 { lines_max - 1 } else { lines.len() };
@@ -292,7 +292,7 @@ fn capped_end(lines: &[String], lines_max: usize, indent: &str) -> Vec<String> {
     capped
 }
 
-/// A long line as several; of a very long one the beginning.
+/// Wraps a long line into at most `WRAPPED_MAX` lines.
 fn wrapped(line: &str) -> Vec<String> {
     let width = LINE_CHARS_MAX - 6;
     let mut lines = Vec::new();
@@ -318,7 +318,7 @@ fn without_control(line: &str) -> String {
     line.replace(char::is_control, " ")
 }
 
-/// The line without control characters, cut to its longest length.
+/// Replaces control characters and truncates the line to the maximum length.
 fn clipped(line: &str) -> String {
     let clean = without_control(line);
     if clean.chars().count() <= LINE_CHARS_MAX {

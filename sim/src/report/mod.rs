@@ -1,4 +1,4 @@
-//! The text of a failed run.
+//! Human-readable reports of failed runs.
 
 mod failure;
 mod plan;

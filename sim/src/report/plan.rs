@@ -1,4 +1,4 @@
-//! A plan in a few words: what is not as it always is.
+//! Short descriptions of plans and fault episodes.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -7,7 +7,7 @@ use crate::fault::{Episode, Start, Trigger};
 use crate::plan::{Limits, Plan, Topology};
 use crate::trace::render::{fault_place, fault_strength};
 
-/// The plan in one line: nodes and operations, then whatever differs from a default.
+/// Describes a plan in one line: its nodes and operations, then any non-default settings.
 #[must_use]
 pub fn describe_plan(plan: &Plan) -> String {
     let mut text = count(u64::from(plan.topology.nodes), "node");
@@ -57,7 +57,7 @@ pub fn describe_plan(plan: &Plan) -> String {
     text
 }
 
-/// An episode in one line, such as `crash on n2 at 1.2s for 3s`.
+/// Describes an episode in one line, such as `crash on n2 at 1.2s for 3s`.
 #[must_use]
 pub fn describe_episode(episode: &Episode) -> String {
     let word = episode.fault.word_on(&episode.target);

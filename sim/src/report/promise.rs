@@ -1,6 +1,6 @@
-//! What an invariant promises, where its name alone does not say it.
+//! Descriptions of invariants whose names are not self-explanatory.
 
-/// Names of invariants with what they promise.
+/// Invariant names and their descriptions, sorted by name.
 const PROMISES: [(&str, &str); 34] = [
     (
         "a_term_comes_from_its_state",
@@ -116,7 +116,7 @@ const PROMISES: [(&str, &str); 34] = [
     ),
 ];
 
-/// What the invariant promises; `None` if its name says it.
+/// Returns the description of an invariant, or `None` if its name is self-explanatory.
 pub(super) fn promise(invariant: &str) -> Option<&'static str> {
     let found = PROMISES.binary_search_by_key(&invariant, |(name, _)| name);
     found.ok().map(|place| PROMISES[place].1)

@@ -1,4 +1,4 @@
-//! What an event has seen of the other nodes, derived from the records.
+//! Vector clocks, derived from the records of a trace.
 
 use std::collections::BTreeMap;
 
@@ -7,9 +7,9 @@ use steadfast::runtime::NodeId;
 use super::event::{MessageId, NetEvent, Record, TraceEvent, VectorClock};
 
 impl VectorClock {
-    /// Whether everything that `other` has seen was seen here too. Of two events,
-    /// the one whose clock includes the other's may depend on it; if neither does,
-    /// they are concurrent.
+    /// Returns `true` if this clock is at least `other` for every node. An event may
+    /// causally depend on any event whose clock its own includes. If neither clock includes
+    /// the other, the events are concurrent.
     #[must_use]
     pub fn includes(&self, other: &Self) -> bool {
         let seen = |node| self.0.get(node).copied().unwrap_or(0);
@@ -24,27 +24,27 @@ impl VectorClock {
     }
 }
 
-/// Derives the clocks of records, one by one, in order.
+/// Computes the vector clock of each record, in trace order.
 ///
-/// Each record of a node counts one up on that node. A delivery has also seen what
-/// the sending of the same message had seen, and so has everything after it on the
-/// receiver. The clock of a node goes on over its restarts. A record of the world
-/// has an empty clock: the world acts on nodes, which no node can see.
+/// Each record of a node increments that node's entry. A delivery merges the clock of the
+/// matching send into the receiver's clock. A node's clock continues across restarts.
+/// Records outside any node have an empty clock, because nodes cannot observe the
+/// simulator's actions.
 #[derive(Debug, Default)]
 pub struct Clocks {
     nodes: BTreeMap<NodeId, VectorClock>,
-    // Kept to the end: a duplicate may arrive at any time.
+    // Never pruned, because a duplicate may arrive at any time.
     sent: BTreeMap<MessageId, VectorClock>,
 }
 
 impl Clocks {
-    /// Nothing seen yet.
+    /// Creates the state for the start of a trace.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The clock of the next record.
+    /// Processes the next record and returns its clock.
     pub fn next(&mut self, record: &Record) -> VectorClock {
         let Some(node) = record.node else {
             return VectorClock::default();
@@ -63,7 +63,7 @@ impl Clocks {
     }
 }
 
-/// The clocks of records, in order; see [`Clocks`].
+/// Returns the vector clock of each record, in order. See [`Clocks`].
 pub fn clocks(records: &[Record]) -> impl Iterator<Item = VectorClock> + '_ {
     let mut clocks = Clocks::new();
     records.iter().map(move |record| clocks.next(record))

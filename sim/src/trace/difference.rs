@@ -1,4 +1,4 @@
-//! Where two traces part.
+//! Finds the first difference between two traces.
 
 use std::fmt;
 
@@ -10,14 +10,14 @@ use super::render::{Options, Renderer};
 pub struct Difference {
     /// Its index, as in [`Record::index`].
     pub index: u64,
-    /// The line of the first trace there.
+    /// The rendered record of the first trace.
     pub expected: String,
-    /// The line of the second trace there.
+    /// The rendered record of the second trace.
     pub found: String,
 }
 
 impl Difference {
-    /// What stands for the line of a trace that ended earlier.
+    /// The placeholder line for a trace that ended before the difference.
     pub const END: &'static str = "the end of the trace";
 }
 
@@ -31,7 +31,7 @@ impl fmt::Display for Difference {
     }
 }
 
-/// The first difference between two traces; `None` if they are the same.
+/// Returns the first difference between two traces, or `None` if they are identical.
 #[must_use]
 pub fn first_difference(expected: &[Record], found: &[Record]) -> Option<Difference> {
     let same = expected
@@ -41,7 +41,7 @@ pub fn first_difference(expected: &[Record], found: &[Record]) -> Option<Differe
         .count();
     let (left, right) = (expected.get(same), found.get(same));
     let index = left.or(right)?.index;
-    // Names come from the records that both have.
+    // Resolve names from the common prefix.
     let line = |record: Option<&Record>| {
         let Some(record) = record else {
             return Difference::END.to_owned();
@@ -54,7 +54,7 @@ pub fn first_difference(expected: &[Record], found: &[Record]) -> Option<Differe
     };
     let (mut expected, mut found) = (line(left), line(right));
     if expected == found {
-        // Only what a line leaves out differs, such as a record's own number.
+        // The records differ only in a field that is not rendered, such as the index.
         (expected, found) = (format!("{left:?}"), format!("{right:?}"));
     }
     Some(Difference {

@@ -1,25 +1,25 @@
-//! What a trace comes to in 128 bits.
+//! The 128-bit digest of a trace.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// The digest of a trace. Two runs with the same digest did the same things at the
-/// same times in the same order. Written as 32 hexadecimal digits.
+/// The digest of a trace. Two runs with the same digest had the same events at the same
+/// times in the same order. Formatted as 32 hexadecimal digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Digest(pub u128);
 
-/// A text that is not a digest. No effect; a retry cannot help.
+/// The error returned when parsing an invalid digest. Not retryable.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("a digest is 32 hexadecimal digits, not {text:?}")]
 pub struct DigestError {
-    /// The text, cut after [`DigestError::TEXT_MAX`] characters.
+    /// The input, truncated to [`DigestError::TEXT_MAX`] characters.
     pub text: String,
 }
 
 impl DigestError {
-    /// How much of a wrong text is kept.
+    /// Maximum number of input characters that the error keeps.
     pub const TEXT_MAX: usize = 40;
 }
 

@@ -1,4 +1,4 @@
-//! Records as bytes, for the digest only: nothing ever reads them back.
+//! The binary encoding of records. It is only hashed, never decoded.
 
 use postcard::ser_flavors::Flavor;
 use serde::Serialize;
@@ -6,14 +6,14 @@ use steadfast::runtime::NodeId;
 
 use super::event::{MessageId, NetEvent, Record, TraceEvent};
 
-/// Marks, in the length before a record, that it has the layout of messages.
+/// The flag in a record's length prefix that marks the fixed message layout.
 const MESSAGE: u32 = 1 << 31;
 
-/// Appends the record with its length before it, so that no two different traces
-/// become the same bytes.
+/// Appends a record with a length prefix, so that different traces never have the same
+/// encoding.
 ///
-/// Messages are most of what a run records, so they have a fixed layout; all other
-/// records are encoded with postcard.
+/// Most records are messages, so these use a fixed layout. All other records are encoded
+/// with postcard.
 pub(super) fn encode(record: &Record, bytes: &mut Vec<u8>) {
     if let TraceEvent::Net(event) = &record.event {
         encode_message(record.index, record.time, record.node, event, bytes);
@@ -32,7 +32,7 @@ pub(super) fn encode(record: &Record, bytes: &mut Vec<u8>) {
     bytes[start..start + LENGTH].copy_from_slice(&length.to_le_bytes());
 }
 
-/// Appends a record about a message: every field at its place, whatever the event.
+/// Appends a message record. Every field has a fixed offset, regardless of the event.
 #[inline]
 pub(super) fn encode_message(
     index: u64,
@@ -53,9 +53,9 @@ pub(super) fn encode_message(
         NetEvent::Dropped { message, cause } => (2, message, cause as u64, 0),
         NetEvent::Refused { message } => (3, message, 0, 0),
     };
-    // Nodes count from 1, but nothing here relies on it.
+    // Node IDs start at 1, but this encoding does not rely on that.
     let node = node.map_or(0, |NodeId(node)| u64::from(node) << 1 | 1);
-    // Written at the start as postcard's lengths are: least significant byte first.
+    // The length comes first and is little-endian, as for postcard-encoded records.
     let length = (MESSAGE | LEN as u32).swap_bytes();
     let fields = [
         u64::from(length) << 32 | what,

@@ -1,4 +1,4 @@
-//! The vocabulary of a trace: what core announces, and what the world did.
+//! The event types of a trace: those that the library emits and those of the simulator.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,44 +11,43 @@ use steadfast::runtime::{FileName, Incarnation, NodeId, Port, StorageOperation};
 
 use crate::fault::{Fault, Target};
 
-/// How much of each node's history an event has seen: the number of its records
-/// per node. Nodes that are missing count as 0. Clocks are derived from the
-/// records (a delivery has seen what its sending had seen), so a run does not pay
-/// for them.
+/// The causal history of an event, as a number of records per node. Missing nodes count
+/// as 0. Clocks are derived from the trace afterwards (a delivery inherits the clock of its
+/// send), so they add no cost to a run.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct VectorClock(pub BTreeMap<NodeId, u64>);
 
-/// One line of a trace.
+/// One entry of a trace.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Record {
-    /// Its place in the trace, from 0.
+    /// The position in the trace, starting at 0.
     pub index: u64,
     /// Simulated time since the start of the run, in nanoseconds.
     pub time: u64,
-    /// The node it happened on; `None` for the world.
+    /// The node on which the event occurred, or `None` if it occurred outside any node.
     pub node: Option<NodeId>,
-    /// What happened.
+    /// The event.
     pub event: TraceEvent,
 }
 
-/// What happened, by domain.
+/// An event in a trace, grouped by source.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum TraceEvent {
-    /// Core announced a fact.
+    /// An event emitted by the `steadfast` library.
     Core(Event),
-    /// About the run itself.
+    /// An event of the run itself.
     Run(RunEvent),
-    /// About a node.
+    /// A node lifecycle event.
     Node(NodeEvent),
-    /// About a raw task.
+    /// A raw task event.
     Task(TaskEvent),
-    /// About a message.
+    /// A network event.
     Net(NetEvent),
-    /// About a file.
+    /// A disk event.
     Disk(DiskEvent),
-    /// About a fault episode.
+    /// A fault episode event.
     Fault(FaultEvent),
 }
 
@@ -57,78 +56,78 @@ pub enum TraceEvent {
 pub enum Phase {
     /// Nodes start.
     Boot,
-    /// Faults and workload.
+    /// The workload runs while faults are injected.
     Safety,
-    /// A core is healed and must converge.
+    /// A quorum of nodes is healed and must converge.
     Liveness,
-    /// Everything stops in an orderly way.
+    /// All nodes shut down gracefully.
     Stop,
 }
 
-/// About the run itself.
+/// An event of the run itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunEvent {
-    /// A phase begins.
+    /// A phase started.
     PhaseStarted {
-        /// Which.
+        /// The new phase.
         phase: Phase,
     },
-    /// The nodes that were healed for the liveness phase.
+    /// A quorum of nodes was healed for the liveness phase.
     CoreHealed {
-        /// Which.
+        /// The healed nodes.
         core: Vec<NodeId>,
     },
-    /// The workload says something; scenarios' own checkers read it.
+    /// A note from the workload, which a scenario's own checkers can read.
     Note {
-        /// What.
+        /// The text of the note.
         text: Label,
     },
-    /// The run is over. Always the last record.
+    /// The run finished. Always the last record.
     Finished,
 }
 
-/// About a node.
+/// A node lifecycle event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodeEvent {
-    /// An incarnation begins.
+    /// The node started a new incarnation.
     Started {
-        /// Which.
+        /// The new incarnation.
         incarnation: Incarnation,
     },
-    /// It died: nothing of this incarnation may be seen after this.
+    /// The node crashed. No events of this incarnation may follow.
     Crashed {
-        /// Which.
+        /// The incarnation that crashed.
         incarnation: Incarnation,
         /// Whether its disk was lost too.
         wiped: bool,
     },
-    /// It stands still.
+    /// The node was paused.
     Paused,
-    /// It goes on.
+    /// The node was resumed.
     Resumed,
-    /// It is about to be stopped in an orderly way.
+    /// The node is about to shut down gracefully.
     Stopping {
-        /// Which.
+        /// The incarnation that is stopping.
         incarnation: Incarnation,
     },
-    /// Its orderly stop is over: nothing of it may be alive.
+    /// The node finished shutting down. None of its tasks may still be alive.
     Stopped {
-        /// Which.
+        /// The incarnation that stopped.
         incarnation: Incarnation,
-        /// Whether nothing had to be killed.
+        /// Whether the shutdown completed without killing anything.
         orderly: bool,
     },
 }
 
-/// A raw task: counts the tasks of one incarnation of one node, from 1. Displayed as
-/// `n1.2/7`: node, incarnation, number.
+/// The ID of a raw task. Tasks are numbered from 1 within each incarnation of a node.
+/// Displayed as `n1.2/7`: node, incarnation, number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TaskId {
     /// The node.
     pub node: NodeId,
     /// Its incarnation.
     pub incarnation: Incarnation,
-    /// The number.
+    /// The task's number within the incarnation.
     pub ordinal: u64,
 }
 
@@ -138,43 +137,43 @@ impl fmt::Display for TaskId {
     }
 }
 
-/// About a raw task, the thing below a process.
+/// An event of a raw task, the runtime primitive underneath a process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TaskEvent {
-    /// A task was started.
+    /// A task was spawned.
     Spawned {
         /// The task.
         task: TaskId,
-        /// The task that was running when it was started, if it was one of the node's.
+        /// The task that spawned it, if that task belongs to the same node.
         owner: Option<TaskId>,
-        /// The name it was given: for a process, its path.
+        /// The name of the task. For a process, this is its path.
         name: Label,
-        /// The source line of the spawn, as `file:line`.
+        /// The source location of the spawn, as `file:line`.
         place: Label,
     },
-    /// A task ended.
+    /// A task exited.
     Ended {
         /// The task.
         task: TaskId,
         /// `returned`, `panicked: …` or `aborted`.
         end: Label,
     },
-    /// A task that was not started through the runtime was found alive on the node.
+    /// Tasks that were not spawned through the runtime were found alive on the node.
     Foreign {
-        /// How many.
+        /// The number of such tasks.
         count: u64,
     },
 }
 
-/// One message: the `ordinal`th from `from` to `to`, from 1, whatever became of it.
-/// Displayed as `n1->n2#7`.
+/// The ID of a message: the `ordinal`th sent from `from` to `to`, starting at 1, whether or
+/// not it was delivered. Displayed as `n1->n2#7`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct MessageId {
     /// The sender.
     pub from: NodeId,
     /// The receiver.
     pub to: NodeId,
-    /// The number on that link.
+    /// The sequence number on the link.
     pub ordinal: u64,
 }
 
@@ -184,117 +183,117 @@ impl fmt::Display for MessageId {
     }
 }
 
-/// Why a message was not delivered.
+/// The reason why a message was not delivered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum DropCause {
     /// Lost by a drop fault.
     Lost,
-    /// The link was cut when it was sent.
+    /// The link was already cut when the message was sent.
     Cut,
-    /// The link was cut while it was under way.
+    /// The link was cut while the message was in flight.
     CutInFlight,
     /// The receiver was down.
     NodeDown,
-    /// Nobody listened on the port.
+    /// The port had no listener.
     PortClosed,
     /// The receiver's inbox was full.
     InboxFull,
 }
 
-/// About a message.
+/// A network event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NetEvent {
-    /// It was handed to the network.
+    /// A message was handed to the network.
     Sent {
         /// The message.
         message: MessageId,
-        /// The port it is for.
+        /// The destination port.
         port: Port,
         /// The length of its payload, in bytes.
         len: u32,
         /// A hash of its payload.
         hash: u64,
     },
-    /// It arrived.
+    /// A message was delivered.
     Delivered {
         /// The message.
         message: MessageId,
         /// 0 for the original, 1 for its duplicate.
         copy: u8,
     },
-    /// It was lost.
+    /// A message was dropped.
     Dropped {
         /// The message.
         message: MessageId,
-        /// Why.
+        /// The reason for the drop.
         cause: DropCause,
     },
-    /// The sender was refused.
+    /// The send was rejected.
     Refused {
         /// The message.
         message: MessageId,
     },
 }
 
-/// About a file.
+/// A disk event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DiskEvent {
-    /// An operation was done.
+    /// An operation succeeded.
     Done {
-        /// What.
+        /// The operation.
         operation: StorageOperation,
-        /// The file, or the prefix of a list.
+        /// The file name, or the prefix of a list operation.
         file: Label,
-        /// How many bytes were read or written.
+        /// The number of bytes read or written.
         len: u64,
     },
     /// An operation failed.
     Failed {
-        /// What.
+        /// The operation.
         operation: StorageOperation,
-        /// The file, or the prefix of a list.
+        /// The file name, or the prefix of a list operation.
         file: Label,
-        /// Why.
+        /// The error message.
         reason: Label,
     },
-    /// A crash took data that was not synced.
+    /// Unsynced data was lost in a crash.
     Lost {
         /// The file.
         file: FileName,
-        /// How many bytes are gone.
+        /// The number of bytes lost.
         len: u64,
-        /// Whether a part of them survived: a torn tail.
+        /// Whether part of the unsynced data survived (a torn write).
         torn: bool,
     },
 }
 
-/// About the episode with this index in the plan.
+/// An event of a fault episode, which is identified by its index in the plan.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum FaultEvent {
-    /// It waits for its start.
+    /// The episode is waiting for its start condition.
     Armed {
         /// The episode.
         episode: u32,
     },
-    /// It began.
+    /// The episode started.
     Fired {
         /// The episode.
         episode: u32,
-        /// What goes wrong from here on.
+        /// The injected fault.
         fault: Fault,
-        /// Where.
+        /// The target of the fault.
         target: Target,
     },
-    /// It changed something for the first time.
+    /// The episode had an effect for the first time.
     Effective {
         /// The episode.
         episode: u32,
     },
-    /// It ended.
+    /// The episode ended.
     Healed {
         /// The episode.
         episode: u32,
-        /// How long it held.
+        /// The time for which the fault was active.
         after: Duration,
     },
 }

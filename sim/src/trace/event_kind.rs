@@ -1,4 +1,4 @@
-//! The kinds of events, each with one stable name.
+//! Event kinds and their stable names.
 
 use std::fmt;
 
@@ -13,10 +13,10 @@ use super::event::{
     DiskEvent, FaultEvent, NetEvent, NodeEvent, RunEvent, TaskEvent, TraceEvent as T,
 };
 
-/// What kind of event a record is about, such as `store.led`.
+/// The kind of a record's event, such as `store.led`.
 ///
-/// What core announces has the name that it has in logs: the field `event` of its
-/// `tracing` events.
+/// Events that the library emits have the same name as in logs: the `event` field of the
+/// corresponding `tracing` event.
 ///
 /// ```
 /// use steadfast_sim::trace::EventKind;
@@ -29,41 +29,41 @@ use super::event::{
 pub struct EventKind(pub(crate) Kind);
 
 impl EventKind {
-    /// The kind of an event.
+    /// Returns the kind of an event.
     #[must_use]
     pub const fn of(event: &T) -> Self {
         Self(Kind::of(event))
     }
 
-    /// The kind with this name.
+    /// Returns the kind with the given name, if any.
     #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         Self::all().find(|kind| kind.name() == name)
     }
 
-    /// Its name.
+    /// Returns the name of this kind.
     #[must_use]
     pub const fn name(self) -> &'static str {
         Kind::NAMES[self.0 as usize]
     }
 
-    /// Every kind that there is, whether a run has it or not.
+    /// Returns all defined kinds.
     pub fn all() -> impl Iterator<Item = Self> + Clone {
         Kind::ALL.iter().copied().map(Self)
     }
 
-    /// Its place among [all](Self::all).
+    /// Returns the position of this kind in [all](Self::all).
     pub(crate) const fn index(self) -> usize {
         self.0 as usize
     }
 }
 
-/// A set of kinds. Asking it costs next to nothing.
+/// A set of kinds, stored as a bit set for fast lookups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct KindSet([u64; 4]);
 
 impl KindSet {
-    /// What happens to messages.
+    /// All message events.
     pub(crate) const MESSAGES: Self = Self::of(&[
         Kind::MessageSent,
         Kind::MessageDelivered,
@@ -82,7 +82,8 @@ impl KindSet {
         set
     }
 
-    /// The kind with this name, or all whose names begin so if it ends with a dot.
+    /// Returns the kind with the given name or, if `name` ends with a dot, all kinds with
+    /// that prefix.
     pub(crate) fn named(name: &str) -> Self {
         let is_meant = |kind: &EventKind| match name.ends_with('.') {
             true => kind.name().starts_with(name),
@@ -125,7 +126,7 @@ impl fmt::Debug for EventKind {
     }
 }
 
-/// A table from names to events. Exhaustive, as a `match` is.
+/// Defines the mapping between names and events. It expands to an exhaustive `match`.
 macro_rules! kinds {
     ($($kind:ident $name:literal = $event:pat,)*) => {
         #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

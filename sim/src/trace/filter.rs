@@ -1,4 +1,4 @@
-//! Which records of a trace are wanted.
+//! Selects records from a trace.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,11 +11,11 @@ use super::event::{Record, RunEvent, TraceEvent};
 use super::render::{Domains, Marks, Options, Renderer, domain};
 use crate::history::{event_of_note, history_of};
 
-/// How many names an error lists.
+/// Maximum number of names that an error lists.
 const NAMES_MAX: usize = 12;
 
-/// Chooses records by node, time, domain and subject, and around one record. Parts that are
-/// not set let everything through; all that are set must hold.
+/// Selects records by node, time, domain, subject and proximity to a record. A record must
+/// match all criteria that are set.
 ///
 /// ```no_run
 /// # fn show(records: &[steadfast_sim::trace::Record]) -> Result<(), Box<dyn std::error::Error>> {
@@ -39,49 +39,49 @@ pub struct Filter {
     around: Option<(u64, usize)>,
 }
 
-/// Where something happens; `None` is the world.
+/// A node, or `None` for events outside any node.
 type Place = Option<NodeId>;
 
-/// A filter that cannot choose anything from these records.
+/// The error returned when a filter refers to something that is not in the trace.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum FilterError {
-    /// Nothing happens on a node.
+    /// The trace has no events on the node.
     #[error("nothing happens on {node}; there are {}", known.join(", "))]
     Node {
-        /// The node.
+        /// The requested node.
         node: String,
-        /// Where something happens.
+        /// The nodes that have events.
         known: Vec<String>,
     },
-    /// Nothing is about a subject.
+    /// No event concerns the subject.
     #[error("nothing is about {subject:?}; {}", subjects(known, *more))]
     Subject {
-        /// What was asked for.
+        /// The requested subject.
         subject: String,
-        /// Names that there are, the most alike first.
+        /// Names that occur in the trace, most similar first.
         known: Vec<String>,
-        /// How many others there are.
+        /// The number of names that are not listed.
         more: usize,
     },
-    /// There is no record of this number.
+    /// The trace has no record with this index.
     #[error("there is no record {record}; there are {first} to {last}")]
     Record {
-        /// What was asked for.
+        /// The requested index.
         record: u64,
-        /// The first that there is.
+        /// The index of the first record.
         first: u64,
-        /// The last.
+        /// The index of the last record.
         last: u64,
     },
-    /// Nothing happens in this time.
+    /// The time range is reversed or starts after the last record.
     #[error("nothing happens from {from:?} to {to:?}; the records end at {last:?}")]
     Time {
-        /// The beginning that was asked for.
+        /// The start of the requested range.
         from: Duration,
-        /// The end.
+        /// The end of the requested range.
         to: Duration,
-        /// When the last record is.
+        /// The time of the last record.
         last: Duration,
     },
 }
@@ -96,20 +96,20 @@ fn subjects(known: &[String], more: usize) -> String {
 }
 
 impl Filter {
-    /// Lets everything through.
+    /// Creates a filter that matches every record.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Records of this node, too; of the world, if it is `None`.
+    /// Adds a node to match. `None` matches events outside any node.
     #[must_use]
     pub fn node(mut self, node: Option<NodeId>) -> Self {
         self.nodes.get_or_insert_default().insert(node);
         self
     }
 
-    /// Records from one time to another, both included, since the start of the run.
+    /// Matches records in `from..=to`, measured from the start of the run.
     #[must_use]
     pub fn time(mut self, from: Duration, to: Duration) -> Self {
         let nanoseconds = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
@@ -117,36 +117,35 @@ impl Filter {
         self
     }
 
-    /// Records of these domains.
+    /// Matches records in the given domains.
     #[must_use]
     pub const fn domains(mut self, domains: Domains) -> Self {
         self.domains = Some(domains);
         self
     }
 
-    /// Records about this subject, too: a process, a service, a lock, an election, a name, a
-    /// key or a file. A part of a path will do: `app/shop` finds `app/shop/worker`, and so
-    /// does `worker`.
+    /// Adds a subject to match: a process, service, lock, election, name, key or file. Part
+    /// of a path also matches: both `app/shop` and `worker` match `app/shop/worker`.
     #[must_use]
     pub fn subject(mut self, name: impl Into<String>) -> Self {
         self.subjects.push(name.into());
         self
     }
 
-    /// The record of this number with so many before and after it, of those that all else
-    /// lets through. The record itself is always there.
+    /// Selects the record with index `record`, and up to `context` records on each side of
+    /// it that match the other criteria. The record itself is always included.
     #[must_use]
     pub const fn around(mut self, record: u64, context: usize) -> Self {
         self.around = Some((record, context));
         self
     }
 
-    /// The places of the chosen records, ascending.
+    /// Returns the positions of the matching records, in ascending order.
     ///
     /// # Errors
     ///
-    /// If a node, a subject, a time or a record is asked for that there is not. That all
-    /// together leave nothing is no error.
+    /// Returns [`FilterError`] if the filter names a node, subject, time or record that is
+    /// not in the trace. It is not an error if the combined criteria match nothing.
     pub fn select(&self, records: &[Record]) -> Result<Vec<usize>, FilterError> {
         self.check(records)?;
         let about = self.about(records)?;
@@ -204,7 +203,8 @@ impl Filter {
         })
     }
 
-    /// Which records are about one of the subjects; `None` if any will do.
+    /// Returns, for each record, whether it concerns one of the subjects, or `None` if no
+    /// subject is set.
     fn about(&self, records: &[Record]) -> Result<Option<Vec<bool>>, FilterError> {
         if self.subjects.is_empty() {
             return Ok(None);
@@ -232,10 +232,10 @@ impl Filter {
     }
 }
 
-/// What records name.
+/// Extracts the names that occur in records.
 struct Names {
     renderer: Renderer,
-    /// The key that each client has asked about last, by the history.
+    /// The key of each client's latest invocation, by history and client.
     asked: BTreeMap<(Label, Label), Label>,
 }
 
@@ -293,7 +293,7 @@ impl Names {
     }
 }
 
-/// How many letters at the beginning of a part of a name are those of what was asked for.
+/// Returns the length of the longest common prefix of `subject` and any segment of `name`.
 fn likeness(subject: &str, name: &str) -> usize {
     let common = |part: &str| {
         let pairs = subject.chars().zip(part.chars());
@@ -303,7 +303,8 @@ fn likeness(subject: &str, name: &str) -> usize {
     name.split(['/', ':']).map(common).max().unwrap_or(0)
 }
 
-/// Whether `part` is a name, or whole parts of one between `/` or after `:`.
+/// Returns `true` if `part` equals `name` or consists of whole segments of it. A segment
+/// starts after `/` or `:`.
 fn is_part(part: &str, name: &str) -> bool {
     !part.is_empty()
         && name.match_indices(part).any(|(start, _)| {
@@ -397,7 +398,7 @@ mod tests {
         assert_eq!(about("app"), [0, 1, 3]);
         assert_eq!(about("shop/worker"), [1, 3]);
         assert_eq!(about("visits"), [2]);
-        // What a client is told is about the key that it asked for.
+        // A completion concerns the key of its invocation.
         assert_eq!(about("x/1"), [4, 5]);
         assert_eq!(
             chosen(&Filter::new().subject("c").subject("visits")),

@@ -1,4 +1,4 @@
-//! What a run leaves behind: one record an event, in one canonical order.
+//! Traces: one record per event of a run, in a canonical order.
 
 mod clock;
 mod difference;

@@ -1,4 +1,4 @@
-//! Takes the records of a run: numbers them, hashes them, keeps what is wanted.
+//! Numbers, hashes and optionally stores the records of a run.
 
 use std::collections::VecDeque;
 
@@ -9,14 +9,14 @@ use super::digest::Digest;
 use super::encoding::{encode, encode_message};
 use super::event::{NetEvent, Record, TraceEvent};
 
-/// How much of a trace is kept in memory. The digest covers all of it in any case.
+/// The part of a trace that is kept in memory. The digest always covers the whole trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Capture {
-    /// No record.
+    /// No records.
     Nothing,
-    /// The last ones, this many at most.
+    /// At most this many of the most recent records.
     Tail(usize),
-    /// All of them; the recorder's own bound is the limit.
+    /// All records, up to the recorder's limit.
     All,
 }
 
@@ -27,7 +27,7 @@ pub enum Capture {
 /// Recording allocates nothing unless records are kept.
 pub struct Recorder {
     hasher: Xxh3,
-    // Encoded records that are not hashed yet: hashing in larger portions is faster.
+    // Encoded records that are not hashed yet. Hashing in larger chunks is faster.
     pending: Vec<u8>,
     prefixes: Vec<Digest>,
     kept: VecDeque<Record>,
@@ -38,16 +38,16 @@ pub struct Recorder {
 }
 
 impl Recorder {
-    /// A prefix digest is kept after every so many records.
+    /// Number of records between prefix digests.
     pub const PREFIX_RECORDS: u64 = 256;
 
-    /// The version of what is hashed. Traces of different versions have different
+    /// The version of the hashed encoding. Traces of different versions have different
     /// digests.
     pub const FORMAT_VERSION: u32 = 2;
 
     const PENDING_MAX: usize = 4_096;
 
-    /// A recorder that has taken nothing yet and is full after `records_max` records.
+    /// Creates an empty recorder that is full after `records_max` records.
     #[must_use]
     pub fn new(capture: Capture, records_max: u64) -> Self {
         let kept_max = match capture {
@@ -67,15 +67,15 @@ impl Recorder {
         }
     }
 
-    /// Takes one event, `time` nanoseconds after the start of the run, and answers
-    /// its record, so that checkers can read it without a copy.
+    /// Records an event that occurred `time` nanoseconds after the start of the run.
+    /// Returns a reference to the record, so that checkers can read it without a copy.
     ///
-    /// A recorder that [is full](Self::is_full) goes on: whoever drives the run ends
-    /// it. It then keeps the last records and lets the oldest go.
+    /// A recorder that [is full](Self::is_full) keeps recording and discards its oldest
+    /// records. The caller is responsible for ending the run.
     ///
     /// # Panics
     ///
-    /// Does not: every event can be encoded.
+    /// Never panics, because every event can be encoded.
     pub fn record(&mut self, time: u64, node: Option<NodeId>, event: TraceEvent) -> &Record {
         let record = Record {
             index: self.records,
@@ -96,22 +96,22 @@ impl Recorder {
         &self.kept[self.kept.len() - 1]
     }
 
-    /// Whether no record is kept beyond the call that takes its event.
+    /// Returns `true` if records are discarded after they are hashed.
     pub(crate) const fn keeps_nothing(&self) -> bool {
         matches!(self.capture, Capture::Nothing)
     }
 
-    /// Takes one event about a message as [`record`](Self::record) does, for when its
-    /// record is not looked at: messages are most of what a run records, and making
-    /// a record takes longer than hashing it. For a recorder that
-    /// [keeps nothing](Self::keeps_nothing).
+    /// Hashes a message event like [`record`](Self::record), but without building a record.
+    /// Most records are messages, and building one takes longer than hashing it. Use it
+    /// only if the record is not needed and the recorder [keeps
+    /// nothing](Self::keeps_nothing).
     #[inline]
     pub(crate) fn hash_message(&mut self, time: u64, node: Option<NodeId>, event: &NetEvent) {
         encode_message(self.records, time, node, event, &mut self.pending);
         self.count();
     }
 
-    /// The digest of everything recorded so far.
+    /// Returns the digest of everything recorded so far.
     #[must_use]
     pub fn digest(&self) -> Digest {
         let mut hasher = self.hasher.clone();
@@ -119,27 +119,27 @@ impl Recorder {
         Digest(hasher.digest128())
     }
 
-    /// How many records were taken.
+    /// Returns the number of records so far.
     #[must_use]
     pub const fn records(&self) -> u64 {
         self.records
     }
 
-    /// Whether the bound on records is reached: the run must end.
+    /// Returns `true` if the record limit is reached, in which case the run must end.
     #[must_use]
     pub const fn is_full(&self) -> bool {
         self.records >= self.records_max
     }
 
-    /// The digests of the first 256, 512, … records. Two runs agree up to the first
-    /// prefix that differs, so the first difference is found without keeping either
-    /// trace; see [`first_differing_prefix`].
+    /// Returns the digests of the first 256, 512, … records. Two runs are identical up to
+    /// the first prefix that differs, so a divergence can be located without keeping either
+    /// trace. See [`first_differing_prefix`].
     #[must_use]
     pub fn prefix_digests(&self) -> &[Digest] {
         &self.prefixes
     }
 
-    /// The records that are kept, oldest first. Empty with [`Capture::Nothing`].
+    /// Returns the kept records, oldest first. Empty with [`Capture::Nothing`].
     #[must_use]
     pub fn into_trace(self) -> Vec<Record> {
         match self.capture {
@@ -165,16 +165,16 @@ impl Recorder {
     }
 }
 
-/// The index of the first record that lies in the first portion where two runs
-/// differ; `None` if one is a prefix of the other. Records before it are the same.
+/// Returns the index of the first record of the first chunk in which two runs differ. All
+/// earlier records are identical. Returns `None` if one list is a prefix of the other.
 #[must_use]
 pub fn first_differing_prefix(left: &[Digest], right: &[Digest]) -> Option<u64> {
     let portion = left.iter().zip(right).position(|(l, r)| l != r)?;
     Some(portion as u64 * Recorder::PREFIX_RECORDS)
 }
 
-/// The digest of records that were kept. It is that of the run if they are all of its
-/// records.
+/// Computes the digest of `records`. It equals the run's digest if they are the whole
+/// trace.
 #[must_use]
 pub fn digest_of(records: &[Record]) -> Digest {
     let mut hasher = fresh_hasher();

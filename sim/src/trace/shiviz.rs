@@ -1,4 +1,4 @@
-//! A trace for ShiViz, the viewer of distributed logs.
+//! Exports a trace for ShiViz, a viewer for distributed logs.
 
 use std::fmt::Write;
 
@@ -6,18 +6,19 @@ use super::clock::Clocks;
 use super::event::Record;
 use super::render::{Options, Renderer};
 
-/// How ShiViz is told to read the text of [`shiviz`]: paste it into its field for
-/// the log parsing expression.
+/// The regular expression that parses the output of [`shiviz`]. Paste it into ShiViz's
+/// field for the log parsing expression.
 pub const SHIVIZ_EXPRESSION: &str = r"(?<host>\S*) (?<clock>{.*})\n(?<event>.*)";
 
-/// The text that ShiViz draws: two lines a record, first the host with its vector
-/// clock, then the event. The world is a host of its own.
+/// Returns a ShiViz log with two lines per record: the host and its vector clock, then the
+/// event. Events outside any node use the host `world`.
 #[must_use]
 pub fn shiviz(records: &[Record], options: Options) -> String {
     shiviz_of(records, 0..records.len(), options)
 }
 
-/// As [`shiviz`], for the records at these places, ascending. The others count all the same.
+/// Like [`shiviz`], but only for the records at the given ascending positions. The other
+/// records still advance the clocks.
 #[must_use]
 pub fn shiviz_of(
     records: &[Record],
@@ -30,8 +31,7 @@ pub fn shiviz_of(
     let mut world = 0_u64;
     let mut text = String::new();
     for (place, record) in records.iter().enumerate() {
-        // Records that are not shown count too: clocks may have gaps, and ShiViz
-        // closes them.
+        // Hidden records advance the clocks too. ShiViz handles the resulting gaps.
         let clock = clocks.next(record);
         if places.next_if_eq(&place).is_none() {
             renderer.learn(record);

@@ -1,10 +1,10 @@
-//! What an event is about.
+//! Extracts the subject of a supervision event.
 
 use steadfast::Label;
 use steadfast::event::SupervisionEvent;
 use steadfast::process::ProcessId;
 
-/// Which supervisor and which child an event is about.
+/// Returns the supervisor and, if any, the child that an event concerns.
 pub(crate) const fn subject(event: &SupervisionEvent) -> (ProcessId, Option<&Label>) {
     use SupervisionEvent as E;
     match event {

@@ -1,4 +1,4 @@
-//! A run as a sequence diagram for an issue.
+//! Renders a run as a Mermaid sequence diagram.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -15,25 +15,25 @@ use crate::trace::Record;
 use crate::trace::render::Options;
 use crate::trace::{NetEvent, TraceEvent};
 
-/// How many notes and arrows a diagram has at most: more cannot be read in an issue.
+/// Maximum number of notes and arrows. A larger diagram is unreadable in an issue.
 const LINES_MAX: usize = 40;
 
-/// How many messages are followed back from the failure.
+/// Maximum number of messages traced back from the failure.
 const MESSAGES_MAX: usize = 5;
 
-/// Longer texts are cut off.
+/// Maximum length of a label. Longer text is truncated.
 const CHARS_MAX: usize = 160;
 
-/// About so many characters are on one line of a note.
+/// Approximate number of characters per line of a note.
 const LINE_CHARS: usize = 44;
 
-/// Writes a sequence diagram in the language of mermaid, which issues and pull requests
-/// show as a picture. It has at most 40 notes and arrows: what led to the failure,
-/// as [`explain`] finds it, and the last messages before it.
+/// Writes a Mermaid sequence diagram, which issues and pull requests render as an image. It
+/// has at most 40 notes and arrows: the events that [`explain`] selects, and the last
+/// messages before the failure.
 ///
 /// # Errors
 ///
-/// If `out` cannot be written.
+/// Returns an error if writing to `out` fails.
 pub fn mermaid(
     out: &mut dyn Write,
     plan: &Plan,
@@ -53,7 +53,7 @@ pub(super) fn write(out: &mut dyn Write, picture: &Picture<'_>) -> io::Result<()
         Some(places) => places.clone(),
         None => important(picture, &chart, focus),
     };
-    // What is nearest to the failure stays.
+    // Keep the events closest to the failure.
     let left_out = places.len().saturating_sub(LINES_MAX);
     let after = places.partition_point(|place| picture.records[*place].index <= focus.record);
     places.drain(..left_out.min(after));
@@ -98,14 +98,14 @@ pub(super) fn write(out: &mut dyn Write, picture: &Picture<'_>) -> io::Result<()
     writeln!(out, "    Note over {across}: {}", text(&said))
 }
 
-/// The messages by the places of the records that end them.
+/// Returns the messages, keyed by the position of their end record.
 fn arrows(chart: &Chart) -> BTreeMap<usize, Message> {
     let messages = chart.messages.iter();
     messages.map(|message| (message.ended, *message)).collect()
 }
 
-/// The places of the records that tell how the failure came about, and of the last messages
-/// that led there.
+/// Returns the positions of the records that explain the failure, and of the last messages
+/// that led to it.
 fn important(picture: &Picture<'_>, chart: &Chart, focus: At) -> Vec<usize> {
     let records = picture.records;
     let place = |index: &u64| {
@@ -119,8 +119,8 @@ fn important(picture: &Picture<'_>, chart: &Chart, focus: At) -> Vec<usize> {
     places.into_iter().collect()
 }
 
-/// The last message before the failure on its node, the last one before that on the node of
-/// its sender, and so on.
+/// Follows the chain of messages back from the failure: the last one that its node
+/// received, the last one that the sender had received before that, and so on.
 fn leading_messages(records: &[Record], chart: &Chart, focus: At) -> Vec<usize> {
     let arrows = arrows(chart);
     let end = records.partition_point(|record| record.index <= focus.record);
@@ -147,8 +147,8 @@ struct Diagram<'a> {
 }
 
 impl Diagram<'_> {
-    /// A line for each record, with the nodes that it names. Without nodes, it is a note of
-    /// the world.
+    /// Returns a line for each record, with the nodes that it involves. A line without
+    /// nodes is a note that spans all of them.
     fn lines(&self, places: &[usize]) -> Vec<(Vec<NodeId>, String)> {
         let mut words = Words::new(Options::STORY);
         let mut places = places.iter().peekable();
@@ -172,7 +172,8 @@ impl Diagram<'_> {
         lines
     }
 
-    /// An arrow where a message ends. Its sending is no line of its own.
+    /// Returns the arrow for a message's end record. Send records have no line of their
+    /// own.
     fn arrow(&self, place: usize, event: &NetEvent) -> Option<(Vec<NodeId>, String)> {
         let message = self.arrows.get(&place)?;
         if matches!(event, NetEvent::Sent { .. }) {
@@ -203,8 +204,8 @@ fn seconds(time: u64) -> String {
     format!("{:.4}s", time as f64 / 1e9)
 }
 
-/// A text in which nothing means anything to mermaid, or to the issue around it, on lines of
-/// a readable length.
+/// Escapes characters that are special to Mermaid or the surrounding Markdown, and wraps
+/// the text to a readable width.
 fn text(said: &str) -> String {
     let mut text = String::new();
     let mut length = 0;

@@ -1,9 +1,9 @@
-//! Runs as pictures: a page for a browser, a diagram for an issue, a file for Perfetto.
+//! Visualizes runs as HTML pages, Mermaid diagrams and Perfetto traces.
 //!
-//! [`html`] writes one page that needs nothing else: a space-time diagram with a list of
-//! events beside it, which opens at the failure. [`mermaid`] draws the few messages and
-//! events around the failure, small enough for an issue. [`perfetto`] writes trace events
-//! that <https://ui.perfetto.dev> opens. [`Picture`] draws a part of a run.
+//! [`html`] writes a self-contained page with a space-time diagram and an event list, which
+//! opens at the failure. [`mermaid`] draws the few messages and events around the failure,
+//! small enough for an issue. [`perfetto`] writes trace events for
+//! <https://ui.perfetto.dev>. Use [`Picture`] to draw part of a run.
 
 mod chart;
 mod html;

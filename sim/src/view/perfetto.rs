@@ -1,4 +1,4 @@
-//! A run as trace events, which Perfetto shows.
+//! Exports a run as trace events for Perfetto.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -14,16 +14,16 @@ use crate::plan::Plan;
 use crate::trace::Record;
 use crate::trace::render::{Domain, Options, domain};
 
-/// How long a sending or an arrival is shown: arrows begin and end at something that lasts.
+/// Displayed duration of a send or delivery, because arrows must attach to slices.
 const MESSAGE_NS: u64 = 1_000;
 
-/// Writes trace events in the JSON format of Chrome, which <https://ui.perfetto.dev> opens: a
-/// group of tracks for each node, with its processes, events and messages, and one each for
-/// faults, clients, leaders, locks and names.
+/// Writes a run in Chrome's JSON trace event format, which <https://ui.perfetto.dev> opens.
+/// Each node has a group of tracks with its processes, events and messages. Faults,
+/// clients, leaders, locks and names each have a group of their own.
 ///
 /// # Errors
 ///
-/// If `out` cannot be written.
+/// Returns an error if writing to `out` fails.
 pub fn perfetto(
     out: &mut dyn Write,
     plan: &Plan,
@@ -49,7 +49,7 @@ pub(super) fn write(out: &mut dyn Write, picture: &Picture<'_>) -> io::Result<()
     out.write_all(b"\n]}\n")
 }
 
-/// An event in the words of the format. Times are in microseconds.
+/// An event in the trace event format. Times are in microseconds.
 #[derive(Debug, Serialize)]
 struct Event<'a> {
     ph: char,
@@ -61,13 +61,13 @@ struct Event<'a> {
     dur: Option<f64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     cat: Option<&'a str>,
-    /// Which arrow.
+    /// The ID of a flow (an arrow).
     #[serde(skip_serializing_if = "Option::is_none")]
     id: Option<usize>,
-    /// Where an arrow ends: at what encloses it.
+    /// The binding point of a flow's end: the enclosing slice.
     #[serde(skip_serializing_if = "Option::is_none")]
     bp: Option<char>,
-    /// How far an instant reaches: its track, or everything.
+    /// The scope of an instant event: its track, or global.
     #[serde(skip_serializing_if = "Option::is_none")]
     s: Option<char>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -122,7 +122,7 @@ impl EventWriter<'_> {
     }
 }
 
-/// A group of tracks: a process, in the words of the format.
+/// A group of tracks, which the format calls a process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Place {
     Of(Group),
@@ -152,11 +152,11 @@ struct Slice {
     name: String,
     end: String,
     record: u64,
-    /// The number of an arrow that begins or ends here.
+    /// The ID and phase of a flow that starts or ends here.
     arrow: Option<(usize, char)>,
 }
 
-/// What is drawn on each track; the key is sorted as tracks are.
+/// The slices of each track, sorted in track order.
 #[derive(Debug, Default)]
 struct Tracks(BTreeMap<(Place, String), Vec<Slice>>);
 
@@ -220,7 +220,8 @@ impl Tracks {
         }
     }
 
-    /// Slices of one track must not overlap, so that each track may become several.
+    /// Writes all tracks. Slices on one track must not overlap, so a track may be split
+    /// into several.
     fn write(self, writer: &mut EventWriter<'_>) -> io::Result<()> {
         let mut last = None;
         let mut track = 1_000;
@@ -298,8 +299,8 @@ fn write_slice(writer: &mut EventWriter<'_>, slice: &Slice, at: (u32, u32)) -> i
     writer.write(&arrow)
 }
 
-/// What happened at one instant: a track of events for each node and for the world, and the
-/// failure across everything.
+/// Writes the instant events: one track per node, one for events outside any node, and a
+/// global marker for the failure.
 fn write_instants(
     writer: &mut EventWriter<'_>,
     picture: &Picture<'_>,

@@ -1,4 +1,4 @@
-//! What is to be drawn.
+//! The input of the renderers.
 
 use std::io::{self, Write};
 
@@ -7,7 +7,7 @@ use crate::outcome::Outcome;
 use crate::plan::Plan;
 use crate::trace::Record;
 
-/// A run that is to be drawn, all of it or a part.
+/// A run, or part of one, that can be rendered in several formats.
 ///
 /// ```no_run
 /// # fn page(plan: &steadfast_sim::Plan, records: &[steadfast_sim::trace::Record],
@@ -27,12 +27,13 @@ pub struct Picture<'a> {
     pub(super) plan: &'a Plan,
     pub(super) records: &'a [Record],
     pub(super) outcome: &'a Outcome,
-    /// The places of the records whose events are shown, ascending.
+    /// The positions of the records to show, in ascending order.
     pub(super) selected: Option<Vec<usize>>,
 }
 
 impl<'a> Picture<'a> {
-    /// All of a run. The records are those of its trace, from any one on and without a gap.
+    /// Creates a diagram of a whole run. `records` must be a contiguous part of its trace,
+    /// starting at any record.
     #[must_use]
     pub const fn new(plan: &'a Plan, records: &'a [Record], outcome: &'a Outcome) -> Self {
         Self {
@@ -43,20 +44,20 @@ impl<'a> Picture<'a> {
         }
     }
 
-    /// With the events and messages at these places of the records alone, as
-    /// [`Filter::select`](crate::trace::Filter::select) answers them. What lasts, such as
-    /// faults, processes and locks, is drawn all the same.
+    /// Shows only the events and messages at the given positions, as returned by
+    /// [`Filter::select`](crate::trace::Filter::select). Intervals, such as faults,
+    /// processes and locks, are still drawn.
     #[must_use]
     pub fn only(mut self, places: Vec<usize>) -> Self {
         self.selected = Some(places);
         self
     }
 
-    /// Writes a page for browsers: see [`html`](super::html).
+    /// Writes an HTML page: see [`html`](super::html).
     ///
     /// # Errors
     ///
-    /// If `out` cannot be written.
+    /// Returns an error if writing to `out` fails.
     pub fn html(&self, out: &mut dyn Write) -> io::Result<()> {
         html::write(out, self)
     }
@@ -65,7 +66,7 @@ impl<'a> Picture<'a> {
     ///
     /// # Errors
     ///
-    /// If `out` cannot be written.
+    /// Returns an error if writing to `out` fails.
     pub fn mermaid(&self, out: &mut dyn Write) -> io::Result<()> {
         mermaid::write(out, self)
     }
@@ -74,12 +75,12 @@ impl<'a> Picture<'a> {
     ///
     /// # Errors
     ///
-    /// If `out` cannot be written.
+    /// Returns an error if writing to `out` fails.
     pub fn perfetto(&self, out: &mut dyn Write) -> io::Result<()> {
         perfetto::write(out, self)
     }
 
-    /// The places of the records whose events are shown.
+    /// Returns the positions of the records to show.
     pub(super) fn places(&self) -> Vec<usize> {
         match &self.selected {
             Some(places) => places.clone(),

@@ -1,4 +1,4 @@
-//! Events in words for pictures.
+//! Event descriptions for diagrams.
 
 use std::collections::BTreeMap;
 
@@ -9,11 +9,11 @@ use crate::history::{Entry, Kind, event_of_note, history_of};
 use crate::trace::render::{Marks, Name, Options, Renderer};
 use crate::trace::{Record, RunEvent, TraceEvent};
 
-/// As lines of a trace, but that what clients ask and are told is said in words, and sessions
-/// are called so.
+/// Renders events like trace lines, but spells out client operations and labels session IDs
+/// with the word `session`.
 pub(super) struct Words {
     renderer: Renderer,
-    /// What each client of each history has asked for last.
+    /// The latest invocation of each client in each history.
     asked: BTreeMap<(Label, Label), Entry>,
 }
 
@@ -25,32 +25,33 @@ impl Words {
         }
     }
 
-    /// What happened, with [`Marks`] around names.
+    /// Describes a record, with [`Marks`] around names.
     pub(super) fn marked(&mut self, record: &Record) -> String {
         let words = self.renderer.marked_words(record);
         self.operation(record)
             .unwrap_or_else(|| words.replace(Marks::SESSION, "session "))
     }
 
-    /// What happened, as plain text.
+    /// Describes a record as plain text.
     pub(super) fn plain(&mut self, record: &Record) -> String {
         let mut words = self.marked(record);
         words.retain(|char| char != Marks::NAME_START && char != Marks::NAME_END);
         words
     }
 
-    /// Learns from a record that is not shown.
+    /// Updates the state from a record that is not shown.
     pub(super) fn learn(&mut self, record: &Record) {
         self.renderer.learn(record);
         self.operation(record);
     }
 
-    /// `n1.2`, `n1` before its first start, or `world`.
+    /// Returns `n1.2`, `n1` before the node's first start, or `world`.
     pub(super) fn place(&self, record: &Record) -> String {
         self.renderer.place(record)
     }
 
-    /// What a client asks or is told, if that is what the record is about.
+    /// Describes a client's invocation or completion, or returns `None` for any other
+    /// record.
     fn operation(&mut self, record: &Record) -> Option<String> {
         let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
             return None;
@@ -76,7 +77,7 @@ impl Words {
     }
 }
 
-/// What was asked for, with a mark around the key.
+/// Formats an invocation, with marks around the key.
 fn named(entry: &Entry) -> String {
     let key = entry.key.as_ref().map(|key| Name(key).to_string());
     call(&Entry {

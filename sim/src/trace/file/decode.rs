@@ -1,17 +1,17 @@
-//! From the bytes of a file to its text, whichever way it was saved.
+//! Decodes input files to UTF-8, handling compression, encodings and line endings.
 
 use std::io::{self, BufRead, Cursor, Read};
 
 use flate2::read::MultiGzDecoder;
 
-/// How many bytes are read at a time.
+/// Number of bytes per read.
 const CHUNK_BYTES: usize = 1 << 16;
 
-/// What stands for something that is no text, and is itself none in UTF-8, so that
-/// whoever reads the text refuses the line.
+/// The replacement for undecodable input. It is invalid in UTF-8, so that parsers reject
+/// the line.
 const NO_TEXT: u8 = 0xff;
 
-/// How files begin that are packed in a way that is not unpacked here.
+/// Magic numbers of unsupported compression formats.
 const PACKED: [(&[u8], &str); 5] = [
     (b"PK\x03\x04", "zip"),
     (b"BZh", "bzip2"),
@@ -20,23 +20,23 @@ const PACKED: [(&[u8], &str); 5] = [
     (b"\x28\xb5\x2f\xfd", "zstd"),
 ];
 
-/// The text of a file that people hand in: UTF-8 without a byte-order mark, with `\n`
-/// at the end of each line. The file may be packed by gzip, be in UTF-16, and have the
-/// line ends of any system. What it marks decides; nothing is guessed from the words.
+/// A reader that normalizes a user-supplied file to UTF-8 without a byte-order mark and
+/// with `\n` line endings. The file may be gzip-compressed, be encoded as UTF-16, and use
+/// any line endings. The format is detected from the first bytes only.
 ///
-/// Bytes that are no text are handed on as bytes that are no UTF-8.
+/// Undecodable input is passed on as invalid UTF-8.
 pub struct DecodedText<'a> {
     source: Box<dyn Read + 'a>,
     encoding: Encoding,
-    /// The most bytes that a packed file may unpack to; `None` if it is not packed.
+    /// Maximum decompressed size in bytes, or `None` if the file is not compressed.
     unpacked_max: Option<u64>,
     unpacked: u64,
     /// Bytes that are not decoded yet.
     raw: Vec<u8>,
-    /// Text, and how much of it was taken.
+    /// Decoded text, and the number of bytes of it that were consumed.
     text: Vec<u8>,
     taken: usize,
-    /// Whether the text ends with a carriage return, to which a line feed may belong.
+    /// Whether the last character was a carriage return, which a line feed may follow.
     after_return: bool,
     ended: bool,
 }
@@ -48,14 +48,15 @@ enum Encoding {
 }
 
 impl Encoding {
-    /// What the beginning of a file says, and the length of its byte-order mark.
+    /// Detects the encoding from the first bytes and returns it with the length of the
+    /// byte-order mark.
     fn of(start: &[u8]) -> (Self, usize) {
         let plain = |byte: u8| byte.is_ascii_graphic() || byte.is_ascii_whitespace();
         match *start {
             [0xef, 0xbb, 0xbf, ..] => (Self::Utf8, 3),
             [0xff, 0xfe, ..] => (Self::Utf16 { big: false }, 2),
             [0xfe, 0xff, ..] => (Self::Utf16 { big: true }, 2),
-            // Without a mark: no text in UTF-8 has zeros in every other place.
+            // Without a byte-order mark, detect UTF-16 by its alternating zero bytes.
             [a, 0, b, 0] if plain(a) && plain(b) => (Self::Utf16 { big: false }, 0),
             [0, a, 0, b] if plain(a) && plain(b) => (Self::Utf16 { big: true }, 0),
             _ => (Self::Utf8, 0),
@@ -64,14 +65,14 @@ impl Encoding {
 }
 
 impl<'a> DecodedText<'a> {
-    /// The most bytes that a packed file may unpack to: 2 GiB.
+    /// Maximum decompressed size of a file: 2 GiB.
     pub const UNPACKED_BYTES_MAX: u64 = 2 << 30;
 
-    /// Reads the first bytes, to see how the file was saved.
+    /// Creates a reader, detecting the format from the first bytes of `input`.
     ///
     /// # Errors
     ///
-    /// What the input says, or that it is packed in a way that is not unpacked here.
+    /// Returns an error if reading fails or the compression format is unsupported.
     pub fn new(input: impl Read + 'a) -> io::Result<Self> {
         Self::with_limit(input, Self::UNPACKED_BYTES_MAX)
     }
@@ -105,11 +106,12 @@ impl<'a> DecodedText<'a> {
         })
     }
 
-    /// The next text, without taking it: as many bytes as are wanted, or all there are.
+    /// Returns the next `bytes` bytes of text without consuming them, or fewer at the end
+    /// of the file.
     ///
     /// # Errors
     ///
-    /// What the input says.
+    /// Returns an error if reading or decompression fails.
     pub fn peek(&mut self, bytes: usize) -> io::Result<&[u8]> {
         while self.text.len() - self.taken < bytes && !self.ended {
             self.decode_more()?;
@@ -146,7 +148,7 @@ impl<'a> DecodedText<'a> {
         Ok(())
     }
 
-    /// Adds text with whatever line ends it has.
+    /// Appends text, normalizing its line endings.
     fn add(&mut self, text: &[u8]) {
         if !self.after_return && !text.contains(&b'\r') {
             return self.text.extend_from_slice(text);
@@ -170,7 +172,7 @@ impl<'a> DecodedText<'a> {
             true => u16::from_be_bytes(*pair),
             false => u16::from_le_bytes(*pair),
         };
-        // The first half of a character waits for the other one.
+        // Hold back a high surrogate until its low surrogate arrives.
         let half = |pair: &&[u8; 2]| (0xd800..0xdc00).contains(&unit(pair));
         let waiting = usize::from(!self.ended && pairs.last().filter(half).is_some());
         let (pairs, rest) = pairs.split_at(pairs.len() - waiting);
@@ -191,7 +193,7 @@ impl<'a> DecodedText<'a> {
     }
 }
 
-/// What went wrong, in words that say of what.
+/// Adds context to a read error if the input is compressed.
 fn told(error: io::Error, packed: bool) -> io::Error {
     if packed {
         let text = format!("the gzip file is damaged or cut off: {error}");
@@ -201,7 +203,7 @@ fn told(error: io::Error, packed: bool) -> io::Error {
     }
 }
 
-/// As many bytes as it takes to see what a file is.
+/// Reads enough bytes to detect the format.
 fn first_bytes(input: &mut impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     input.take(4).read_to_end(&mut bytes)?;
@@ -238,7 +240,7 @@ mod tests {
 
     use super::*;
 
-    /// Hands out one byte at a time, as a slow pipe does.
+    /// A reader that returns one byte at a time, like a slow pipe.
     struct Slowly<'a>(&'a [u8]);
 
     impl Read for Slowly<'_> {
@@ -309,7 +311,7 @@ mod tests {
     fn what_is_no_text_stays_none() {
         for bytes in [
             &b"caf\xe9"[..],
-            // Half a character, and half a unit.
+            // Unpaired surrogates, and an incomplete code unit.
             b"\xff\xfea\0\0\xd8b\0",
             b"\xff\xfea\0\0\xd8",
             b"\xff\xfea\0b",

@@ -1,117 +1,117 @@
-//! Why a trace file is refused.
+//! Errors from reading a trace file.
 
 use std::io;
 
 use super::format::LINE_BYTES_MAX;
 use crate::trace::Digest;
 
-/// A trace file cannot be read. Nothing was changed; [`remedy`](Self::remedy) says
-/// what may help.
+/// The error returned when a trace file cannot be read. The file is not modified.
+/// [`remedy`](Self::remedy) suggests a fix.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TraceFileError {
-    /// The system could not read the file. A retry may help.
+    /// An I/O error occurred. A retry may help.
     #[error("line {line}: cannot be read: {source}")]
     Read {
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: u64,
-        /// What the system said.
+        /// The underlying error.
         source: io::Error,
     },
-    /// A line is longer than any that is written. A retry cannot help.
+    /// A line exceeds the maximum length. Not retryable.
     #[error("line {line}: longer than {LINE_BYTES_MAX} bytes")]
     LineTooLong {
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: u64,
     },
-    /// A line is not what the format has. A retry cannot help.
+    /// A line cannot be parsed. Not retryable.
     #[error("line {line}, column {column}: {reason}")]
     Malformed {
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: u64,
-        /// The column in bytes, from 1.
+        /// The column in bytes, starting at 1.
         column: usize,
-        /// What is wrong.
+        /// The parser's error message.
         reason: String,
     },
-    /// The file has another version of the format. A retry cannot help.
+    /// The file has an unsupported format version. Not retryable.
     #[error("line {line}: format version {found}, but this build reads {supported}")]
     Version {
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: u64,
         /// The version of the file.
         found: u64,
         /// The version that this build reads.
         supported: u32,
     },
-    /// A line stands where another kind must. A retry cannot help.
+    /// A line of one kind appears where another kind is required. Not retryable.
     #[error("line {line}: expected {expected}, found {found}")]
     Misplaced {
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: u64,
-        /// What must stand there.
+        /// The expected kind of line.
         expected: &'static str,
-        /// What stands there.
+        /// The actual kind of line.
         found: &'static str,
     },
-    /// The file ends too early. A retry helps if it is still being written.
+    /// The file ends prematurely. A retry helps if it is still being written.
     #[error("line {line}: the file ends where {expected} must stand")]
     Truncated {
-        /// The first line that is missing, from 1.
+        /// The number of the first missing line, starting at 1.
         line: u64,
-        /// What must stand there.
+        /// The expected kind of line.
         expected: &'static str,
     },
-    /// A record is missing, doubled or out of place. A retry cannot help.
+    /// A record is missing, duplicated or out of order. Not retryable.
     #[error("line {line}: record {found} stands where record {expected} must")]
     Sequence {
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: u64,
-        /// The index that follows from the line before.
+        /// The expected record index.
         expected: u64,
-        /// The index that stands there.
+        /// The actual record index.
         found: u64,
     },
-    /// A record is earlier than the one before it. A retry cannot help.
+    /// A record has an earlier time than its predecessor. Not retryable.
     #[error("line {line}: time goes back from {before} to {found} nanoseconds")]
     TimeWentBack {
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: u64,
-        /// The time of the record before.
+        /// The time of the previous record.
         before: u64,
         /// The time of this record.
         found: u64,
     },
-    /// A vector clock does not follow from the records. A retry cannot help.
+    /// A vector clock is inconsistent with the records. Not retryable.
     #[error("line {line}: the vector clock does not follow from the records before")]
     Clock {
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: u64,
     },
-    /// The footer counts other records than there are. A retry cannot help.
+    /// The footer's record count does not match the records. Not retryable.
     #[error("line {line}: the footer counts {stated} records, but the last one is number {found}")]
     Count {
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: u64,
-        /// What the footer says.
+        /// The count in the footer.
         stated: u64,
-        /// How many the last record says there were.
+        /// The count implied by the index of the last record.
         found: u64,
     },
-    /// The footer's digest is not that of the records. A retry cannot help.
+    /// The footer's digest does not match the records. Not retryable.
     #[error("line {line}: the footer says digest {stated}, but the records come to {computed}")]
     DigestMismatch {
-        /// The line, from 1.
+        /// The line number, starting at 1.
         line: u64,
-        /// What the footer says.
+        /// The digest in the footer.
         stated: Digest,
-        /// The digest of the records.
+        /// The digest computed from the records.
         computed: Digest,
     },
 }
 
 impl TraceFileError {
-    /// The line that is at fault, from 1.
+    /// Returns the number of the offending line, starting at 1.
     #[must_use]
     pub const fn line(&self) -> u64 {
         match self {
@@ -129,7 +129,7 @@ impl TraceFileError {
         }
     }
 
-    /// What may help, in one sentence for people.
+    /// Returns a one-sentence suggestion for the user.
     #[must_use]
     pub const fn remedy(&self) -> &'static str {
         match self {

@@ -1,4 +1,4 @@
-//! What stands in a trace file.
+//! The contents of a trace file.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,14 +6,14 @@ use crate::outcome::Outcome;
 use crate::plan::Plan;
 use crate::trace::{Digest, Record, VectorClock};
 
-/// The version of the format that is written, and the only one that is read.
+/// The format version that is written. No other version can be read.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// The longest line that is read, in bytes. The header is the longest: it carries
+/// Maximum length of a line, in bytes. The header is the longest line, because it contains
 /// the plan.
 pub const LINE_BYTES_MAX: u64 = 16 * 1_024 * 1_024;
 
-/// The first line: what was run.
+/// The first line of a trace file, which identifies the run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Header {
@@ -21,12 +21,12 @@ pub struct Header {
     pub format_version: u32,
     /// The plan of the run.
     pub plan: Plan,
-    /// The build that ran it, in the words of the command that wrote the file.
+    /// The build that executed the run, as described by the command that wrote the file.
     pub build: String,
 }
 
 impl Header {
-    /// The header of a run of this plan by this build.
+    /// Creates a header for a run of `plan` by `build`.
     #[must_use]
     pub fn new(plan: Plan, build: impl Into<String>) -> Self {
         Self {
@@ -37,30 +37,31 @@ impl Header {
     }
 }
 
-/// The last line: what came of it.
+/// The last line of a trace file, which holds the result of the run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Footer {
     /// The digest of the whole trace.
     pub digest: Digest,
-    /// How many records the whole trace has. The file holds the last of them, or all.
+    /// The number of records in the whole trace. The file may contain only a suffix of
+    /// them.
     pub records: u64,
-    /// How the run ended.
+    /// The outcome of the run.
     pub outcome: Outcome,
 }
 
 /// The content of a trace file.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TraceFile {
-    /// What was run.
+    /// The plan and build of the run.
     pub header: Header,
-    /// What happened, in order, without a gap.
+    /// The records, in order and without gaps.
     pub records: Vec<Record>,
-    /// What came of it.
+    /// The result of the run.
     pub footer: Footer,
 }
 
-/// One line, as it is read.
+/// One line, for deserialization.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum Line {
@@ -79,7 +80,7 @@ impl Line {
     }
 }
 
-/// One line, as it is written.
+/// One line, for serialization.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum LineRef<'a> {

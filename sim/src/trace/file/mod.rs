@@ -1,11 +1,11 @@
-//! Traces as files: JSON, one value a line.
+//! Reads and writes trace files, which use JSON Lines.
 //!
-//! The first line is the header (format version, plan, build), then comes one line
-//! for each record with its vector clock, and the last line is the footer (digest,
-//! number of records, outcome). A file without a footer was cut off. Reading is
-//! strict: what does not follow from the rest is refused with its line number.
+//! The first line is the header (format version, plan, build). Each record follows on its
+//! own line, with its vector clock. The last line is the footer (digest, number of records,
+//! outcome), so a file without one is truncated. Reading is strict: any inconsistency is
+//! rejected with its line number.
 //!
-//! [`DecodedText`] is how every file that people hand in is read, this one among them.
+//! [`DecodedText`] decodes all user-supplied files, including trace files.
 
 mod decode;
 mod error;

@@ -1,4 +1,4 @@
-//! Reading a trace file, strictly.
+//! Reads and validates trace files.
 
 use std::io::{BufRead, Read};
 
@@ -9,13 +9,12 @@ use super::error::TraceFileError;
 use super::format::{FORMAT_VERSION, Footer, Header, LINE_BYTES_MAX, Line, TraceFile};
 use crate::trace::{Clocks, Digest, Record, VectorClock, digest_of};
 
-/// Reads a trace file and checks that it is whole: every record follows the one
-/// before, every vector clock follows from the records, and the digest is that of
-/// the records, if they are all there.
+/// Reads a trace file and validates it: the records must be consecutive, the vector clocks
+/// must be consistent with them and, if the file has all records, the digest must match.
 ///
 /// # Errors
 ///
-/// The first thing that is wrong; see [`TraceFileError`].
+/// Returns a [`TraceFileError`] for the first problem in the file.
 pub fn read<R: BufRead>(input: R) -> Result<TraceFile, TraceFileError> {
     let input =
         DecodedText::new(input).map_err(|source| TraceFileError::Read { line: 1, source })?;
@@ -54,7 +53,7 @@ impl Lines<'_> {
         let Some(bytes) = self.bytes()? else {
             return Err(TraceFileError::Truncated { line: 1, expected });
         };
-        // The version decides how the rest is to be read, so it is read first.
+        // Check the version first, because it determines the layout of the rest.
         if let Ok(Versioned { header }) = serde_json::from_slice(&bytes)
             && header.format_version != u64::from(FORMAT_VERSION)
         {
@@ -91,7 +90,7 @@ impl Lines<'_> {
         }
     }
 
-    /// The next line without its end; `None` at the end of the file.
+    /// Returns the next line without its terminator, or `None` at the end of the file.
     fn bytes(&mut self) -> Result<Option<Vec<u8>>, TraceFileError> {
         let line = self.line + 1;
         let mut bytes = Vec::new();
@@ -114,7 +113,8 @@ impl Lines<'_> {
     fn parse(&self, bytes: &[u8]) -> Result<Line, TraceFileError> {
         serde_json::from_slice(bytes).map_err(|error| {
             let text = error.to_string();
-            // The parser sees one line at a time, so what it calls a line is always 1.
+            // Drop the parser's position: it sees one line at a time, so its line number is
+            // always 1.
             let reason = text.split(" at line ").next().unwrap_or_default();
             TraceFileError::Malformed {
                 line: self.line,
@@ -176,7 +176,7 @@ fn check_entry(
 
 fn check_footer(line: u64, records: &[Record], footer: &Footer) -> Result<(), TraceFileError> {
     let Some((first, last)) = records.first().zip(records.last()) else {
-        // A trace of which nothing was kept says nothing that could be checked.
+        // Without records, there is nothing to check the footer against.
         return Ok(());
     };
     let found = last.index.saturating_add(1);

@@ -1,16 +1,16 @@
-//! Writing a trace file.
+//! Writes trace files.
 
 use std::io::{self, Write};
 
 use super::format::{Footer, Header, LineRef};
 use crate::trace::{Clocks, Record};
 
-/// Writes a trace file: header, records with their vector clocks, footer. Writes in
-/// small pieces: give it a buffered output, and flush that afterwards.
+/// Writes a trace file: the header, the records with their vector clocks, and the footer.
+/// This makes many small writes, so pass a buffered writer and flush it afterwards.
 ///
 /// # Errors
 ///
-/// What the output says; a part may have been written then.
+/// Returns an error if writing fails. The output may then be incomplete.
 pub fn write<W: Write>(
     output: &mut W,
     header: &Header,

@@ -1,4 +1,5 @@
-//! The words for sessions, locks, elections and what else is done under sessions.
+//! Renders coordination events: sessions, locks, elections, barriers, counters and
+//! consensus.
 
 use steadfast::event::{
     BarrierEvent, ConsensusEvent, CoordinationEvent, CounterEvent, ElectionEvent, LockEvent,
@@ -8,7 +9,7 @@ use steadfast::event::{
 use super::core::CoreWords;
 use super::names::{Name, OneLine, Session};
 
-/// One event as `session L ...`, `lock N ...`, `election N ...` and so on.
+/// Renders an event as `session L ...`, `lock N ...`, `election N ...` and so on.
 pub(super) fn event(words: &CoreWords<'_>, event: &CoordinationEvent) -> String {
     match event {
         CoordinationEvent::Session(event) => session(words, event),

@@ -1,4 +1,4 @@
-//! One event of every kind about coordination, for tests.
+//! One sample of each coordination event, for tests.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The words for what core announces.
+//! Renders the events that the `steadfast` library emits.
 
 use steadfast::event::{BootEvent, Event, FailureEvent, HealthStatus, ProcessEvent};
 use steadfast::failure::{Settlement, Severity};
@@ -8,7 +8,7 @@ use super::membership;
 use super::names::{Name, Names, OneLine};
 use super::supervision;
 
-/// Turns events of core into words.
+/// A renderer for library events.
 pub(super) struct CoreWords<'a> {
     pub(super) names: &'a Names,
     pub(super) ids: bool,

@@ -1,4 +1,4 @@
-//! The words for fault episodes.
+//! Renders fault episode events.
 
 use steadfast::runtime::NodeId;
 
@@ -29,7 +29,7 @@ pub(super) fn event(names: &Names, event: &FaultEvent) -> String {
     }
 }
 
-/// Where a fault holds, such as `on n2`.
+/// Describes the target of a fault, such as `on n2`.
 pub(crate) fn place(target: &Target) -> String {
     match target {
         Target::All => "everywhere".to_owned(),
@@ -52,7 +52,7 @@ fn group(nodes: &[NodeId]) -> String {
     nodes.join(", ")
 }
 
-/// How strong a fault is, for those that have degrees.
+/// Describes the parameters of a fault, if it has any.
 pub(crate) fn strength(fault: &Fault) -> Option<String> {
     match fault {
         Fault::Drop { probability }

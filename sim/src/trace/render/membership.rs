@@ -1,8 +1,8 @@
-//! The words for who is in the cluster.
+//! Renders membership events.
 
 use steadfast::event::MembershipEvent;
 
-/// One event as `member M ...`, or `membership ...` for what the node itself does.
+/// Renders an event as `member M ...`, or as `membership ...` for the node's own actions.
 pub(super) fn event(event: &MembershipEvent) -> String {
     match event {
         MembershipEvent::MemberUp { member } => format!("member {member} is up"),

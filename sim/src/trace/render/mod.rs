@@ -1,7 +1,7 @@
-//! Traces as text for people: one line an event, in logical names.
+//! Renders traces as human-readable text: one line per event, using logical names.
 //!
-//! The text is canonical (equal traces give equal texts), carries no colour, and is
-//! fit for snapshots. [`Options::STORY`] leaves out raw tasks, messages and files.
+//! The text is canonical (equal traces give equal text) and has no colour, so it is
+//! suitable for snapshots. [`Options::STORY`] omits raw task, message and file events.
 
 mod coordination;
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Logical names, learned from the records.
+//! Logical names of processes, tasks and faults, collected from the records.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,11 +13,11 @@ use crate::trace::{FaultEvent, NodeEvent, Record, TaskEvent, TaskId, TraceEvent}
 
 struct ProcessName {
     path: Label,
-    /// How many processes of the incarnation had this path before, plus one.
+    /// The number of earlier processes with this path in the same incarnation, plus one.
     turn: u64,
 }
 
-/// What the records so far have named.
+/// The names defined by the records so far.
 #[derive(Default)]
 pub(super) struct Names {
     processes: BTreeMap<ProcessId, ProcessName>,
@@ -98,7 +98,7 @@ impl Names {
     }
 }
 
-/// Text on one line: control characters are escaped.
+/// Displays text on one line by escaping control characters.
 pub(super) struct OneLine<'a>(pub(super) &'a str);
 
 impl fmt::Display for OneLine<'_> {
@@ -113,9 +113,8 @@ impl fmt::Display for OneLine<'_> {
     }
 }
 
-/// What stands before and after a name in the words for an event, and before the number of a
-/// session. Text on one line holds none of them, so that names can be found, and set apart from
-/// what is said of them.
+/// Control characters that delimit names and prefix session IDs in rendered events. Escaped
+/// text never contains them, so names can be found and highlighted unambiguously.
 pub(crate) struct Marks;
 
 impl Marks {
@@ -124,7 +123,7 @@ impl Marks {
     pub(crate) const SESSION: char = '\u{4}';
 }
 
-/// A name: text on one line, between two marks.
+/// Displays a name, escaped and enclosed in marks.
 pub(crate) struct Name<'a>(pub(crate) &'a str);
 
 impl fmt::Display for Name<'_> {
@@ -134,7 +133,7 @@ impl fmt::Display for Name<'_> {
     }
 }
 
-/// A session that is only a number in lines as they always were.
+/// Displays a session ID, which is a bare number unless the renderer quotes names.
 pub(super) struct Session(pub(super) LeaseId);
 
 impl fmt::Display for Session {
@@ -143,8 +142,8 @@ impl fmt::Display for Session {
     }
 }
 
-/// The words as people read them. With `quoted`, names stand in quotes, and sessions are
-/// called so.
+/// Removes the marks from rendered text. With `quoted`, puts names in quotes and prefixes
+/// session IDs with `session`.
 pub(super) fn shown(mut marked: String, quoted: bool) -> String {
     if !quoted {
         let marks = [Marks::NAME_START, Marks::NAME_END, Marks::SESSION];

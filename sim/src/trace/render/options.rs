@@ -1,23 +1,23 @@
-//! What a rendering shows.
+//! Rendering options.
 
 /// The domains of trace events, for filters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Domain {
-    /// Life and death of processes.
+    /// Process spawns and exits.
     Process,
-    /// What supervisors do.
+    /// Supervisor actions.
     Supervision,
     /// Boot and health of services.
     Boot,
-    /// What nodes see of registries.
+    /// Registry changes, as each node sees them.
     Registry,
-    /// Sessions, locks, elections and the like.
+    /// Sessions, locks, elections and other coordination primitives.
     Coordination,
     /// Logs of replicated stores.
     Store,
     /// Failures and incidents.
     Failure,
-    /// Who is in the cluster.
+    /// Cluster membership.
     Membership,
     /// The run itself: phases, notes.
     Run,
@@ -34,7 +34,7 @@ pub enum Domain {
 }
 
 impl Domain {
-    /// All of them, in the order of their declaration.
+    /// All domains, in declaration order.
     pub const ALL: [Self; 14] = [
         Self::Process,
         Self::Supervision,
@@ -52,7 +52,7 @@ impl Domain {
         Self::Fault,
     ];
 
-    /// The name for the command line.
+    /// Returns the name that the command line uses.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -73,7 +73,7 @@ impl Domain {
         }
     }
 
-    /// The domain with this name.
+    /// Returns the domain with the given name, if any.
     #[must_use]
     pub fn from_word(word: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|domain| domain.word() == word)
@@ -94,19 +94,19 @@ impl Domains {
     /// No domain.
     pub const NONE: Self = Self(0);
 
-    /// With this one too.
+    /// Returns this set with `domain` added.
     #[must_use]
     pub const fn with(self, domain: Domain) -> Self {
         Self(self.0 | domain.bit())
     }
 
-    /// Without this one.
+    /// Returns this set with `domain` removed.
     #[must_use]
     pub const fn without(self, domain: Domain) -> Self {
         Self(self.0 & !domain.bit())
     }
 
-    /// Whether it is one of the set.
+    /// Returns `true` if the set contains `domain`.
     #[must_use]
     pub const fn contains(self, domain: Domain) -> bool {
         self.0 & domain.bit() != 0
@@ -119,23 +119,24 @@ impl FromIterator<Domain> for Domains {
     }
 }
 
-/// What a rendering shows.
+/// Options that control which events and details are rendered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Options {
-    /// The time of each event. Without it, a snapshot stands when only the pace changes.
+    /// Whether to show the time of each event. Without times, a snapshot is unaffected by
+    /// timing changes.
     pub times: bool,
-    /// The numbers of processes. Without them a process is its path, and the second
-    /// process with the same path is `path(2)`, so that a snapshot stands when an
-    /// unrelated process is added.
+    /// Whether to show process IDs. Without IDs, a process is shown as its path, and the
+    /// second process with the same path as `path(2)`, so a snapshot is unaffected by
+    /// unrelated processes.
     pub ids: bool,
-    /// Where tasks were spawned, as `file:line`.
+    /// Whether to show where tasks were spawned, as `file:line`.
     pub places: bool,
-    /// Which domains.
+    /// The domains to show.
     pub domains: Domains,
 }
 
 impl Options {
-    /// Everything.
+    /// Shows all events and details.
     pub const FULL: Self = Self {
         times: true,
         ids: true,
@@ -143,8 +144,8 @@ impl Options {
         domains: Domains::ALL,
     };
 
-    /// What people tell each other: no raw tasks, messages and files, and no numbers
-    /// of processes.
+    /// Shows a high-level view, without raw task, message and file events and without
+    /// process IDs.
     pub const STORY: Self = Self {
         times: true,
         ids: false,
@@ -155,14 +156,14 @@ impl Options {
             .without(Domain::Disk),
     };
 
-    /// Without the times.
+    /// Returns these options with times disabled.
     #[must_use]
     pub const fn without_times(mut self) -> Self {
         self.times = false;
         self
     }
 
-    /// With only these domains.
+    /// Returns these options restricted to `domains`.
     #[must_use]
     pub const fn only(mut self, domains: Domains) -> Self {
         self.domains = domains;

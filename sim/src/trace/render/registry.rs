@@ -1,4 +1,4 @@
-//! The words for what nodes see of registries.
+//! Renders registry events.
 
 use steadfast::event::RegistryEvent;
 use steadfast::process::ProcessId;
@@ -7,7 +7,8 @@ use steadfast::registry::{Cause, Metadata, RegistryKey};
 use super::core::{CoreWords, health};
 use super::names::{Name, OneLine};
 
-/// One event as `registry R ...`; an event about a name as `registry R s:name ...`.
+/// Renders an event as `registry R ...`, or as `registry R s:name ...` if it concerns a
+/// name.
 #[expect(
     clippy::too_many_lines,
     reason = "one short arm for each event of a closed vocabulary"
@@ -168,8 +169,8 @@ fn about(registry: &str, key: &RegistryKey, said: &str) -> String {
     format!("registry {} {} {said}", Name(registry), Name(&key))
 }
 
-/// The same path may exist on every node, so a holder without its number is named
-/// with its node.
+/// Renders a holder. Without its ID it is prefixed with its node, because the same path may
+/// exist on every node.
 fn holder(words: &CoreWords<'_>, process: ProcessId) -> String {
     let name = words.process(process);
     if words.ids {

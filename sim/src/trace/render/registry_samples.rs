@@ -1,4 +1,4 @@
-//! One event of every kind about registries, for tests.
+//! One sample of each registry event, for tests.
 
 use steadfast::event::{Event, HealthStatus, RegistryEvent};
 use steadfast::registry::{Cause, Keys, Metadata, RegistryKey, Rule};

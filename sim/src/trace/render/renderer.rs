@@ -1,4 +1,4 @@
-//! Records into lines.
+//! Renders records as lines of text.
 
 use steadfast::event::Event;
 
@@ -9,10 +9,10 @@ use super::options::{Domain, Options};
 use super::world;
 use crate::trace::{Record, TraceEvent};
 
-/// Turns records into lines, in order, and remembers the names that they give.
+/// Renders records in trace order, tracking the names that they define.
 ///
-/// A line is `+0.012345678s n1.1 process <n1.1.3> top/worker exited: panic: boom`:
-/// simulated time, node and incarnation (or `world`), then what happened.
+/// A line looks like `+0.012345678s n1.1 process <n1.1.3> top/worker exited: panic: boom`:
+/// simulated time, node and incarnation (or `world`), then the event.
 pub struct Renderer {
     options: Options,
     names: Names,
@@ -20,7 +20,7 @@ pub struct Renderer {
 }
 
 impl Renderer {
-    /// A renderer that knows no names yet.
+    /// Creates a renderer for the start of a trace.
     #[must_use]
     pub fn new(options: Options) -> Self {
         Self {
@@ -30,7 +30,7 @@ impl Renderer {
         }
     }
 
-    /// With names in quotes, so that nobody takes one for a part of what is said:
+    /// Puts names in quotes, to distinguish them from the surrounding text:
     /// `lock "archive" granted to session 3`.
     #[must_use]
     pub const fn quoted(mut self) -> Self {
@@ -38,13 +38,13 @@ impl Renderer {
         self
     }
 
-    /// Learns the names in a record that is not to be rendered.
+    /// Collects the names from a record without rendering it.
     pub fn learn(&mut self, record: &Record) {
         self.names.learn(record);
     }
 
-    /// The line of the next record, without a line end; `None` if its domain is left
-    /// out.
+    /// Renders the next record, without a trailing newline. Returns `None` if its domain is
+    /// excluded.
     pub fn line(&mut self, record: &Record) -> Option<String> {
         self.names.learn(record);
         if !self.options.domains.contains(domain(&record.event)) {
@@ -59,14 +59,14 @@ impl Renderer {
         })
     }
 
-    /// What happened in the next record, without time and place, whatever its domain. Names
-    /// stand between [`Marks`](super::names::Marks).
+    /// Renders the event of the next record, without time and node, regardless of its
+    /// domain. Names are enclosed in [`Marks`](super::names::Marks).
     pub(crate) fn marked_words(&mut self, record: &Record) -> String {
         self.names.learn(record);
         self.words(&record.event)
     }
 
-    /// `n1.2`, `n1` before its first start, or `world`.
+    /// Returns `n1.2`, `n1` before the node's first start, or `world`.
     pub(crate) fn place(&self, record: &Record) -> String {
         self.names.place(record.node)
     }
@@ -88,7 +88,7 @@ impl Renderer {
     }
 }
 
-/// The whole text, one line a record that the options show, each with a line end.
+/// Renders the records that `options` select, one newline-terminated line each.
 #[must_use]
 pub fn render(records: &[Record], options: Options) -> String {
     let mut renderer = Renderer::new(options);
@@ -100,7 +100,7 @@ pub fn render(records: &[Record], options: Options) -> String {
     text
 }
 
-/// The domain of an event.
+/// Returns the domain of an event.
 #[must_use]
 pub const fn domain(event: &TraceEvent) -> Domain {
     match event {
@@ -121,7 +121,8 @@ pub const fn domain(event: &TraceEvent) -> Domain {
     }
 }
 
-/// `+1.500000000s`: all nine digits, so that different times never look the same.
+/// Formats a time as `+1.500000000s`, with all nine digits so that distinct times never
+/// look equal.
 fn time(nanoseconds: u64) -> String {
     let second = 1_000_000_000;
     format!("+{}.{:09}s", nanoseconds / second, nanoseconds % second)

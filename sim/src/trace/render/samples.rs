@@ -1,4 +1,4 @@
-//! One event of every kind, for tests.
+//! One sample of each event, for tests.
 
 use std::time::Duration;
 
@@ -47,7 +47,7 @@ pub(super) fn supervision(event: SupervisionEvent) -> TraceEvent {
     TraceEvent::Core(Event::Supervision(event))
 }
 
-/// Each event 1.5 ms after the one before; run and fault events are the world's.
+/// Builds a trace with events 1.5 ms apart. Run and fault events have no node.
 pub(super) fn trace(events: Vec<TraceEvent>) -> Vec<Record> {
     let record = |(index, event)| Record {
         index: index as u64,

@@ -1,10 +1,10 @@
-//! The words for the log of a replicated store.
+//! Renders the log events of a replicated store.
 
 use steadfast::event::{LogEntry, LogPosition, StoreEvent};
 
 use super::names::Name;
 
-/// One event as `log NAME ...`.
+/// Renders an event as `log NAME ...`.
 pub(super) fn event(event: &StoreEvent) -> String {
     let (store, said) = match event {
         StoreEvent::Opened {
@@ -41,7 +41,7 @@ pub(super) fn event(event: &StoreEvent) -> String {
     format!("log {} {said}", Name(store))
 }
 
-/// `7 of term 2 of n1`
+/// Formats a log position, such as `7 of term 2 of n1`.
 fn place(position: LogPosition) -> String {
     let LogPosition {
         term,
@@ -51,7 +51,8 @@ fn place(position: LogPosition) -> String {
     format!("{index} of term {term} of {leader}")
 }
 
-/// `5 to 7 of term 2 of n1`, with the voters that they set.
+/// Formats a range of entries, such as `5 to 7 of term 2 of n1`, with any voter sets in
+/// them.
 fn list(entries: &[LogEntry]) -> String {
     let (Some(first), Some(last)) = (entries.first(), entries.last()) else {
         return "no entries".to_owned();

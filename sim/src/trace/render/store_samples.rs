@@ -1,4 +1,4 @@
-//! One event of every kind about the log of a replicated store, for tests.
+//! One sample of each replicated log event, for tests.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The words for what supervisors do.
+//! Renders supervision events.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::core::{CoreWords, exit};
 use super::names::Name;
 use crate::trace::subject::subject;
 
-/// One event as `supervisor S ...` or `supervisor S child c ...`.
+/// Renders an event as `supervisor S ...` or `supervisor S child c ...`.
 pub(super) fn event(words: &CoreWords<'_>, event: &SupervisionEvent) -> String {
     let (supervisor, child) = subject(event);
     let supervisor = words.process(supervisor);

@@ -1,4 +1,4 @@
-//! The words for what the world did.
+//! Renders the simulator's run, node, task, network and disk events.
 
 use steadfast::runtime::NodeId;
 

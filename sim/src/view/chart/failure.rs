@@ -1,4 +1,4 @@
-//! Why a run failed, and where in its trace.
+//! The cause of a failure and its location in the trace.
 
 use std::collections::BTreeMap;
 
@@ -6,31 +6,31 @@ use super::rows::{At, Bar, Group, Row};
 use crate::outcome::Outcome;
 use crate::trace::Record;
 
-/// How a run ended that did not pass.
+/// The failure of a run, prepared for display.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::view) struct Failure {
-    /// Where to look first: what showed it, or, of a history without an order, the
-    /// operation that cannot be placed.
+    /// The record to focus on: the one that revealed the failure or, for a non-linearizable
+    /// history, the operation that cannot be linearized.
     pub(in crate::view) at: At,
-    /// In a few words.
+    /// A short title.
     pub(in crate::view) title: String,
-    /// Everything that is said of it.
+    /// The full failure message.
     pub(in crate::view) detail: String,
-    /// The operations that are named.
+    /// The operations that the message mentions.
     pub(super) operations: NamedOperations,
 }
 
-/// Operations by the records of their invocations.
+/// Operations, keyed by the record index of their invocation.
 pub(super) type NamedOperations = BTreeMap<u64, Named>;
 
-/// What is said of an operation.
+/// The role of an operation in a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Named {
-    /// Whether it is the one that no order explains.
+    /// Whether this is the operation that cannot be linearized.
     pub(super) is_wrong: bool,
-    /// Whether it is one of those that contradict each other.
+    /// Whether this is one of the conflicting operations.
     pub(super) is_fact: bool,
-    /// Its place in the order that explains the others, from 1.
+    /// Its position in the linearization of the other operations, starting at 1.
     pub(super) place: Option<u64>,
 }
 
@@ -82,7 +82,7 @@ impl Failure {
         })
     }
 
-    /// Whether what is said of it names a bar.
+    /// Returns `true` if the failure message refers to `bar`.
     pub(super) fn concerns(&self, row: &Row, bar: &Bar) -> bool {
         match row.group {
             Group::Processes => self.detail.contains(&bar.text),
@@ -97,7 +97,8 @@ impl Failure {
     }
 }
 
-/// `a_name_has_one_holder` as words.
+/// Replaces the underscores in an invariant name, such as `a_name_has_one_holder`, with
+/// spaces.
 fn words(invariant: &str) -> String {
     invariant.replace('_', " ")
 }
@@ -111,11 +112,12 @@ fn has_word(text: &str, name: &str) -> bool {
     })
 }
 
-/// The operations that a [witness](crate::check::linearizability::Witness) names, and the
-/// record that ended the first one, which is the one that cannot be explained.
+/// Parses the operations in a [witness](crate::check::linearizability::Witness). Also
+/// returns the completion record of the first one, which is the one that cannot be
+/// linearized.
 ///
-/// Its lines are `1222 to 1223    process a: read -> 5`; those of an order end with the state
-/// after them, `=> 5`, and may begin with `… 83 before these`.
+/// Operation lines look like `1222 to 1223    process a: read -> 5`. Lines of a
+/// linearization end with the resulting state, `=> 5`, and may follow `… 83 before these`.
 fn operations(detail: &str) -> (NamedOperations, Option<u64>) {
     let mut operations = NamedOperations::new();
     let (mut ended, mut place) = (None, 0);

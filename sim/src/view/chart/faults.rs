@@ -1,4 +1,4 @@
-//! Fault episodes: where, how long, and whether they changed anything.
+//! Rows for fault episodes: their target, duration and effectiveness.
 
 use std::collections::BTreeMap;
 
@@ -61,7 +61,7 @@ pub(super) fn draw(plan: &Plan, records: &[Record], rows: &mut Rows) {
     }
 }
 
-/// A row for each episode, whether it began or not.
+/// Returns the row of an episode. Episodes that never fired have one, too.
 fn row(number: usize, word: &str, place: &str) -> Row {
     Row {
         order: vec![number as u64],
@@ -69,7 +69,7 @@ fn row(number: usize, word: &str, place: &str) -> Row {
     }
 }
 
-/// The nodes on whose lanes a fault is shown.
+/// Returns the nodes on whose lanes a fault is shown.
 fn nodes(plan: &Plan, target: &Target) -> Vec<NodeId> {
     match target {
         Target::All => plan.topology.ids().collect(),

@@ -1,4 +1,4 @@
-//! Who held what: leaderships, locks and names.
+//! Rows for the holders of leaderships, locks and names.
 
 use std::collections::BTreeMap;
 
@@ -14,10 +14,10 @@ use steadfast::runtime::NodeId;
 use super::rows::{At, Bar, Group, Open, Row, Rows, Style};
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
-/// What tells one holding from another, after the node of its holder.
+/// Identifies something that is held. Unique per holder node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Holding {
-    /// A log, by its store.
+    /// Leadership of a log, identified by its store.
     Log(Label),
     /// An election with session and term.
     Election(Label, u64, u64),
@@ -95,7 +95,7 @@ impl Holders<'_> {
         self.open.end_all(self.rows, self.at, (end, style), is_over);
     }
 
-    /// Whoever leads a log does so until it sees a later term.
+    /// Tracks leadership of a log, which lasts until the leader sees a later term.
     fn log(&mut self, event: &StoreEvent) {
         let last =
             |entries: &[LogEntry]| entries.last().map(|entry| (entry.at.term, entry.at.leader));
@@ -219,7 +219,8 @@ impl Holders<'_> {
         }
     }
 
-    /// Every node announces every name that it sees; here the node of the holder counts.
+    /// Tracks registered names. Every node emits an event for each name that it sees, so
+    /// only the events of the holder's node are used.
     fn name(&mut self, event: &RegistryEvent) {
         use RegistryEvent as E;
         let holding = |registry: &Label, key: &RegistryKey, process: ProcessId| {

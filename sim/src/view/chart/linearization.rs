@@ -1,4 +1,4 @@
-//! Orders that explain what clients were told.
+//! Computes linearizations of client histories for display.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,15 +8,15 @@ use crate::check::linearizability::{Bounds, Counter, Kv, Lock, Model, Register, 
 use crate::history::{Entry, History, HistoryOf, Moment, enter, event_of_note, history_of};
 use crate::trace::{Record, RunEvent, TraceEvent};
 
-/// The most operations of one history that an order is looked for.
+/// Maximum number of operations in a history for which a linearization is computed.
 const OPERATIONS_MAX: usize = 20_000;
 
-/// An order is found soon or hardly at all.
+/// Step limit of the search, which usually either succeeds quickly or not at all.
 const STEPS_MAX: u64 = 300_000;
 
-/// The places of operations in an order that explains those of their key, from 1, by the
-/// records of their invocations. Histories that no model of this crate can read have none, nor
-/// has the key of an operation that is known to be wrong.
+/// Returns each operation's position in the linearization of its key, starting at 1 and
+/// keyed by its invocation record. Omits histories that no built-in model can parse, and
+/// the keys of the operations in `wrong`.
 pub(super) fn places(records: &[Record], wrong: &BTreeSet<u64>) -> BTreeMap<u64, u64> {
     let mut histories: BTreeMap<&str, Vec<(Moment, Entry)>> = BTreeMap::new();
     for record in records {
@@ -43,7 +43,7 @@ pub(super) fn places(records: &[Record], wrong: &BTreeSet<u64>) -> BTreeMap<u64,
         .collect()
 }
 
-/// What is known to have no order is not searched again.
+/// Removes the keys that are known to be non-linearizable, to avoid searching them again.
 fn without_wrong_keys(
     mut entries: Vec<(Moment, Entry)>,
     wrong: &BTreeSet<u64>,
@@ -51,7 +51,7 @@ fn without_wrong_keys(
     let is_wrong = |(moment, _): &&(Moment, Entry)| wrong.contains(&moment.position);
     let keys = entries.iter().filter(is_wrong);
     let keys: BTreeSet<Option<Label>> = keys.map(|(_, entry)| entry.key.clone()).collect();
-    // What a client is told is about what it asked last.
+    // A completion belongs to the client's most recent invocation.
     let mut left_out = BTreeSet::new();
     entries.retain(|(_, entry)| {
         if entry.is_invocation() {
@@ -66,7 +66,7 @@ fn without_wrong_keys(
     entries
 }
 
-/// The orders of all keys; `None` if the history is not one of this model.
+/// Returns the linearization of each key, or `None` if the history does not match `model`.
 fn orders<M: Model>(model: &M, entries: &[(Moment, Entry)]) -> Option<Vec<Vec<u64>>> {
     let mut history: HistoryOf<M> = History::new(OPERATIONS_MAX);
     for (moment, entry) in entries {

@@ -1,38 +1,38 @@
-//! Messages, from their sending to what became of them.
+//! Matches each sent message with its delivery or loss.
 
 use std::collections::BTreeMap;
 
 use crate::plan::Plan;
 use crate::trace::{DropCause, MessageId, NetEvent, Record, TraceEvent};
 
-/// What became of a message.
+/// The delivery status of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::view) enum Delivery {
     Delivered,
     /// Delivered after more than the longest healthy delay.
     Late,
-    /// Delivered once more.
+    /// Delivered as a duplicate.
     Duplicate,
-    /// Lost, or refused by its receiver.
+    /// Dropped by the network or by the receiver.
     Dropped(DropCause),
-    /// The sender was refused.
+    /// The send was rejected.
     Refused,
 }
 
-/// One arrow. Duplicates have arrows of their own.
+/// One message arrow. Duplicates have their own arrows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::view) struct Message {
     pub(in crate::view) id: MessageId,
-    /// The place of the sending among the records.
+    /// The position of the send record.
     pub(in crate::view) sent: usize,
-    /// The place of the record that ended it, which is the sender's if it was lost on its
-    /// way.
+    /// The position of the delivery or drop record, which is on the sender if the message
+    /// was lost in transit.
     pub(in crate::view) ended: usize,
     pub(in crate::view) delivery: Delivery,
 }
 
-/// The messages whose sending and end are both among the records, in the order of their
-/// ends. What is still under way has no arrow.
+/// Returns the messages whose send and end records are both in `records`, ordered by end
+/// record. Messages that are still in flight have no arrow.
 pub(super) fn of(plan: &Plan, records: &[Record]) -> Vec<Message> {
     let healthy = u64::try_from(plan.topology.delay_max.as_nanos()).unwrap_or(u64::MAX);
     let mut sent: BTreeMap<MessageId, usize> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! A run as rows of bars and as messages between nodes, whatever it is drawn with.
+//! A format-independent model of a run: rows of bars, and messages between nodes.
 
 mod failure;
 mod faults;
@@ -22,7 +22,7 @@ use crate::outcome::Outcome;
 use crate::plan::Plan;
 use crate::trace::Record;
 
-/// Everything that a picture of a run shows but for its single events.
+/// The contents of a diagram, except for individual events.
 pub(super) struct Chart {
     pub(super) nodes: Vec<NodeId>,
     pub(super) rows: Rows,

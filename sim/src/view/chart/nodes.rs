@@ -1,4 +1,4 @@
-//! The lives of nodes: starts, crashes, pauses and stops.
+//! Rows for the node lifecycle: starts, crashes, pauses and stops.
 
 use steadfast::runtime::NodeId;
 
@@ -6,7 +6,7 @@ use super::rows::{At, Bar, Group, Open, Row, Rows, Style};
 use crate::plan::Plan;
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
-/// Whether a bar is a life or a pause within it.
+/// Distinguishes an incarnation's bar from a pause within it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum State {
     Up,

@@ -1,4 +1,4 @@
-//! What clients asked and were told, as [histories](crate::history) record it.
+//! Rows for the client operations recorded in [histories](crate::history).
 
 use std::collections::BTreeSet;
 
@@ -62,7 +62,7 @@ pub(super) fn draw(records: &[Record], failure: Option<&Failure>, rows: &mut Row
     open.finish(rows);
 }
 
-/// `write x 3`
+/// Formats an invocation, such as `write x 3`.
 pub(in crate::view) fn call(entry: &Entry) -> String {
     let mut text = entry.op.as_deref().unwrap_or("operation").to_owned();
     if let Some(key) = &entry.key {

@@ -1,4 +1,4 @@
-//! The phases of a run.
+//! The row for the phases of a run.
 
 use super::rows::{At, Bar, Group, Row, Rows, Style};
 use crate::trace::{Phase, Record, RunEvent, TraceEvent};

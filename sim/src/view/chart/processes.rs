@@ -1,4 +1,4 @@
-//! The tree of processes: a row for each path on each node, a bar for each process.
+//! The process tree: one row per path and node, and one bar per process.
 
 use std::collections::BTreeMap;
 
@@ -49,11 +49,11 @@ pub(super) fn draw(records: &[Record], rows: &mut Rows) {
     open.finish(rows);
 }
 
-/// The rows of processes. One that is started again stays on the row of its path.
+/// Assigns rows to processes. A restarted process reuses the row of its path.
 #[derive(Default)]
 struct Tree {
     rows: BTreeMap<ProcessId, Row>,
-    /// The record of the first process of each path.
+    /// The record index of the first process with each path.
     first: BTreeMap<(NodeId, Vec<String>), u64>,
 }
 
@@ -63,7 +63,7 @@ impl Tree {
         let (mut order, mut names) = above.map_or_else(Default::default, |above| {
             (above.order.clone(), above.path.clone())
         });
-        // A name may hold a slash, so the parent says where it begins.
+        // A name may contain a slash, so strip the parent's path instead of splitting.
         let start = format!("{}/", names.join("/"));
         names.push(path.strip_prefix(&start).unwrap_or(path).to_owned());
         let first = self.first.entry((process.node, names.clone()));

@@ -1,4 +1,4 @@
-//! Rows, and the bars on them.
+//! The rows of a chart and their bars.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use steadfast::runtime::NodeId;
 
 use crate::trace::Record;
 
-/// When something was, and the number of the record that says so.
+/// A point in a trace: a time and a record index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub(in crate::view) struct At {
     pub(in crate::view) time: u64,
@@ -25,7 +25,7 @@ impl At {
     }
 }
 
-/// What rows are about, in the order in which they are drawn.
+/// The groups of rows, in drawing order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(in crate::view) enum Group {
@@ -51,7 +51,7 @@ impl Group {
         Self::Processes,
     ];
 
-    /// What it is called.
+    /// Returns the title of the group.
     pub(in crate::view) const fn title(self) -> &'static str {
         match self {
             Self::Phases => "Phases",
@@ -66,29 +66,29 @@ impl Group {
     }
 }
 
-/// How a bar looks.
+/// The visual style of a bar.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(in crate::view) enum Style {
-    /// As it should be.
+    /// Normal.
     Usual,
-    /// Without an effect, or of unknown outcome.
+    /// Had no effect, or has an unknown outcome.
     Faint,
-    /// Something went wrong: a crash, an abnormal exit, a lock that was lost.
+    /// A crash, an abnormal exit, a lost lock or a similar problem.
     Bad,
-    /// The operation that no order explains.
+    /// The operation that cannot be linearized.
     Wrong,
 }
 
-/// A row, before the bars on it.
+/// The identity of a row, without its bars.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::view) struct Row {
     pub(in crate::view) group: Group,
-    /// Its node, if it is of one.
+    /// The node that the row belongs to, if any.
     pub(in crate::view) node: Option<NodeId>,
-    /// What comes first: a number for each part of the path, if its text does not decide.
+    /// The sort key: one number per path segment, or empty to sort by path.
     pub(in crate::view) order: Vec<u64>,
-    /// From the root down; all but processes have one part.
+    /// Path segments, starting at the root. Only process rows have more than one.
     pub(in crate::view) path: Vec<String>,
 }
 
@@ -103,21 +103,21 @@ impl Row {
     }
 }
 
-/// Something that lasted, or still did at the end.
+/// A time interval, which may still be open at the end of the run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::view) struct Bar {
     pub(in crate::view) from: At,
     pub(in crate::view) to: Option<At>,
-    /// What it is, in a few words.
+    /// A short label.
     pub(in crate::view) text: String,
-    /// How it ended.
+    /// A description of how the interval ended.
     pub(in crate::view) end: String,
     pub(in crate::view) style: Style,
-    /// Where it was.
+    /// The nodes involved.
     pub(in crate::view) nodes: Vec<NodeId>,
-    /// Whether the failure is about it.
+    /// Whether the failure refers to this bar.
     pub(in crate::view) marked: bool,
-    /// Its place in the order that explains the history, from 1.
+    /// The position in the linearization of the history, starting at 1.
     pub(in crate::view) place: Option<u64>,
 }
 
@@ -147,7 +147,7 @@ impl Bar {
     }
 }
 
-/// All rows, in the order in which they are drawn.
+/// All rows, in drawing order.
 #[derive(Debug, Default)]
 pub(in crate::view) struct Rows(BTreeMap<Row, Vec<Bar>>);
 
@@ -156,7 +156,7 @@ impl Rows {
         self.0.entry(row).or_default().push(bar);
     }
 
-    /// Has a row, with or without bars.
+    /// Adds `row` if it is missing, even if it has no bars.
     pub(super) fn keep(&mut self, row: Row) {
         self.0.entry(row).or_default();
     }
@@ -165,7 +165,7 @@ impl Rows {
         self.0.iter().map(|(row, bars)| (row, bars.as_slice()))
     }
 
-    /// Marks the bars of which `is_marked` says so.
+    /// Marks the bars for which `is_marked` returns `true`.
     pub(super) fn mark(&mut self, is_marked: impl Fn(&Row, &Bar) -> bool) {
         for (row, bars) in &mut self.0 {
             for bar in bars {
@@ -175,7 +175,7 @@ impl Rows {
     }
 }
 
-/// Bars that have begun and not ended, by what tells them apart.
+/// Bars that have started but not ended, by key.
 pub(super) struct Open<K>(BTreeMap<K, (Row, Bar)>);
 
 impl<K: Ord> Open<K> {
@@ -183,7 +183,7 @@ impl<K: Ord> Open<K> {
         Self(BTreeMap::new())
     }
 
-    /// Begins a bar. One with the same key is over with that.
+    /// Starts a bar, ending any open bar with the same key.
     pub(super) fn begin(&mut self, rows: &mut Rows, key: K, row: Row, bar: Bar) {
         let at = bar.from;
         if let Some((row, mut bar)) = self.0.insert(key, (row, bar)) {
@@ -203,7 +203,7 @@ impl<K: Ord> Open<K> {
         }
     }
 
-    /// Ends all bars of which `is_over` says so.
+    /// Ends all bars for which `is_over` returns `true`.
     pub(super) fn end_all(
         &mut self,
         rows: &mut Rows,
@@ -219,7 +219,7 @@ impl<K: Ord> Open<K> {
         }
     }
 
-    /// What is still open stays so.
+    /// Adds the remaining bars to `rows` without an end.
     pub(super) fn finish(self, rows: &mut Rows) {
         for (row, bar) in self.0.into_values() {
             rows.add(row, bar);

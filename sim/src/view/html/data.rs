@@ -1,4 +1,4 @@
-//! What the scripts of the page read.
+//! The data that the page's scripts read.
 
 use std::io::{self, Write};
 
@@ -16,7 +16,7 @@ use crate::trace::render::{Domain, domain};
 use crate::view::chart::{Bar, Chart, Delivery, Group, Message, Row, Style};
 use crate::view::picture::Picture;
 
-/// Everything that is in the page beside its scripts.
+/// The data that is embedded in the page.
 #[derive(Serialize)]
 pub(super) struct Page<'a> {
     scenario: &'a str,
@@ -31,12 +31,12 @@ pub(super) struct Page<'a> {
     events: Events,
     /// The records that led to the failure.
     why: Vec<u64>,
-    /// How many events are left out, because a page would hold too many.
+    /// Number of events omitted because of the page's size limit.
     left_out: usize,
-    /// Whether only a part of the run was asked for.
+    /// Whether a filter selected only part of the run.
     selected: bool,
-    /// Places among the events of sending and end, as differences to the message before
-    /// and within a message, and the delivery.
+    /// For each message: the position of its send event relative to the previous message's,
+    /// the offset from there to its end event, and its delivery status.
     messages: Vec<(i64, u64, &'static str)>,
     groups: Vec<(Group, &'static str)>,
     rows: Vec<PageRow<'a>>,
@@ -58,8 +58,8 @@ struct PageRow<'a> {
     bars: Vec<PageBar<'a>>,
 }
 
-/// From when to when, with the records; what it is and how it ended; how it looks; where it
-/// was; whether the failure is about it; its place in an order.
+/// A bar as a tuple: start time and record, end time and record, label, end label, style,
+/// nodes, whether the failure refers to it, and its position in the linearization.
 #[derive(Serialize)]
 struct PageBar<'a>(
     u64,
@@ -107,7 +107,7 @@ impl<'a> Page<'a> {
         }
     }
 
-    /// As JSON that can stand in an element of a page, whatever it holds.
+    /// Writes the data as JSON that is safe to embed in an HTML element.
     pub(super) fn write(&self, out: &mut dyn Write) -> io::Result<()> {
         let mut serializer = Serializer::with_formatter(out, WithinHtml);
         self.serialize(&mut serializer).map_err(io::Error::from)
@@ -137,8 +137,9 @@ fn row<'a>((row, bars): (&'a Row, &'a [Bar])) -> PageRow<'a> {
     }
 }
 
-/// Leaves out what is too much: messages, tasks and files, those first that are farthest
-/// from the failure, or from the end.
+/// Drops message, task and file events to reduce `places` to `max` entries, starting with
+/// those farthest from the failure, or from the end of a passing run. Returns the number
+/// dropped.
 pub(in crate::view) fn shorten(
     places: &mut Vec<usize>,
     max: usize,
@@ -176,7 +177,7 @@ pub(in crate::view) fn is_traffic(record: &Record) -> bool {
     )
 }
 
-/// The messages of which both ends are among the events.
+/// Encodes the messages whose send and end events are both on the page.
 fn messages(messages: &[Message], places: &[usize]) -> Vec<(i64, u64, &'static str)> {
     let place = |record: usize| places.binary_search(&record).ok();
     let mut last = 0_i64;
@@ -193,7 +194,7 @@ fn messages(messages: &[Message], places: &[usize]) -> Vec<(i64, u64, &'static s
     shown.collect()
 }
 
-/// One letter for a delivery, since there are many messages.
+/// Encodes a delivery status in at most one letter, because there are many messages.
 const fn delivery(delivery: Delivery) -> &'static str {
     match delivery {
         Delivery::Delivered => "",
@@ -204,7 +205,7 @@ const fn delivery(delivery: Delivery) -> &'static str {
     }
 }
 
-/// Writes JSON without `<`, so that no text in it can end the element that it stands in.
+/// A JSON formatter that escapes `<`, so that no string can close the enclosing element.
 struct WithinHtml;
 
 impl Formatter for WithinHtml {

@@ -1,4 +1,4 @@
-//! Events in a form that takes little room: what many lines say alike is written once.
+//! A compact encoding of events that stores repeated text only once.
 
 use std::collections::BTreeMap;
 
@@ -8,32 +8,33 @@ use crate::trace::render::{Domain, Marks, Options, domain};
 use crate::trace::{NetEvent, Record, TraceEvent};
 use crate::view::words::Words;
 
-/// What stands in a sentence for a number. No text of an event holds it.
+/// The placeholder for a number in a template. It never occurs in event text.
 const NUMBER: char = '\u{1}';
 
-/// How many digits a number has at most that a script reads as it is.
+/// Maximum number of digits that JavaScript is certain to represent exactly.
 const DIGITS_MAX: usize = 15;
 
-/// A column for each thing that events have.
+/// The events in columnar form.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Events {
-    /// Runs of records: the number of the first, and how many there are.
+    /// Ranges of consecutive records, as first index and length.
     records: Vec<(u64, u64)>,
-    /// Nanoseconds since the event before.
+    /// Nanoseconds since the previous event.
     times: Vec<u64>,
-    /// Which of the places.
+    /// Index into `places`.
     at: Vec<usize>,
-    /// Which of the sentences.
+    /// Index into `sentences`.
     said: Vec<usize>,
-    /// The numbers of all sentences, one after the other.
+    /// The numbers extracted from all events, concatenated.
     numbers: Vec<u64>,
     /// Nodes with their incarnations.
     places: Vec<String>,
-    /// What is said, with its domain; names between marks, numbers left out.
+    /// Text templates and their domains. Names are delimited by marks, and numbers are
+    /// replaced by placeholders.
     sentences: Vec<(&'static str, String)>,
 }
 
-/// Tables for what was written before.
+/// Lookup tables for deduplicating places and templates.
 #[derive(Default)]
 struct Known {
     places: BTreeMap<String, usize>,
@@ -41,7 +42,8 @@ struct Known {
 }
 
 impl Events {
-    /// The events of the records at these places. The others give names all the same.
+    /// Encodes the records at the given positions. The other records are only used to
+    /// resolve names.
     pub(super) fn new(records: &[Record], places: &[usize]) -> Self {
         let mut events = Self::default();
         let mut known = Known::default();
@@ -86,7 +88,7 @@ impl Events {
         self.at.push(at);
     }
 
-    /// Takes the numbers out of a text and answers what is left.
+    /// Moves the numbers in `words` to `numbers` and returns the remaining template.
     fn sentence(&mut self, words: &str) -> String {
         let mut sentence = String::with_capacity(words.len());
         let mut rest = words;
@@ -111,7 +113,8 @@ impl Events {
     }
 }
 
-/// Without the hash of a message, which no person reads and which differs for each.
+/// Removes the payload hash from a message's text. It is of no use to readers and would
+/// make every template unique.
 fn without_hash<'a>(words: &'a str, event: &TraceEvent) -> &'a str {
     match event {
         TraceEvent::Net(NetEvent::Sent { .. }) => words
@@ -127,5 +130,5 @@ fn without_hash<'a>(words: &'a str, event: &TraceEvent) -> &'a str {
     }
 }
 
-/// The marks around names, for the scripts.
+/// The name delimiters and the number placeholder, for the scripts.
 pub(super) const MARKS: [char; 3] = [Marks::NAME_START, Marks::NAME_END, NUMBER];

@@ -1,8 +1,8 @@
-//! A run as one page that needs nothing else.
+//! Renders a run as a self-contained HTML page.
 //!
-//! The page is `page/page.html` with the style, the scripts and the data of the run in their
-//! places. The data are JSON in an element that is never run; scripts put them into the page
-//! as text only, so that names may hold anything.
+//! The page is the template `page/page.html` with the style sheet, the scripts and the
+//! run's data inserted. The data is JSON in a non-executable element. The scripts insert it
+//! into the page only as text, so names may contain any characters.
 
 pub(super) mod data;
 mod events;
@@ -16,13 +16,13 @@ use crate::outcome::Outcome;
 use crate::plan::Plan;
 use crate::trace::Record;
 
-/// The most events that a page lists. Of a longer trace, messages, tasks and files that are
-/// far from the failure are left out, and the page says so.
+/// Maximum number of events on a page. For a longer trace, the page omits message, task and
+/// file events that are far from the failure, and shows a notice.
 pub const EVENTS_MAX: usize = 200_000;
 
 const PAGE: &str = include_str!("page/page.html");
 
-/// What stands in [`PAGE`] for what is put in.
+/// The placeholders in [`PAGE`] and their replacements.
 const PARTS: [(&str, Part); 3] = [
     ("/* STYLE */", Part::Text(include_str!("page/style.css"))),
     ("DATA", Part::Data),
@@ -44,12 +44,12 @@ enum Part {
     Data,
 }
 
-/// Writes a page that shows a run: a space-time diagram with a list of events beside it. It
-/// opens at the failure.
+/// Writes an HTML page with a space-time diagram of a run and a list of its events. The
+/// page opens at the failure.
 ///
 /// # Errors
 ///
-/// If `out` cannot be written.
+/// Returns an error if writing to `out` fails.
 pub fn html(
     out: &mut dyn Write,
     plan: &Plan,

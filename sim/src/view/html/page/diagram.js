@@ -1,4 +1,4 @@
-// The space-time diagram: time from left to right, a lane for each node, and rows of bars.
+// The space-time diagram: time runs left to right, with a lane per node and rows of bars.
 
 const AXIS = 40;
 const OVERVIEW = 12;
@@ -55,7 +55,7 @@ class Diagram {
     this.scrollTo(this.scroll);
   }
 
-  // Where a time is, in pixels from the left.
+  // Converts a time to pixels from the left edge.
   x(time) {
     return this.gutter + ((time - this.from) / (this.to - this.from)) * (this.width - this.gutter);
   }
@@ -64,12 +64,12 @@ class Diagram {
     return this.from + ((x - this.gutter) / (this.width - this.gutter)) * (this.to - this.from);
   }
 
-  // Where a height of the layout is, in pixels from the top.
+  // Converts a layout offset to pixels from the top edge.
   y(top) {
     return top + AXIS - this.scroll;
   }
 
-  // Shows what is between two times, and at most a little more than the whole run.
+  // Shows a time range, clamped to slightly more than the whole run.
   show(from, to) {
     const { end } = this.trace;
     const length = Math.min(Math.max(to - from, WINDOW_MIN), Math.max(end * 1.4, WINDOW_MIN));
@@ -100,7 +100,7 @@ class Diagram {
     this.draw();
   }
 
-  // Moves to a time if it is not in sight.
+  // Pans to a time if it is not visible.
   reveal(time) {
     const margin = (this.to - this.from) * 0.05;
     if (time < this.from + margin || time > this.to - margin) {
@@ -196,7 +196,7 @@ class Diagram {
       if (to < this.gutter || from > this.width) {
         continue;
       }
-      // Of bars that fall on the same pixel one is drawn.
+      // Draw only one of the bars that fall on the same pixel.
       if (!bar.marked && Math.max(to, from + 1) <= last && bar.style !== "wrong") {
         continue;
       }
@@ -213,15 +213,15 @@ class Diagram {
     }
   }
 
-  // Where to look for what is out of sight.
+  // Draws a hint that points to the nearest off-screen bar.
   paintHint({ row, top, height }) {
     const { context, colors } = this;
     const y = this.y(top) + height / 2;
     const before = row.bars.findLast((bar) => bar.to < this.from);
     if (row.bars.length === 0) {
-      this.label("never began", this.gutter + 6, y, colors.quiet);
+      this.label("never started", this.gutter + 6, y, colors.quiet);
     } else if (before) {
-      this.label(`‹ ${duration(this.from - before.to)} before`, this.gutter + 6, y, colors.quiet);
+      this.label(`‹ ${duration(this.from - before.to)} earlier`, this.gutter + 6, y, colors.quiet);
     } else {
       const text = `${duration(row.bars[0].from - this.to)} later ›`;
       this.label(text, this.width - context.measureText(text).width - 6, y, colors.quiet);
@@ -309,7 +309,7 @@ class Diagram {
     return `${place}${bar.text}${took}${answer}`.replace(/\d+\.\d{4,}/g, (number) => Number(number).toPrecision(4));
   }
 
-  // Within the bar, or beside it where it is too short.
+  // Put the label inside the bar, or beside it if the bar is too short.
   paintBarText(bar, left, width, middle, line, next) {
     const { context, colors } = this;
     const text = this.textOf(bar, line);
@@ -322,7 +322,7 @@ class Diagram {
     }
   }
 
-  // What is wrong is always named, over what is beside it.
+  // Always label the offending operation, even if that covers its neighbours.
   paintWrong() {
     const { context, colors } = this;
     for (const line of this.visible().filter(({ row }) => row?.wrong)) {
@@ -386,7 +386,7 @@ class Diagram {
         }
         const line = this.lineOf(message);
         if (line) {
-          // At this width many messages are one line.
+          // Messages that map to the same pixels are drawn once.
           const key = `${Math.round(line.x0)} ${Math.round(line.x1)} ${line.y0} ${line.y1}`;
           if (!drawn.has(key)) {
             drawn.add(key);
@@ -407,7 +407,7 @@ class Diagram {
     }
   }
 
-  // Sender and receiver: the first numbers of `message n1->n2#7 sent …`.
+  // Returns sender and receiver: the first numbers of `message n1->n2#7 sent …`.
   link(message) {
     const first = this.trace.firstNumber[this.trace.sent[message]];
     return this.trace.events.numbers.slice(first, first + 2);
@@ -418,7 +418,7 @@ class Diagram {
     return !matches || matches.has(trace.sent[message]) || matches.has(trace.ended[message]);
   }
 
-  // An arrow in pixels; undefined if it is out of sight. What was lost does not arrive.
+  // Returns an arrow in pixels, or undefined if it is off screen. Lost messages stop short.
   lineOf(message) {
     const { trace, layout } = this;
     const [from, to] = this.arrows[message];
@@ -448,7 +448,7 @@ class Diagram {
     context.fill();
   }
 
-  // A mark on the lane for each event that is not about a message.
+  // Draws a marker on the lane for each event other than message events.
   paintEvents() {
     const { context, trace, matches, layout, colors } = this;
     const last = new Map();
@@ -474,7 +474,7 @@ class Diagram {
     }
   }
 
-  // The failure, and the event that was chosen.
+  // Highlights the failure and the selected event.
   paintMoments() {
     const { context, trace, colors } = this;
     const vertical = (time, color, dashes) => {
@@ -558,7 +558,7 @@ class Diagram {
     const { context, colors, trace } = this;
     context.fillStyle = colors.panel;
     context.fillRect(0, 0, this.width, AXIS);
-    // The whole run, with the part that is shown.
+    // Draws the overview of the whole run, with the visible range highlighted.
     const whole = this.width - this.gutter;
     const place = (time) => this.gutter + (time / Math.max(trace.end, 1)) * whole;
     for (const [number, bar] of this.layout.phases.entries()) {
@@ -593,7 +593,7 @@ class Diagram {
     context.fillRect(0, AXIS - 1, this.width, 1);
   }
 
-  // What is at a place of the canvas: a bar, an event or a message.
+  // Returns the bar, event or message at a canvas position.
   find(x, y) {
     if (x < this.gutter || y < AXIS) {
       return undefined;
@@ -642,12 +642,12 @@ function distanceTo({ x0, y0, x1, y1 }, x, y) {
   return Math.hypot(x0 + part * width - x, y0 + part * height - y);
 }
 
-// As much of a text as there is room for.
+// Truncates text to the available width.
 function fitted(context, text, width) {
   if (width < 12) {
     return "";
   }
-  // No letter is narrower than this.
+  // No character is narrower than this.
   let shown = text.slice(0, Math.ceil(width / 2.5));
   if (shown === text && context.measureText(text).width <= width) {
     return text;

@@ -1,11 +1,11 @@
-// Which rows the diagram shows, and how high they are.
+// Computes which rows the diagram shows, and their heights.
 
 const ROW = 18;
 const GROUP = 22;
 const LANE = 46;
-// Groups with more rows begin folded. A folded group still shows what the failure is about.
+// Groups with more rows start collapsed. A collapsed group still shows rows of the failure.
 const ROWS_OPEN_MAX = 12;
-// So many bars are shown one below the other where they overlap.
+// Maximum number of overlapping bars that are stacked.
 const LEVELS_MAX = 4;
 
 class Layout {
@@ -26,7 +26,7 @@ class Layout {
     this.update();
   }
 
-  // Places the rows anew, after something was folded or unfolded.
+  // Recomputes the layout after a group or row was collapsed or expanded.
   update() {
     this.lines = [];
     this.lanes = new Map();
@@ -52,12 +52,12 @@ class Layout {
     this.height = top;
   }
 
-  // The line at a height.
+  // Returns the line at a vertical offset.
   at(y) {
     return this.lines.find(({ top, height }) => y >= top && y < top + height);
   }
 
-  // Folds or unfolds what a line heads.
+  // Collapses or expands the rows under a line.
   toggle({ group, row }) {
     if (row) {
       row.folded = !row.folded;
@@ -68,7 +68,7 @@ class Layout {
   }
 }
 
-// Of many faults those matter first that led to the failure.
+// Faults start collapsed if some are marked, so that only those are shown.
 function isOpen({ id, rows }, isNarrow) {
   const hasMarked = rows.some((row) => row.marked);
   const isShort = rows.length <= (isNarrow ? 3 : ROWS_OPEN_MAX);
@@ -94,7 +94,7 @@ function readRow({ group, node, path, bars }, trace) {
   return row;
 }
 
-// Bars that overlap stand below each other.
+// Stacks overlapping bars.
 function setLevels(bars) {
   const ends = [];
   bars.sort((left, right) => left.from - right.from);
@@ -109,7 +109,7 @@ function setLevels(bars) {
   return Math.max(1, ends.length);
 }
 
-// Rows come in the order of the tree, parents first.
+// Rows are in tree order, parents first.
 function linkTree(rows) {
   const above = [];
   for (const row of rows) {

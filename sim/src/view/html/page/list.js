@@ -1,7 +1,7 @@
-// The list of events. Only the lines in sight are in the page.
+// The event list. It is virtualized: only the visible lines are in the DOM.
 
 const LINE = 20;
-// Browsers know no higher elements.
+// Browsers limit the height of an element.
 const HEIGHT_MAX = 8_000_000;
 const LINES_MORE = 10;
 
@@ -18,7 +18,7 @@ class EventList {
     this.show(null);
   }
 
-  // Shows these events, or all.
+  // Shows the given events, or all events.
   show(events) {
     this.events = events;
     this.length = events ? events.length : this.trace.count;
@@ -31,7 +31,7 @@ class EventList {
     return this.events ? this.events[line] : line;
   }
 
-  // The line of an event, or of the next one that is listed.
+  // Returns the line of an event, or of the next listed event.
   lineOf(event) {
     if (!this.events) {
       return event;
@@ -48,7 +48,7 @@ class EventList {
     return Math.min(low, this.length - 1);
   }
 
-  // How far one line moves the bar: less than its height, if the list is too long.
+  // Scroll distance per line. Less than the line height if the list exceeds the height limit.
   get step() {
     const hidden = this.length * LINE - this.box.clientHeight;
     return hidden <= 0 ? LINE : (LINE * (this.height - this.box.clientHeight)) / hidden;
@@ -97,7 +97,7 @@ class EventList {
   }
 }
 
-// What happened, with names set apart.
+// Renders the text of an event, with names highlighted.
 function wordsOf(trace, event) {
   return trace.marked(event).split(trace.nameStart).flatMap((part, number) => {
     if (number === 0) {

@@ -1,9 +1,9 @@
-// Puts the parts of the page together.
+// Connects the components of the page.
 
 const MATCHES_SHOWN = 5000;
-// At least so many events before the failure are in sight at first.
+// Minimum number of events before the failure that are initially visible.
 const BEFORE = 12;
-// What is so many times farther away than the rest may be out of sight.
+// Events this many times farther away than the others may be left off screen.
 const FAR = 10;
 
 const $ = (id) => document.getElementById(id);
@@ -29,17 +29,17 @@ function showHead() {
   }
   const notices = [];
   if (trace.left_out > 0) {
-    notices.push(`${trace.left_out} messages, tasks and files far from the failure are left out: `
-      + "a page holds no more. To see them, write a page with --time.");
+    notices.push(`${trace.left_out} message, task and file events far from the failure were omitted `
+      + "to limit the page size. To see them, export the page with --time.");
   }
   if (trace.selected) {
-    notices.push("These are the events that were asked for, not all of the run.");
+    notices.push("This page shows a filtered subset of the run.");
   }
   $("notice").hidden = notices.length === 0;
   $("notice").textContent = notices.join(" ");
 }
 
-// Numbers of records become links.
+// Turns record numbers into links.
 function withLinks(text) {
   return text.split(/(\brecord \d+|^ *\d+ to \d+)/m).flatMap((part, number) => (
     number % 2 === 0 ? [part] : part.split(/(\d+)/).map((word) => (/^\d+$/.test(word) ? linkTo(Number(word)) : word))
@@ -50,7 +50,7 @@ function linkTo(record, text = record) {
   return element("a", { href: `#${record}`, textContent: text });
 }
 
-// Shows an event in the list, in the diagram and below the list.
+// Selects an event in the list, the diagram and the detail pane.
 function choose(event) {
   if (event < 0 || event >= trace.count) {
     return;
@@ -69,13 +69,13 @@ function choose(event) {
     const [sent, ended] = [trace.sent[message], trace.ended[message]];
     const took = duration(trace.time[ended] - trace.time[sent]);
     const other = event === sent ? ended : sent;
-    const text = event === sent ? `what became of it, ${took} later` : `its sending, ${took} before`;
+    const text = event === sent ? `delivery or loss, ${took} later` : `send event, ${took} earlier`;
     parts.push(element("p", {}, linkTo(trace.record[other], text), " ", element("kbd", { textContent: "m" })));
   }
   $("chosen").replaceChildren(...parts);
 }
 
-// What was clicked in the diagram.
+// Handles a click in the diagram.
 function chooseFound({ event, bar }) {
   choose(event ?? trace.eventOf(bar.record));
 }
@@ -112,7 +112,7 @@ function applyFilter() {
     ));
   }
   list.show(found);
-  // What led to the failure is marked in any case, and hides nothing.
+  // Events related to the failure are always marked, so that filter dims nothing.
   diagram.matches = isAny ? new Set(found) : null;
   $("count").textContent = found ? `${found.length} of ${trace.count} events` : `${trace.count} events`;
   diagram.draw();
@@ -127,14 +127,14 @@ function setLed(led) {
   applyFilter();
 }
 
-// Whoever looks for something looks among all events.
+// A search covers all events, so it turns off the related-events filter.
 function search() {
   filter.words = $("search").value.toLowerCase().split(/\s+/).filter(Boolean);
   filter.subject = $("subject").value.trim();
   setLed(false);
 }
 
-// As `--subject`: a whole name, or whole parts of one.
+// Matches like `--subject`: a whole name, or whole segments of one.
 function eventsAbout(subject) {
   const events = new Set();
   for (const [name, about] of trace.subjects()) {
@@ -160,7 +160,7 @@ function fillMenus() {
   menu($("nodes"), [[0, "world"], ...trace.nodes.map((node) => [node, `n${node}`])], filter.nodes);
 }
 
-// Names are looked for when somebody wants to choose one.
+// Collect the names lazily, when the user wants to pick one.
 function fillSubjects() {
   const names = [...trace.subjects().keys()].sort().slice(0, MATCHES_SHOWN);
   $("subjects").replaceChildren(...names.map((value) => element("option", { value })));
@@ -177,7 +177,7 @@ function clearFilters() {
   search();
 }
 
-// The failure, with what happened shortly before it of all that led to it.
+// Shows the failure and the related events shortly before it.
 function showFailure() {
   if (!trace.failure) {
     return;
@@ -195,7 +195,7 @@ function showFailure() {
   choose(event);
 }
 
-// How long before the failure that began which is not much farther away than the rest.
+// Returns how far back from the failure the related events reach, ignoring distant outliers.
 function shortBefore(failed) {
   const distances = trace.why.map((event) => failed - trace.time[event]).filter((distance) => distance > 0);
   distances.sort((left, right) => left - right);
@@ -212,25 +212,25 @@ function shortBefore(failed) {
 const KEYS = [
   ["/", "search", () => $("search").focus()],
   ["f", "go to the failure", showFailure],
-  ["w", "list only what led to the failure, or everything", () => setLed(!filter.led)],
+  ["w", "toggle between events related to the failure and all events", () => setLed(!filter.led)],
   ["a", "show the whole run", () => diagram.showAll()],
   ["+", "zoom in", () => diagram.zoom(0.6)],
   ["-", "zoom out", () => diagram.zoom(1 / 0.6)],
-  ["ArrowLeft", "earlier", () => diagram.pan(-0.2)],
-  ["ArrowRight", "later", () => diagram.pan(0.2)],
-  ["ArrowUp", "previous event of the list", () => step(-1)],
-  ["ArrowDown", "next event of the list", () => step(1)],
-  ["m", "the other end of a message", followMessage],
+  ["ArrowLeft", "pan left", () => diagram.pan(-0.2)],
+  ["ArrowRight", "pan right", () => diagram.pan(0.2)],
+  ["ArrowUp", "previous event in the list", () => step(-1)],
+  ["ArrowDown", "next event in the list", () => step(1)],
+  ["m", "jump to the other end of a message", followMessage],
   ["Escape", "clear the filters", clearFilters],
-  ["?", "this help", () => $("help").showModal()],
+  ["?", "show this help", () => $("help").showModal()],
 ];
 
 const LEGEND = [
-  ["quiet", "a message, from the lane of its sender to that of its receiver"],
-  ["late", "a message that took longer than the network alone makes it"],
-  ["accent", "a message that arrived once more (dotted); what you chose; what the failure names (framed)"],
-  ["bad", "the failure; a message that was lost, a crash, an end with an error (×)"],
-  ["fault", "a fault; dotted if it changed nothing"],
+  ["quiet", "a message, from the sender's lane to the receiver's lane"],
+  ["late", "a message delayed beyond the normal network latency"],
+  ["accent", "a duplicate message (dotted); the selection; items that the failure refers to (outlined)"],
+  ["bad", "the failure; a lost message, a crash or an abnormal exit (×)"],
+  ["fault", "a fault; dotted if it had no effect"],
 ];
 
 function step(lines) {
@@ -253,8 +253,8 @@ function fillHelp() {
     $("keys").append(element("dt", {}, element("kbd", { textContent: names[key] ?? key })), element("dd", { textContent: text }));
   }
   $("keys").append(
-    element("dt", { textContent: "wheel" }), element("dd", { textContent: "up and down; with Ctrl zoom, with Shift earlier and later" }),
-    element("dt", { textContent: "drag" }), element("dd", { textContent: "move; double click zooms in" }),
+    element("dt", { textContent: "wheel" }), element("dd", { textContent: "scroll; hold Ctrl to zoom or Shift to pan" }),
+    element("dt", { textContent: "drag" }), element("dd", { textContent: "pan; double-click to zoom in" }),
   );
   for (const [color, text] of LEGEND) {
     const mark = element("span", { className: "mark" });

@@ -1,4 +1,4 @@
-// Mouse, pen and fingers on the diagram.
+// Mouse, pen and touch input on the diagram.
 
 function listen(diagram) {
   const { canvas, layout } = diagram;
@@ -71,13 +71,13 @@ function listen(diagram) {
   canvas.addEventListener("pointerleave", () => diagram.hover(undefined));
   canvas.addEventListener("dblclick", (event) => diagram.zoom(0.4, place(event)[0]));
 
-  // Whether a click there folds or unfolds something.
+  // Returns whether a click at this position collapses or expands something.
   function isFold(x, y) {
     const line = y < AXIS ? undefined : layout.at(y - AXIS + diagram.scroll);
     return line !== undefined && (line.row === undefined || (x < diagram.gutter && line.row.hasChildren));
   }
 
-  // Whoever presses on the overview moves the part that is shown.
+  // Pressing on the overview moves the visible range.
   function toOverview(event) {
     const [x, y] = place(event);
     if (moved > 0 || y > OVERVIEW || x < diagram.gutter) {

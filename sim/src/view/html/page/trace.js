@@ -1,6 +1,6 @@
 "use strict";
 
-// The run as it stands in the page. Events are columns of numbers, so that long runs open fast.
+// The run embedded in the page. Events are stored as numeric columns, so long runs load fast.
 class Trace {
   constructor(data) {
     Object.assign(this, data);
@@ -40,7 +40,7 @@ class Trace {
     this.sent = new Uint32Array(messages.length);
     this.ended = new Uint32Array(messages.length);
     this.delivery = messages.map(([, , delivery]) => delivery);
-    // The message that an event is about.
+    // The message that an event belongs to.
     this.messageOf = new Int32Array(this.count).fill(-1);
     let sent = 0;
     messages.forEach(([difference, took], message) => {
@@ -60,7 +60,7 @@ class Trace {
     return this.events.places[this.events.at[event]];
   }
 
-  // What happened, with marks around names.
+  // Returns the text of an event, with marks around names.
   marked(event) {
     const parts = this.parts[this.events.said[event]];
     let text = parts[0];
@@ -76,14 +76,14 @@ class Trace {
     return this.marked(event).replaceAll(this.nameStart, "").replaceAll(this.nameEnd, "");
   }
 
-  // What is searched: each line as `steadfast trace --numbers` prints it, in small letters.
+  // The search index: each line as `steadfast trace --numbers` prints it, in lower case.
   searchable() {
     this.lines ??= Array.from({ length: this.count }, (_, event) =>
       `${this.record[event]} ${clock(this.time[event])} ${this.place(event)} ${this.text(event)}`.toLowerCase());
     return this.lines;
   }
 
-  // The events that name each subject.
+  // The events that mention each subject.
   subjects() {
     if (this.names) {
       return this.names;
@@ -108,7 +108,7 @@ class Trace {
     return this.names;
   }
 
-  // The place of a record among the events, or of the next one that is there.
+  // Returns the event index of a record, or of the next record on the page.
   eventOf(record) {
     let [low, high] = [0, this.count - 1];
     while (low < high) {
@@ -123,20 +123,20 @@ class Trace {
   }
 }
 
-// `+1.500000000s`, as traces write it.
+// Formats a time as traces do: `+1.500000000s`.
 function clock(nanoseconds) {
   const seconds = Math.floor(nanoseconds / 1e9);
   return `+${seconds}.${String(nanoseconds - seconds * 1e9).padStart(9, "0")}s`;
 }
 
-// A length of time in at most four digits.
+// Formats a duration with at most four significant digits.
 function duration(nanoseconds) {
   const units = [["s", 1e9], ["ms", 1e6], ["µs", 1e3], ["ns", 1]];
   const [unit, size] = units.find(([, size]) => nanoseconds >= size) ?? units[3];
   return `${Number((nanoseconds / size).toPrecision(4))} ${unit}`;
 }
 
-// Calls a function when there is time to draw, once for any number of requests.
+// Calls a function on the next animation frame, coalescing repeated requests.
 function onNextFrame(draw) {
   let asked = false;
   return () => {
