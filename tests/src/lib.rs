@@ -1,5 +1,4 @@
-//! What the tests of Steadfast share: the examples of the README and of the manual, which
-//! compile and run.
+//! Compiles the examples in the README and the manual as doctests.
 
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]
@@ -24,3 +23,15 @@ struct Coordination;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/testing.md")]
 struct Testing;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/tokio.md")]
+struct Tokio;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/connections.md")]
+struct Connections;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/monitoring.md")]
+struct Monitoring;
