@@ -1,4 +1,4 @@
-//! Features of a trace: by them a run is known to have done something new.
+//! Trace features, used to detect runs with new coverage.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +7,11 @@ use steadfast::runtime::NodeId;
 use crate::keyed::Key;
 use crate::trace::{EventKind, TraceEvent};
 
-/// How many features are told apart.
+/// Size of the feature space.
 pub(crate) const FEATURES: usize = 1 << 16;
 
-/// Collects the features of one run: which kind of event came after which on one node, which
-/// came under which faults, and how often a kind came, in powers of two.
+/// Collects the features of one run: pairs of consecutive event kinds on a node, event
+/// kinds by active faults, and the count of each kind, bucketed by powers of two.
 pub(super) struct Features {
     seen: Vec<u64>,
     last: BTreeMap<NodeId, u64>,
@@ -27,9 +27,10 @@ impl Features {
         }
     }
 
-    /// Takes an event of a node; `faults` stands for what is wrong with the node.
+    /// Processes an event. `faults` is the bit set of the node's active fault classes.
     pub(super) fn observe(&mut self, node: Option<NodeId>, event: &TraceEvent, faults: u64) {
-        // Messages and tasks are so many, and so much alike, that they would hide the rest.
+        // Network and task events are so frequent and uniform that they would mask the
+        // rest.
         if matches!(event, TraceEvent::Net(_) | TraceEvent::Task(_)) {
             return;
         }
@@ -53,7 +54,7 @@ impl Features {
         self.seen[feature / 64] |= 1 << (feature % 64);
     }
 
-    /// The features that were seen, ascending.
+    /// Returns the observed features in ascending order.
     pub(super) fn into_list(self) -> Vec<u16> {
         let is_seen = |feature: &u16| {
             let feature = usize::from(*feature);

@@ -1,5 +1,5 @@
-//! What runs have reached: which faults struck which phase of a protocol, which events
-//! happened, and which features the traces have.
+//! Coverage of runs: which faults hit which protocol phases, which events occurred, and
+//! which features the traces have.
 
 mod features;
 mod node_phases;

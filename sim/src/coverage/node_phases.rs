@@ -1,4 +1,4 @@
-//! Derives from its events what a node is doing.
+//! Derives a node's protocol phases from its events.
 
 use std::collections::BTreeSet;
 
@@ -13,13 +13,13 @@ use steadfast::runtime::{NodeId, StorageOperation};
 use super::protocol_phase::ProtocolPhase;
 use crate::trace::{DiskEvent, NodeEvent, TraceEvent};
 
-/// What one node is doing. Bounded by what the node has under way.
+/// The protocol state of one node. Memory is bounded by its operations in progress.
 #[derive(Debug, Clone, Default)]
 pub(super) struct NodePhases {
     is_up: bool,
-    /// No child of it has started yet.
+    /// Whether no child has started yet.
     is_bare: bool,
-    /// It reads files, which only a start does.
+    /// Whether the node is reading files, which happens only at startup.
     is_reading: bool,
     is_electing: bool,
     stored: u64,
@@ -34,7 +34,7 @@ pub(super) struct NodePhases {
 }
 
 impl NodePhases {
-    /// The phases that it is in; none while it is down.
+    /// Returns the node's current phases; none while it is down.
     pub(super) fn now(&self) -> impl Iterator<Item = ProtocolPhase> {
         use ProtocolPhase as P;
         let busy = [
@@ -56,7 +56,7 @@ impl NodePhases {
             .map(|(phase, _)| phase)
     }
 
-    /// Takes an event of the node.
+    /// Processes an event of the node.
     pub(super) fn observe(&mut self, event: &TraceEvent) {
         match event {
             TraceEvent::Node(event) => self.node(event),

@@ -1,37 +1,38 @@
-//! What a node is doing when a fault strikes it.
+//! The protocol phases in which a fault can hit a node.
 
 use serde::{Deserialize, Serialize};
 
-/// What a node is doing, as far as its events tell. It may be in several phases at a time.
+/// A node's current activity, as derived from its events. A node may be in several phases
+/// at once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ProtocolPhase {
-    /// It has started and reads its files.
+    /// The node has started and is reading its files.
     Booting,
-    /// It has voted and knows no leader yet.
+    /// The node has voted and has no known leader yet.
     Electing,
-    /// It has written to a file and not synced it.
+    /// The node has unsynced writes to a file.
     Writing,
-    /// It has entries of a replicated log that it does not know to be decided.
+    /// The node has log entries that it does not know to be committed.
     Replicating,
-    /// It has replaced a file, such as a snapshot, and not synced it.
+    /// The node has replaced a file, such as a snapshot, and not synced it.
     Replacing,
-    /// It holds a lock, or leads by election.
+    /// The node holds a lock or is an elected leader.
     Holding,
-    /// It has let a lock or a lead go, and the store has yet to confirm that.
+    /// The node has released a lock or leadership, and the store has not confirmed it yet.
     HandingOver,
-    /// One of its children waits for its restart.
+    /// One of the node's children is waiting to be restarted.
     Restarting,
-    /// It suspects another member to be dead.
+    /// The node suspects that another member has failed.
     Suspecting,
-    /// It, or one of its supervisors, stops in order.
+    /// The node or one of its supervisors is shutting down gracefully.
     Stopping,
-    /// None of these.
+    /// None of the other phases.
     Idle,
 }
 
 impl ProtocolPhase {
-    /// All of them, in the order of tables.
+    /// All phases, in the order used in tables.
     pub const ALL: [Self; 11] = [
         Self::Booting,
         Self::Electing,
@@ -46,7 +47,7 @@ impl ProtocolPhase {
         Self::Idle,
     ];
 
-    /// At most 5 letters, for the head of a column.
+    /// Returns a column heading of at most 5 letters.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -64,7 +65,7 @@ impl ProtocolPhase {
         }
     }
 
-    /// What the node is doing, in a few words.
+    /// Returns a short description of the phase.
     #[must_use]
     pub const fn story(self) -> &'static str {
         match self {

@@ -1,4 +1,4 @@
-//! What one run has reached.
+//! The coverage of one run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,32 +11,33 @@ use super::protocol_phase::ProtocolPhase;
 use crate::fault::{Fault, Target};
 use crate::trace::{EventKind, FaultEvent, NodeEvent, Record, RunEvent, TraceEvent};
 
-/// What one run has reached, computed from its trace.
+/// The coverage of one run, computed from its trace.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RunCoverage {
-    /// Which faults changed something, by their words, while a node that they struck was in
-    /// which phase. Each episode counts once for a phase, at its first effect.
+    /// The effective faults, as episode, fault name and the phase of an affected node. Each
+    /// episode counts once per phase, at its first effect.
     pub struck: BTreeSet<(u32, String, ProtocolPhase)>,
-    /// The phases that any node was in while faults began.
+    /// The phases that any node was in while faults could start.
     pub phases: BTreeSet<ProtocolPhase>,
-    /// The names of the kinds of events that happened.
+    /// The names of the event kinds that occurred.
     pub events: BTreeSet<String>,
-    /// Numbers that stand for features of the trace, ascending. A number that no earlier run
-    /// had means that something new happened.
+    /// The trace's feature IDs, ascending. An ID that no earlier run had indicates new
+    /// coverage.
     pub features: Vec<u16>,
 }
 
-/// An episode that holds.
+/// An active episode.
 struct Holding {
     fault: Fault,
     target: Target,
-    /// What its nodes were doing when it began: a crash ends that before it is effective.
+    /// The phases of its nodes when it started. A crash clears them before it becomes
+    /// effective.
     phases: BTreeSet<ProtocolPhase>,
 }
 
 impl RunCoverage {
-    /// Computes it from a whole trace.
+    /// Computes the coverage of a complete trace.
     #[must_use]
     pub fn of(trace: &[Record]) -> Self {
         let mut reader = Reader {
@@ -66,13 +67,13 @@ impl RunCoverage {
     }
 }
 
-/// Reads a trace from its beginning.
+/// The state of a pass over a trace.
 struct Reader {
     coverage: RunCoverage,
     features: Features,
     nodes: BTreeMap<NodeId, NodePhases>,
     holding: BTreeMap<u32, Holding>,
-    /// A number for what is wrong with each node.
+    /// The bit set of active fault classes for each node.
     wrong: BTreeMap<NodeId, u64>,
     is_healed: bool,
 }
@@ -81,7 +82,7 @@ impl Reader {
     fn observe_node(&mut self, node: NodeId, event: &TraceEvent) {
         let faults = self.wrong.get(&node).copied().unwrap_or(0);
         self.features.observe(Some(node), event, faults);
-        // They are most of a trace, and change no phase.
+        // These events make up most of a trace and change no phase.
         if matches!(event, TraceEvent::Net(_) | TraceEvent::Task(_)) {
             return;
         }
@@ -98,7 +99,7 @@ impl Reader {
     fn observe_world(&mut self, event: &TraceEvent) {
         self.features.observe(None, event, 0);
         match event {
-            // From here on no fault begins.
+            // No fault starts after this point.
             TraceEvent::Run(RunEvent::CoreHealed { .. }) => self.is_healed = true,
             TraceEvent::Fault(FaultEvent::Fired {
                 episode,
@@ -128,7 +129,7 @@ impl Reader {
         }
     }
 
-    /// An episode changes something for the first time.
+    /// Records the first effect of an episode.
     fn strike(&mut self, episode: u32) {
         let Some(held) = self.holding.get(&episode) else {
             return;
@@ -151,7 +152,7 @@ impl Reader {
     }
 }
 
-/// What the nodes that a fault strikes are doing.
+/// Returns the phases of the nodes that a fault targets.
 fn phases_of(target: &Target, nodes: &BTreeMap<NodeId, NodePhases>) -> BTreeSet<ProtocolPhase> {
     let named = target.nodes();
     let struck = nodes
@@ -160,7 +161,7 @@ fn phases_of(target: &Target, nodes: &BTreeMap<NodeId, NodePhases>) -> BTreeSet<
     struck.flat_map(|(_, phases)| phases.now()).collect()
 }
 
-/// A number for what is wrong with a node: a bit for each class of faults.
+/// Returns a bit set of the fault classes that are active on a node.
 fn faults_on(node: NodeId, holding: &BTreeMap<u32, Holding>) -> u64 {
     let on_node = holding
         .values()

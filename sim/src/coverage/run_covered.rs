@@ -1,4 +1,4 @@
-//! A run in a process of its own, with what it has reached.
+//! An isolated run that also computes its coverage.
 
 use super::run_coverage::RunCoverage;
 use crate::isolation::{Ending, IsolationError, isolate};
@@ -8,9 +8,8 @@ use crate::scenario::Scenario;
 use crate::sweep::{PlannedRun, Source, Watchdog, run_source};
 use crate::trace::Capture;
 
-/// Runs a scenario once, apart from everything else, and computes there what it has reached.
-/// A run that fails is run again as [`run_seed`](crate::sweep::run_seed) does it, for the
-/// same report.
+/// Runs a scenario once in a separate process and computes its coverage there. A failing
+/// run is repeated as in [`run_seed`](crate::sweep::run_seed), to produce the same report.
 ///
 /// # Errors
 ///
@@ -37,7 +36,7 @@ pub fn run_covered(
             }
             coverage
         }
-        // Whatever it was is told by the second run.
+        // The second run reports the failure.
         Ending::Panicked(_) | Ending::TimedOut | Ending::Signalled { .. } | Ending::Exited(_) => {
             RunCoverage::default()
         }

@@ -1,4 +1,4 @@
-//! What many runs have reached together.
+//! The combined coverage of many runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,8 @@ use super::run_coverage::RunCoverage;
 use crate::run_report::RunReport;
 use crate::trace::EventKind;
 
-/// What many runs have reached: which faults struck which phases, and which events happened.
+/// The combined coverage of many runs: which faults hit which phases, and which events
+/// occurred.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Coverage {
     scenarios: BTreeMap<String, OfScenario>,
@@ -17,7 +18,7 @@ pub struct Coverage {
     runs: u64,
 }
 
-/// What the runs of one scenario have reached.
+/// The coverage of one scenario's runs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct OfScenario {
     planned: BTreeSet<String>,
@@ -25,23 +26,22 @@ struct OfScenario {
     struck: BTreeMap<(String, ProtocolPhase), u64>,
 }
 
-/// A fault and a phase.
+/// The coverage of one combination of fault and phase.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Cell {
-    /// The fault, by its word.
+    /// The name of the fault.
     pub fault: String,
     /// The phase.
     pub phase: ProtocolPhase,
-    /// How many episodes of the fault struck a node in that phase and changed something.
+    /// Number of episodes of the fault that took effect on a node in this phase.
     pub effective: u64,
-    /// The scenarios that plan the fault and have nodes in that phase, so that it could
-    /// happen there.
+    /// The scenarios that plan the fault and reach the phase, and so could cover this cell.
     pub possible_in: Vec<String>,
 }
 
 impl Coverage {
-    /// Nothing reached yet.
+    /// Creates an empty coverage record.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -60,13 +60,14 @@ impl Coverage {
         }
     }
 
-    /// How many runs were added.
+    /// Returns the number of runs added.
     #[must_use]
     pub const fn runs(&self) -> u64 {
         self.runs
     }
 
-    /// Every fault that was planned, with every phase, in the order of both.
+    /// Returns a cell for every planned fault and every phase, ordered by fault and then
+    /// phase.
     #[must_use]
     pub fn cells(&self) -> Vec<Cell> {
         let faults: BTreeSet<_> = self.scenarios.values().flat_map(|of| &of.planned).collect();
@@ -92,7 +93,7 @@ impl Coverage {
         }
     }
 
-    /// The kinds of events that never happened.
+    /// Returns the event kinds that never occurred.
     #[must_use]
     pub fn events_never_seen(&self) -> Vec<EventKind> {
         let never = |kind: &EventKind| !self.events.contains(kind.name());

@@ -1,5 +1,4 @@
-//! What a member knows of those who ask: which connections there are, what was asked on
-//! each, and which watches are open.
+//! A member's client state: connections, the requests seen on each, and open watches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,30 +7,30 @@ use steadfast::runtime::Timestamp;
 
 use super::rpc::{ConnectionId, WatchId};
 
-/// How many connections there are at once; those unused for longest make room.
+/// Maximum number of connections. The least recently used one is evicted.
 const CONNECTIONS_MAX: usize = 1_024;
 
-/// How far behind the newest request of a connection another one may arrive.
+/// Size of a connection's deduplication window, in requests.
 const SERIALS_MAX: usize = 4_096;
 
-/// How many watches a connection has.
+/// Maximum number of watches per connection.
 const WATCHES_MAX: usize = 4_096;
 
-/// For how long nobody may ask for what a watch tells. Then its holder has gone.
+/// Idle time after which a watch that is not polled is considered abandoned.
 const WATCH_IDLE: Duration = Duration::from_secs(10);
 
-/// What becomes of a request that arrives.
+/// The classification of an incoming request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Arrival {
-    /// It is to be done.
+    /// A new request, which must be executed.
     New,
-    /// It was delivered before.
+    /// A duplicate.
     Again,
-    /// There is no such connection.
+    /// The connection does not exist.
     NotConnected,
 }
 
-/// The watches of a connection hold a `W`, unless somebody waits for what it tells.
+/// A watch's slot. It is empty while a request is waiting on the watch.
 struct Slot<W> {
     watch: Option<W>,
     used: Timestamp,
@@ -39,22 +38,22 @@ struct Slot<W> {
 
 struct Connection<W> {
     serials: BTreeSet<u64>,
-    /// Serials up to this one are too late.
+    /// Serials up to this one are treated as duplicates.
     floor: u64,
     watches: BTreeMap<WatchId, Slot<W>>,
-    /// How often users had changed when it was opened.
+    /// The auth revision (number of user changes) when the connection was opened.
     users: u64,
     used: Timestamp,
 }
 
-/// The connections of one run of a member.
+/// The connections of one incarnation of a member.
 pub(super) struct Connections<W> {
     next: u64,
     open: BTreeMap<ConnectionId, Connection<W>>,
 }
 
 impl<W> Connections<W> {
-    /// `first` must be higher than any that was used before by this member.
+    /// Creates an empty table. `first` must exceed every ID that this member has used.
     pub(super) const fn new(first: u64) -> Self {
         let open = BTreeMap::new();
         Self { next: first, open }
@@ -83,12 +82,12 @@ impl<W> Connections<W> {
         id
     }
 
-    /// How often users had changed when a connection was opened.
+    /// Returns the auth revision at which a connection was opened.
     pub(super) fn users(&self, id: ConnectionId) -> Option<u64> {
         self.open.get(&id).map(|connection| connection.users)
     }
 
-    /// A request arrives. Serials begin at 1.
+    /// Classifies an incoming request. Serials start at 1.
     pub(super) fn arrive(&mut self, id: ConnectionId, serial: u64, now: Timestamp) -> Arrival {
         let Some(connection) = self.open.get_mut(&id) else {
             return Arrival::NotConnected;
@@ -107,7 +106,7 @@ impl<W> Connections<W> {
         Arrival::New
     }
 
-    /// A watch begins; `None` if there are too many, or the connection is gone.
+    /// Adds a watch. Returns `None` if there are too many or the connection does not exist.
     pub(super) fn begin(&mut self, id: ConnectionId, watch: W, now: Timestamp) -> Option<WatchId> {
         let connection = self.open.get_mut(&id)?;
         if connection.watches.len() >= WATCHES_MAX {
@@ -120,13 +119,13 @@ impl<W> Connections<W> {
         Some(number)
     }
 
-    /// Takes a watch, to wait for what it tells.
+    /// Takes a watch out of its slot in order to wait on it.
     pub(super) fn take(&mut self, id: ConnectionId, watch: WatchId) -> Option<W> {
         let connection = self.open.get_mut(&id)?;
         connection.watches.get_mut(&watch)?.watch.take()
     }
 
-    /// Gives a watch back, unless it is not wanted any more.
+    /// Returns a watch to its slot, unless it has been removed.
     pub(super) fn put_back(&mut self, id: ConnectionId, number: WatchId, watch: W, now: Timestamp) {
         let connection = self.open.get_mut(&id);
         if let Some(slot) = connection.and_then(|connection| connection.watches.get_mut(&number)) {
@@ -135,7 +134,7 @@ impl<W> Connections<W> {
         }
     }
 
-    /// A watch is over.
+    /// Removes a watch.
     pub(super) fn end(&mut self, id: ConnectionId, watch: WatchId) {
         if let Some(connection) = self.open.get_mut(&id) {
             connection.watches.remove(&watch);
@@ -158,7 +157,7 @@ mod tests {
         assert_eq!(connections.arrive(one, 1, at(0)), Arrival::New);
         assert_eq!(connections.arrive(one, 1, at(0)), Arrival::Again);
         assert_eq!(connections.arrive(two, 1, at(0)), Arrival::New);
-        // What was overtaken by too much is not told from what was done.
+        // A request older than the window cannot be distinguished from a duplicate.
         for serial in 2..=SERIALS_MAX as u64 + 2 {
             assert_eq!(connections.arrive(one, serial, at(0)), Arrival::New);
         }

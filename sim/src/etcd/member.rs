@@ -18,24 +18,24 @@ use super::restrictions::Restrictions;
 use super::rpc::{Message, decode, encode};
 use super::service::Service;
 
-/// How many requests are worked on at once; more are declined.
+/// Maximum number of concurrent requests. Further ones are declined.
 const WORK_MAX: usize = 4_096;
 
 type Work = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// A server of a simulated etcd cluster: answers for a store.
+/// A server of a simulated etcd cluster, backed by a store.
 ///
-/// Give it [`LocalStore`](steadfast::store::LocalStore) for a member that keeps nothing
-/// over a crash of its node, or the store of one node's `RaftStore`, even of a group of
-/// one, for a member that does.
+/// With a [`LocalStore`](steadfast::store::LocalStore), the member loses its data when its
+/// node crashes. With the store of a node's `RaftStore`, even in a group of one, the data
+/// is durable.
 #[derive(Debug)]
 pub enum Member {}
 
 impl Member {
-    /// How long the start of a child may take.
+    /// Start timeout of the child.
     const START_LIMIT: Duration = Duration::from_secs(5);
 
-    /// Starts one without a supervisor above it.
+    /// Starts an unsupervised member.
     ///
     /// # Errors
     ///
@@ -53,8 +53,8 @@ impl Member {
         Ok(())
     }
 
-    /// A child of a supervisor, who should start it after the store that it answers for.
-    /// Every run of it begins without connections.
+    /// Returns a child spec for a member, which should start after its store. Each start
+    /// begins with no connections.
     pub fn child_spec<R: Runtime>(
         runtime: &R,
         id: impl Into<Label>,
@@ -64,8 +64,8 @@ impl Member {
         Self::restricted(runtime, id, store, port, Restrictions::default())
     }
 
-    /// As [`child_spec`](Self::child_spec), of a member that refuses what `restrictions`
-    /// say. All members of a cluster are given the same.
+    /// Like [`child_spec`](Self::child_spec), for a member that enforces `restrictions`.
+    /// Pass the same restrictions to all members of a cluster.
     pub fn restricted<R: Runtime>(
         runtime: &R,
         id: impl Into<Label>,
@@ -75,7 +75,7 @@ impl Member {
     ) -> ChildSpec<R> {
         let runs = Arc::new(AtomicU64::new(first(runtime)));
         let body = move |context: Context<R>| {
-            // More connections than one run can make.
+            // Reserve more IDs than one start can use.
             let first = runs.fetch_add(1 << 20, Ordering::Relaxed);
             run(context, store.clone(), port, first, restrictions.clone())
         };
@@ -83,7 +83,7 @@ impl Member {
     }
 }
 
-/// The first connection of an incarnation of a node.
+/// Returns the first connection ID for the node's incarnation.
 fn first<R: Runtime>(runtime: &R) -> u64 {
     u64::from(runtime.incarnation().0) << 32
 }
@@ -125,7 +125,7 @@ async fn run<R: Runtime>(
     }
 }
 
-/// Goes on with everything that can, in the order in which it came.
+/// Polls all in-flight requests in arrival order.
 fn advance(work: &mut Vec<Work>, task: &mut TaskContext<'_>) {
     work.retain_mut(|work| work.as_mut().poll(task) == Poll::Pending);
 }
@@ -134,13 +134,13 @@ async fn answer<R: Runtime>(node: Node<R>, service: Arc<Service<R>>, request: Re
     let Some(message) = decode::<Message>(&request.payload) else {
         return settle(&node, request.decline());
     };
-    // What was delivered before is answered once.
+    // Duplicates get no response.
     if let Some(reply) = service.serve(message).await {
         settle(&node, request.answer(&encode(&reply)));
     }
 }
 
-/// An answer that could not be sent is one that was lost.
+/// Reports a failed send as a warning. To the client, the response is lost.
 fn settle<R: Runtime>(node: &Node<R>, sent: Result<(), SendError>) {
     if let Err(error) = sent {
         node.failure(error).report(Severity::Warning);

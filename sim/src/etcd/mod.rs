@@ -1,18 +1,16 @@
-//! An etcd cluster for simulations: members that serve a store, and the wire of the etcd
-//! engine to them.
+//! A simulated etcd cluster: members that serve a store, and a transport that connects the
+//! etcd engine to them.
 //!
-//! A [`Member`] is a process that answers as an etcd server does, with the store that it
-//! is given behind it: one in memory for tests that never crash it, or one node's part of
-//! a replicated store, which keeps what it answered on its disk. [`MemberWire`] asks
-//! members from another node. Both use nothing but the runtime, so that everything that a
-//! simulation breaks breaks them, too.
+//! A [`Member`] is a process that behaves like an etcd server, backed by a given store: an
+//! in-memory one for tests that never crash it, or one node's replica of a replicated
+//! store, which persists acknowledged writes. [`MemberWire`] sends requests to members from
+//! another node. Both use only the runtime, so all simulated faults affect them.
 //!
-//! As between a client and a real server there are connections. A connection ends with
-//! the run of its member, and whatever was asked on it then certainly is not done any
-//! more. On a connection nothing is done twice, though the network may deliver it twice.
-//! Times to live are whole seconds. What else a real cluster refuses, and how, a test says
-//! by [`Restrictions`]: a store without room, keys without permission, users that change,
-//! members that only follow.
+//! As with a real server, requests use connections. A connection closes when its member
+//! exits, and its outstanding requests can no longer be executed. A request is executed at
+//! most once per connection, even if the network duplicates it. TTLs are whole seconds.
+//! [`Restrictions`] simulates the other errors of a real cluster: an exceeded quota,
+//! missing permissions, user changes, and learner members.
 //!
 //! ```
 //! use std::sync::Arc;
@@ -37,14 +35,14 @@
 //! # }
 //! ```
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
-//! | `rpc.rs` | what is asked of a member, and its answers |
-//! | `connections.rs` | what a member knows of those who ask, pure |
+//! | `rpc.rs` | requests and responses |
+//! | `connections.rs` | a member's client state, without I/O |
 //! | `member.rs` | the process |
-//! | `service.rs` | what it does for each request |
-//! | `restrictions.rs` | what it refuses |
-//! | `wire.rs` | the asking side |
+//! | `service.rs` | request handlers |
+//! | `restrictions.rs` | conditions under which requests are rejected |
+//! | `wire.rs` | the client side |
 
 mod connections;
 mod member;

@@ -1,4 +1,4 @@
-//! What the members of a cluster refuse.
+//! Conditions under which the members of a cluster reject requests.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,12 +9,12 @@ use steadfast::store::{KeyRange, Operation, Transaction};
 
 use super::rpc::Ask;
 
-/// How much room the store has.
+/// The state of the store's space quota.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) enum Room {
     #[default]
     Enough,
-    /// It is over its quota, and no member has noticed yet.
+    /// The quota is exceeded, but no member has detected it yet.
     RunsOut,
     /// The alarm is raised.
     Nothing,
@@ -28,8 +28,8 @@ struct State {
     learners: BTreeSet<NodeId>,
 }
 
-/// What the members of a simulated cluster refuse, as those of a real one do. A test
-/// changes it while they serve. Cheap to clone; clones are the same.
+/// Conditions under which the members of a simulated cluster reject requests, as real ones
+/// do. A test can change them at run time. Cheap to clone; clones share their state.
 #[derive(Debug, Clone, Default)]
 pub struct Restrictions(Arc<Mutex<State>>);
 
@@ -39,44 +39,45 @@ impl Restrictions {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The store is over its quota. Members notice that when they have carried a request
-    /// out, and refuse it all the same; from then on they refuse whatever takes room.
+    /// Marks the store as over its quota. A member detects this after executing a request,
+    /// and still returns an error for it. From then on, all requests that need space are
+    /// rejected.
     pub fn run_out_of_room(&self) {
         self.lock().room = Room::RunsOut;
     }
 
-    /// An operator has made room, and disarmed the alarm.
+    /// Frees space and disarms the alarm, as an operator would.
     pub fn make_room(&self) {
         self.lock().room = Room::Enough;
     }
 
-    /// Whoever asks may read, write and watch keys of this range only.
+    /// Restricts all reads, writes and watches to this key range.
     pub fn permit_only(&self, range: KeyRange) {
         self.lock().permitted = Some(range);
     }
 
-    /// Users or roles have changed: connections that were opened before serve nothing but
-    /// the watches that go on.
+    /// Simulates a change of users or roles. Existing connections then serve only their
+    /// established watches.
     pub fn change_users(&self) {
         self.lock().users += 1;
     }
 
-    /// The member on this node follows, and does not serve.
+    /// Makes the member on this node a learner, which rejects requests.
     pub fn demote(&self, member: NodeId) {
         self.lock().learners.insert(member);
     }
 
-    /// The member on this node serves again.
+    /// Promotes the member on this node, so that it serves requests again.
     pub fn promote(&self, member: NodeId) {
         self.lock().learners.remove(&member);
     }
 
-    /// How often users have changed.
+    /// Returns the number of user changes.
     pub(super) fn users(&self) -> u64 {
         self.lock().users
     }
 
-    /// Whether a member serves a request.
+    /// Checks whether a member may serve a request.
     pub(super) fn check(&self, member: NodeId, ask: &Ask) -> Result<(), WireError> {
         let state = self.lock();
         if state.learners.contains(&member) {
@@ -93,7 +94,7 @@ impl Restrictions {
         Err(WireRefusal::Other { reason }.into())
     }
 
-    /// How much room there is for a request.
+    /// Returns the quota state that applies to a request.
     pub(super) fn room(&self, ask: &Ask) -> Room {
         let takes = match ask {
             Ask::Transact(transaction) => {
@@ -117,10 +118,10 @@ impl Restrictions {
         }
     }
 
-    /// A member has noticed that there is no room.
+    /// Raises the alarm after a member has detected the exceeded quota.
     pub(super) fn raise_alarm(&self) {
         let mut state = self.lock();
-        // An operator may have made some meanwhile.
+        // Space may have been freed in the meantime.
         if state.room == Room::RunsOut {
             state.room = Room::Nothing;
         }
@@ -131,7 +132,7 @@ fn steps(transaction: &Transaction) -> impl Iterator<Item = &Operation> {
     transaction.success().iter().chain(transaction.failure())
 }
 
-/// The keys that a request is about.
+/// Returns the key ranges that a request accesses.
 fn ranges(ask: &Ask) -> Vec<KeyRange> {
     match ask {
         Ask::Range(read) => vec![read.range().clone()],
@@ -156,7 +157,7 @@ fn ranges(ask: &Ask) -> Vec<KeyRange> {
     }
 }
 
-/// Whether a range holds all keys of another one.
+/// Returns whether `outer` contains every key of `inner`.
 fn holds(outer: &KeyRange, inner: &KeyRange) -> bool {
     if let Some(single) = inner.single() {
         return outer.contains(single);

@@ -1,4 +1,4 @@
-//! What is asked of a member, and its answers.
+//! Requests to a member and its responses.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use steadfast::store::{
     Granted, KeyRange, LeaseId, LeaseInfo, Read, Reading, Revision, Transacted, Transaction,
 };
 
-/// Names a connection. Never used again, by no run of a member.
+/// A connection ID. Never reused, even across restarts of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct ConnectionId(pub(super) u64);
 
@@ -18,20 +18,20 @@ pub(super) struct ConnectionId(pub(super) u64);
 pub(super) enum Message {
     /// Opens a connection.
     Connect,
-    /// Asks on a connection.
+    /// Sends a request on a connection.
     Call {
         connection: ConnectionId,
-        /// Makes it happen at most once.
+        /// Ensures at-most-once execution.
         serial: u64,
         ask: Ask,
     },
 }
 
-/// The answer to a message.
+/// The response to a message.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Reply {
     Connected(ConnectionId),
-    /// There is no such connection; nothing was done.
+    /// The connection does not exist; the request was not executed.
     NotConnected,
     Done(Result<Told, WireError>),
 }
@@ -47,17 +47,17 @@ pub(super) enum Ask {
     TimeToLive(LeaseId),
     Leases,
     Watch(KeyRange, Revision),
-    /// What a watch tells next. A member answers it after a while though nothing
-    /// happened.
+    /// Long-polls a watch. The member responds after a timeout even if there are no
+    /// changes.
     Next(WatchId),
     Compact(Revision),
 }
 
-/// Names a watch of one connection.
+/// The ID of a watch on a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct WatchId(pub(super) u64);
 
-/// What came of a request.
+/// The result of a request.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Told {
     Range(Reading),
@@ -72,12 +72,12 @@ pub(super) enum Told {
     Compacted,
 }
 
-/// A message as bytes.
+/// Encodes a message.
 pub(super) fn encode(message: &impl Serialize) -> Vec<u8> {
     postcard::to_allocvec(message).expect("every message has an encoding")
 }
 
-/// A message from bytes; `None` if it is not one of ours.
+/// Decodes a message. Returns `None` if the bytes are invalid.
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     postcard::from_bytes(bytes).ok()
 }

@@ -1,4 +1,4 @@
-//! What a member does for each request, by the rules of etcd.
+//! A member's request handlers, with etcd's semantics.
 
 use std::pin::pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -16,23 +16,23 @@ use super::connections::{Arrival, Connections};
 use super::restrictions::{Restrictions, Room};
 use super::rpc::{Ask, ConnectionId, Message, Reply, Told, WatchId};
 
-/// For how long a request waits for what a watch tells.
+/// Long-poll timeout of a watch.
 pub(super) const NEXT_WAIT: Duration = Duration::from_millis(500);
 
-/// How many revisions one answer tells.
+/// Maximum number of revisions per response.
 const REVISIONS_MAX: usize = 64;
 
-/// How many bytes one answer tells, more only in one revision.
+/// Size at which no further revision is added to a response, in bytes.
 const BYTES_MAX: usize = 1 << 17;
 
 /// A watch of a connection.
 enum Watching {
     Goes(Watch),
-    /// It is over, and says so when it is asked next.
+    /// The watch has ended; the next poll returns the error.
     Over(WatchError),
 }
 
-/// What a member answers with.
+/// The state that a member serves requests from.
 pub(super) struct Service<R> {
     runtime: R,
     store: Store,
@@ -62,7 +62,7 @@ impl<R: Runtime> Service<R> {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Does what a message asks for; `None` for one that was delivered before.
+    /// Handles a message. Returns `None` for a duplicate.
     pub(super) async fn serve(&self, message: Message) -> Option<Reply> {
         let (now, users) = (self.runtime.now(), self.restrictions.users());
         let (connection, serial, ask) = match message {
@@ -79,7 +79,7 @@ impl<R: Runtime> Service<R> {
             (arrival, connections.users(connection))
         };
         match arrival {
-            // Of its token only a watch that goes on is not asked.
+            // Only an established watch is exempt from the auth token check.
             Arrival::New if known != Some(users) && !matches!(ask, Ask::Next(_)) => {
                 Some(Reply::NotConnected)
             }
@@ -89,7 +89,8 @@ impl<R: Runtime> Service<R> {
         }
     }
 
-    /// Does it unless it is refused, or though it is.
+    /// Executes a request subject to the restrictions. A request that hits the quota is
+    /// executed but still fails.
     async fn answer(&self, connection: ConnectionId, ask: Ask) -> Result<Told, WireError> {
         self.restrictions.check(self.runtime.node(), &ask)?;
         match self.restrictions.room(&ask) {
@@ -142,7 +143,7 @@ impl<R: Runtime> Service<R> {
 
     async fn time_to_live(&self, lease: LeaseId) -> Result<Told, WireError> {
         let mut known = self.store.lease(lease).await.map_err(of_lease)?;
-        // Told in whole seconds, and in no order.
+        // Like etcd, return whole seconds and unordered keys.
         known.remaining = Duration::from_secs(known.remaining.as_secs());
         known.keys.reverse();
         Ok(Told::TimeToLive(known))
@@ -201,7 +202,7 @@ impl<R: Runtime> Service<R> {
         Ok(event)
     }
 
-    /// A watch says that it is over.
+    /// Removes an ended watch and returns its final event or error.
     fn over(
         &self,
         connection: ConnectionId,
@@ -219,7 +220,8 @@ impl<R: Runtime> Service<R> {
     }
 }
 
-/// Takes what else a watch has at hand. Answers why it is over, if it is.
+/// Collects the changes that are available without waiting. Returns the error if the watch
+/// has ended.
 async fn more(watch: &mut Watch, told: &mut Vec<Changes>) -> Option<WatchError> {
     let mut bytes = told.iter().map(size).sum::<usize>();
     while told.len() < REVISIONS_MAX && bytes < BYTES_MAX {

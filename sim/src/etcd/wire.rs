@@ -1,4 +1,4 @@
-//! The asking side: the wire of the etcd engine to simulated members.
+//! The client side: the etcd engine's transport to simulated members.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,19 +20,19 @@ use steadfast::store::{
 use super::rpc::{Ask, ConnectionId, Message, Reply, Told, WatchId, decode, encode};
 use super::service::NEXT_WAIT;
 
-/// How many requests wait for answers at once.
+/// Maximum number of in-flight requests.
 const IN_FLIGHT_MAX: usize = 4_096;
 
-/// For how long a member is waited for to take a connection.
+/// Connect timeout.
 const CONNECT_LIMIT: Duration = Duration::from_millis(500);
 
-/// For how long an answer is waited for. Callers give up long before.
+/// Request timeout. Callers time out much earlier.
 const CALL_LIMIT: Duration = Duration::from_secs(60);
 
-/// For how long what a watch tells is waited for: far longer than a member lets it wait.
+/// Timeout for polling a watch, well above the member's long-poll timeout.
 const NEXT_LIMIT: Duration = NEXT_WAIT.saturating_mul(3);
 
-/// Asks members of a simulated etcd cluster. Cheap to clone.
+/// A transport to the members of a simulated etcd cluster. Cheap to clone.
 pub struct MemberWire<R: Runtime>(Arc<Asking<R>>);
 
 struct Asking<R: Runtime> {
@@ -44,7 +44,8 @@ struct Asking<R: Runtime> {
 }
 
 impl<R: Runtime> MemberWire<R> {
-    /// A wire to `members`, which listen on `port`; their answers come in on `answers`.
+    /// Opens a transport to `members`, which listen on `port`. Responses arrive on
+    /// `answers`.
     ///
     /// # Errors
     ///
@@ -52,7 +53,7 @@ impl<R: Runtime> MemberWire<R> {
     ///
     /// # Panics
     ///
-    /// If there are no members.
+    /// Panics if `members` is empty.
     pub fn open(
         runtime: &R,
         members: impl IntoIterator<Item = NodeId>,
@@ -92,7 +93,7 @@ impl<R: Runtime> Asking<R> {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whoever asks next opens another connection.
+    /// Discards a connection, so that the next request opens a new one.
     fn forget(&self, endpoint: usize, connection: ConnectionId) {
         let mut connections = self.lock();
         if connections.get(&endpoint) == Some(&connection) {
@@ -123,11 +124,12 @@ impl<R: Runtime> Asking<R> {
         let peer = self.members[endpoint % self.members.len()];
         let asked = self.requester.request(peer, self.port, message, limit);
         let answer = asked.await?;
-        // Members answer with nothing else.
+        // Members send only valid replies.
         decode(&answer).ok_or(RequestError::Declined { peer })
     }
 
-    /// Asks on the connection to a member. Answers which one that was, too.
+    /// Sends a request to a member, connecting if necessary. Also returns the connection
+    /// used.
     async fn call(
         &self,
         endpoint: usize,
@@ -172,13 +174,13 @@ impl<R: Runtime> Asking<R> {
     }
 }
 
-/// An answer to something else.
+/// Returns the error for a response of the wrong type.
 fn stray() -> WireError {
     let reason = "the member answered something else".to_owned();
     WireError::Lost { reason }
 }
 
-/// What is known of a request that was not answered.
+/// Classifies a request without a response as not executed or indeterminate.
 fn broken(error: &RequestError) -> WireError {
     let reason = error.to_string();
     match error {

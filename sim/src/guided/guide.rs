@@ -1,4 +1,4 @@
-//! Chooses the next plan, and learns from what came of it.
+//! Chooses the next plan based on coverage feedback.
 
 use std::collections::VecDeque;
 
@@ -10,42 +10,42 @@ use crate::keyed::Key;
 use crate::plan::Plan;
 use crate::sweep::PlannedRun;
 
-/// How many plans are kept.
+/// Maximum number of plans in the corpus.
 const KEPT_MAX: usize = 256;
 
-/// How many plans are drawn from seeds before the first one is made of others.
+/// Number of plans generated from seeds before mutation starts.
 const FIRST_DRAWN: u64 = 16;
 
-/// How often a plan is drawn from the next seed all the same.
+/// Probability of generating a plan from the next seed instead of by mutation.
 const DRAWN: f64 = 0.4;
 
-/// What is to be run next.
+/// The next plan to run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Choice {
-    /// The plan that the scenario draws from this seed.
+    /// The plan that the scenario generates from this seed.
     Seed(u64),
-    /// This plan, which no seed gives.
+    /// A mutated plan, which no seed generates.
     Plan(Box<Plan>),
 }
 
-/// Chooses plans of one scenario. Which ones it chooses depends on its first seed and on
-/// what it was told, in order.
+/// Chooses plans for one scenario. The choices are determined by the first seed and the
+/// sequence of results passed to it.
 #[derive(Debug, Clone)]
 pub struct Guide {
     key: Key,
     next_seed: u64,
     chosen: u64,
     learnt: u64,
-    /// A bit for each feature that any run had.
+    /// Bit set of the features seen in any run.
     seen: Vec<u64>,
     features: u64,
-    /// The run that had the last new feature, counted from 1.
+    /// The last run with a new feature, counted from 1.
     last_new: u64,
     kept: VecDeque<Plan>,
 }
 
 impl Guide {
-    /// Begins with the plan of this seed.
+    /// Creates a guide that starts with the plan for `first_seed`.
     #[must_use]
     pub fn new(first_seed: u64) -> Self {
         Self {
@@ -60,7 +60,7 @@ impl Guide {
         }
     }
 
-    /// What to run next.
+    /// Returns the next plan to run.
     pub fn choose(&mut self) -> Choice {
         let key = self.key.with(self.chosen);
         self.chosen += 1;
@@ -73,13 +73,13 @@ impl Guide {
         Choice::Plan(Box::new(mutate(plan, other, key)))
     }
 
-    /// One of the kept plans, a late one rather than an early one.
+    /// Picks a plan from the corpus, biased towards recent ones.
     fn any_kept(&self, key: Key) -> &Plan {
         let back = key.unit().powi(2) * self.kept.len() as f64;
         &self.kept[self.kept.len() - 1 - (back as usize).min(self.kept.len() - 1)]
     }
 
-    /// Learns what came of a plan. Answers how many features it had that are new.
+    /// Records the coverage of a run and returns the number of new features.
     pub fn learn(&mut self, planned: &PlannedRun, coverage: &RunCoverage) -> u64 {
         self.learnt += 1;
         let mut new = 0;
@@ -99,13 +99,13 @@ impl Guide {
         new
     }
 
-    /// How many features any run had.
+    /// Returns the number of distinct features seen.
     #[must_use]
     pub const fn features(&self) -> u64 {
         self.features
     }
 
-    /// How many runs there were since the last one that had a new feature.
+    /// Returns the number of runs since the last one with a new feature.
     #[must_use]
     pub const fn runs_without_news(&self) -> u64 {
         self.learnt - self.last_new

@@ -1,4 +1,4 @@
-//! Makes a plan of two.
+//! Mutation and crossover of plans.
 
 use std::time::Duration;
 
@@ -6,13 +6,13 @@ use crate::fault::{Episode, Start};
 use crate::keyed::Key;
 use crate::plan::Plan;
 
-/// How many changes a plan gets at most.
+/// Maximum number of mutations per plan.
 const CHANGES_MAX: u64 = 4;
 
-/// The most episodes and operations that a plan grows to.
+/// Maximum number of episodes that a plan can grow to.
 const LENGTH_MAX: usize = 200;
 
-/// A plan that differs from `plan` in a few things, some of them taken over from `other`.
+/// Returns a copy of `plan` with a few mutations, some of which copy from `other`.
 pub(super) fn mutate(plan: &Plan, other: &Plan, key: Key) -> Plan {
     let mut plan = plan.clone();
     let end = latest_end(&plan).max(latest_end(other));
@@ -42,7 +42,7 @@ fn drop_one<T>(items: &mut Vec<T>, key: Key) {
     }
 }
 
-/// Takes an episode over, if the nodes are as many.
+/// Copies an episode from `other`, if both plans have the same number of nodes.
 fn take_over(plan: &mut Plan, other: &Plan, key: Key) {
     let fits = plan.topology.nodes == other.topology.nodes && plan.episodes.len() < LENGTH_MAX;
     if let Some(index) = any(&other.episodes, key).filter(|_| fits) {
@@ -50,7 +50,7 @@ fn take_over(plan: &mut Plan, other: &Plan, key: Key) {
     }
 }
 
-/// Puts an episode where another one of its kind is.
+/// Gives an episode the target of another compatible episode.
 fn retarget(plan: &mut Plan, other: &Plan, key: Key) {
     let Some(index) = any(&plan.episodes, key) else {
         return;
@@ -71,7 +71,7 @@ fn retarget(plan: &mut Plan, other: &Plan, key: Key) {
     }
 }
 
-/// Gives an episode another start: another time, or another occurrence of its event.
+/// Moves an episode's start to another time or another occurrence of its trigger event.
 fn move_one(plan: &mut Plan, end: Duration, key: Key) {
     let Some(index) = any(&plan.episodes, key) else {
         return;
@@ -89,7 +89,7 @@ fn move_one(plan: &mut Plan, end: Duration, key: Key) {
     }
 }
 
-/// Has an episode hold longer or shorter.
+/// Lengthens or shortens an episode.
 fn stretch(plan: &mut Plan, end: Duration, key: Key) {
     let Some(index) = any(&plan.episodes, key) else {
         return;
@@ -105,7 +105,7 @@ fn stretch(plan: &mut Plan, end: Duration, key: Key) {
     }
 }
 
-/// Has an operation happen when another one does, or near it.
+/// Moves an operation to the time of another one.
 fn move_operation(plan: &mut Plan, key: Key) {
     let (Some(from), Some(to)) = (
         any(&plan.operations, key),
@@ -117,8 +117,8 @@ fn move_operation(plan: &mut Plan, key: Key) {
     plan.operations.sort_by_key(|operation| operation.at);
 }
 
-/// When the last episode ends that has an end and begins at a time. No changed one ends
-/// later, so that what is over in time stays so.
+/// Returns the latest end among episodes with a fixed start time and duration. No mutated
+/// episode ends later, so faults that heal in time still do.
 fn latest_end(plan: &Plan) -> Duration {
     let ends = plan
         .episodes

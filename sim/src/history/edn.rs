@@ -1,4 +1,4 @@
-//! Events as maps of EDN.
+//! Parses events written as EDN maps.
 
 use super::edn_value::{Edn, clip, read};
 use super::fields::{Fields, Names};
@@ -6,7 +6,7 @@ use super::format::{Fault, Line};
 
 pub(super) fn parse(text: &str) -> Result<Line, Fault> {
     let (Some(value), rest) = read(text)? else {
-        // All of it is a comment.
+        // The input contains only comments.
         return Ok(Line::Skipped);
     };
     let Edn::Map(entries) = value else {

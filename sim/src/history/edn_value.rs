@@ -1,23 +1,23 @@
-//! Values of EDN, as far as histories use it.
+//! A parser for the subset of EDN that histories use.
 
 use super::format::Fault;
 use super::value::Value;
 
-/// How deep values may lie in values.
+/// Maximum nesting depth of values.
 const DEPTH_MAX: usize = 32;
 
-/// A value of EDN; maps only stand at the top of a line.
+/// An EDN value. Maps are supported only at the top level.
 pub(super) enum Edn {
     Value(Value),
     Map(Vec<(Value, Self)>),
-    /// What histories have no use for: a fraction, a set, a number too large.
+    /// A value that histories do not use: a fraction, a set or an oversized number.
     Other,
 }
 
-/// Why reading ended, and the text from there on.
+/// A parse error and the remaining input.
 pub(super) type Stopped<'a> = (String, &'a str);
 
-/// Reads one plain value, and answers what comes after it.
+/// Parses one plain value and returns it with the remaining input.
 pub(super) fn read_value(text: &str) -> Result<(Value, &str), Stopped<'_>> {
     let mut scanner = Scanner { rest: text };
     match scanner.value(0) {
@@ -29,8 +29,8 @@ pub(super) fn read_value(text: &str) -> Result<(Value, &str), Stopped<'_>> {
     }
 }
 
-/// Reads one value, whatever it is, and answers what comes after it; no value if there
-/// are only comments.
+/// Parses one value of any type and returns it with the remaining input. The value is
+/// `None` if the input contains only comments.
 pub(super) fn read(text: &str) -> Result<(Option<Edn>, &str), Fault> {
     let mut scanner = Scanner { rest: text };
     let value = scanner.only_value();
@@ -39,7 +39,7 @@ pub(super) fn read(text: &str) -> Result<(Option<Edn>, &str), Fault> {
         .map_err(|reason| Fault::at(text, scanner.rest, reason))
 }
 
-/// The beginning of a text, for messages.
+/// Truncates and quotes input for error messages.
 pub(super) fn clip(text: &str) -> String {
     const CHARS_MAX: usize = 40;
     let mut clipped: String = text.chars().take(CHARS_MAX).collect();
@@ -108,7 +108,7 @@ impl<'a> Scanner<'a> {
         Ok(rest.is_some())
     }
 
-    /// A character by itself: a backslash and the character, or its name.
+    /// Parses a character literal: a backslash followed by the character or its name.
     fn character(&mut self) -> Edn {
         let rest = &self.rest[1..];
         let first = rest.chars().next().map_or(0, char::len_utf8);
@@ -142,7 +142,7 @@ impl<'a> Scanner<'a> {
         Ok(Edn::Map(entries))
     }
 
-    /// A set, or a tag whose value stands for itself.
+    /// Parses a set or a tagged value. The tag is ignored.
     fn tagged(&mut self, depth: usize) -> Result<Edn, String> {
         self.rest = &self.rest[1..];
         if self.rest.starts_with('{') {
@@ -212,7 +212,7 @@ impl<'a> Scanner<'a> {
                         let Some(code) = code else {
                             return Err("\\u in a text is not followed by four digits".to_owned());
                         };
-                        // Half of a character that takes two stands for no character.
+                        // A surrogate is not a valid character.
                         text.push(char::from_u32(code).unwrap_or(char::REPLACEMENT_CHARACTER));
                         chars.nth(3);
                     }

@@ -1,4 +1,4 @@
-//! What one line says, whatever the format.
+//! The format-independent representation of an event.
 
 use steadfast::Label;
 
@@ -27,18 +27,18 @@ impl Kind {
     }
 }
 
-/// One event as it is written.
+/// A parsed event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Entry {
     pub(crate) process: Label,
     pub(crate) kind: Kind,
-    /// Always there in invocations.
+    /// Always present in invocations.
     pub(crate) op: Option<Label>,
     pub(crate) key: Option<Label>,
     pub(crate) value: Value,
     pub(crate) time: Option<u64>,
-    /// Whether it is in Jepsen's form, in which what is ok repeats the value of its
-    /// invocation unless there is an answer.
+    /// Whether the event follows Jepsen's convention, in which `ok` echoes the invocation's
+    /// value unless there is a result.
     pub(crate) by_jepsen: bool,
 }
 
@@ -47,8 +47,8 @@ impl Entry {
         self.kind == Kind::Invoke
     }
 
-    /// Takes the key out of the value where Jepsen's independent tests put it: a read
-    /// of `[k nil]`, a write of `[k v]`, a compare-and-set of `[k [old new]]`.
+    /// Extracts the key from the value, where Jepsen's independent tests put it: `[k nil]`
+    /// for a read, `[k v]` for a write, and `[k [old new]]` for a compare-and-set.
     pub(super) fn untuple(mut self) -> Self {
         if self.key.is_some() {
             return self;

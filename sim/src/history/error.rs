@@ -1,99 +1,99 @@
-//! Why a history cannot be read.
+//! Errors in reading a history.
 
 use std::io;
 
 use steadfast::Label;
 
-/// A history that cannot be read. Nothing of it is used; correct the file, or say
-/// which format it has.
+/// An error in reading a history. No part of the history is used; fix the file or specify
+/// its format.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum HistoryError {
-    /// The file cannot be read. Reading again may help.
+    /// An I/O error. A retry may succeed.
     #[error("line {line}: {error}")]
     Io {
-        /// The line that was to be read.
+        /// The line that was being read.
         line: u64,
-        /// Why.
+        /// The underlying error.
         error: io::Error,
     },
-    /// A line is not what it must be.
+    /// A line is invalid.
     #[error("line {line}: {reason}")]
     Line {
-        /// Which, from 1.
+        /// The line number, starting at 1.
         line: u64,
-        /// Why.
+        /// The cause.
         reason: EventError,
     },
-    /// There are no operations in it, so that there is nothing to check.
+    /// The file contains no operations to check.
     #[error("no operations in {lines} lines")]
     Empty {
-        /// How many lines there are.
+        /// Number of lines in the file.
         lines: u64,
     },
 }
 
-/// An event that cannot belong to a history. The history is as it was before it.
+/// An event that cannot be added to a history. The history is left unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum EventError {
-    /// The line is too long, or the event that begins there.
+    /// The line, or the event that starts on it, is too long.
     #[error("longer than {max} bytes, the most of a line")]
     TooLong {
-        /// The most bytes of a line.
+        /// Maximum length of a line, in bytes.
         max: usize,
     },
-    /// The file is too large; what counts is its text, whether it was packed or not.
+    /// The file is too large. The limit applies to the decompressed text.
     #[error("the file is larger than {max} bytes, the most of a history")]
     TooLarge {
-        /// The most bytes of a file.
+        /// Maximum size of a file, in bytes.
         max: u64,
     },
-    /// The line is no text.
+    /// The line is not valid text.
     #[error(
         "neither UTF-8 nor UTF-16 text: save the file as UTF-8, or convert it by \
          `iconv -f WINDOWS-1252 -t UTF-8`"
     )]
     NotText,
-    /// The line is not of its format.
+    /// The line is not valid in the file's format.
     #[error("{0}")]
     Syntax(String),
-    /// It is a line of the format, and means nothing to the model.
+    /// The line is well-formed but not valid for the model.
     #[error("{0}")]
     Meaning(String),
-    /// A process asks twice at a time.
+    /// A process invokes an operation while another is pending.
     #[error("process {process} asks again, but its operation of {since} is still open")]
     StillOpen {
-        /// Which process.
+        /// The process.
         process: Label,
-        /// Where the open operation was invoked.
+        /// The position of the pending invocation.
         since: u64,
     },
-    /// A process is told something that it did not ask for.
+    /// A completion has no matching invocation.
     #[error("process {process} has no open operation that could end here")]
     NothingOpen {
-        /// Which process.
+        /// The process.
         process: Label,
     },
-    /// The event does not come after the one before.
+    /// The event's position is not after that of the previous event.
     #[error("events must be added in the order of real time")]
     Backwards,
-    /// The times say that the lines are not in the order of real time, as in logs of
-    /// several clients one after the other.
+    /// The timestamps show that the lines are not in real-time order, as in concatenated
+    /// logs of several clients.
     #[error(
         "time {time} is long before {before}, when an operation of an earlier line had ended: \
          sort the lines by time, or leave the times out if the order of the lines is right"
     )]
     TimeBackwards {
-        /// The time.
+        /// The timestamp of this line.
         time: u64,
-        /// The time of the earlier line.
+        /// The timestamp of the earlier line.
         before: u64,
     },
-    /// There are more operations than are taken.
+    /// The history exceeds the operation limit.
     #[error("more than {max} operations")]
     TooMany {
-        /// The most operations.
+        /// Maximum number of operations.
         max: usize,
     },
 }

@@ -6,26 +6,26 @@ use super::entry::{Entry, Kind};
 use super::format::Line;
 use super::value::Value;
 
-/// What is said of one event, in EDN or in JSON.
+/// The fields of one event in EDN or JSON.
 #[derive(Default)]
 pub(super) struct Fields {
     process: Option<Field>,
     kind: Option<Field>,
     op: Option<Field>,
-    /// The operation as Jepsen names it.
+    /// The operation, under Jepsen's field name.
     f: Option<Field>,
     key: Option<Field>,
     value: Option<Field>,
     time: Option<Field>,
     pub(super) history_version: Option<Field>,
-    /// A name that nothing has, and the one that it is very like.
+    /// An unknown field name and the known one that it resembles.
     misspelt: Option<(Label, &'static str)>,
 }
 
-/// A value; `None` for one that no operation has, such as a fraction or a map.
+/// A field's value; `None` if its type is unsupported, such as a fraction or a map.
 pub(super) type Field = Option<Value>;
 
-/// How fields are named in a format.
+/// The field naming convention of a format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Names {
     /// `:process`, `:type`, `:f`: Jepsen's.
@@ -51,7 +51,7 @@ impl Names {
 }
 
 impl Fields {
-    /// Takes a field. Those that say nothing of the operation are passed over.
+    /// Stores a field. Unknown fields are ignored.
     pub(super) fn take(&mut self, name: &str, value: Field) -> Result<(), String> {
         let field = match name {
             "process" => &mut self.process,
@@ -78,7 +78,7 @@ impl Fields {
         }
     }
 
-    /// Whether nothing but the version was taken.
+    /// Returns `true` if no event field accompanies the version.
     pub(super) const fn is_version_alone(&self) -> bool {
         self.process.is_none() && self.kind.is_none() && self.op.is_none() && self.f.is_none()
     }
@@ -98,7 +98,7 @@ impl Fields {
                 kind.as_str()
             ));
         };
-        // What breaks the system tells what it does, and asks for nothing.
+        // Nemesis events describe injected faults, not operations.
         if process == "nemesis" && (by_jepsen || (kind == Kind::Info && op.is_some())) {
             return Ok(Line::Skipped);
         }
@@ -125,14 +125,14 @@ impl Fields {
                     .unwrap_or(Some(Value::Null))
                     .ok_or_else(refused)?
             }
-            // What stands there where it is not known or did not happen is not read.
+            // The value of a failed or indeterminate completion is ignored.
             Kind::Fail | Kind::Info => Value::Null,
         };
         let key = match self.key {
             None | Some(Some(Value::Null)) => None,
             key => Some(named(key, colon, "key")?),
         };
-        // Only shown, so that any other time is as good as none.
+        // The time is informational, so an invalid one is treated as absent.
         let time = match self.time {
             Some(Some(Value::Int(time))) => u64::try_from(time).ok(),
             _ => None,
@@ -165,8 +165,8 @@ fn named(field: Option<Field>, colon: &str, name: &str) -> Result<Label, String>
     ))
 }
 
-/// Whether a name is probably meant to be another: cut short, one letter too many,
-/// letters in another order, or capital ones.
+/// Returns whether `name` is a likely typo of `known`: truncated, one letter longer,
+/// transposed or in a different case.
 fn alike(name: &str, known: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let sorted = |word: &str| {

@@ -1,41 +1,41 @@
-//! The formats of histories.
+//! History file formats.
 
 use super::entry::Entry;
 use super::{edn, jepsen, json};
 
-/// How the events of a history are written.
+/// The format of a history file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Format {
-    /// A log of Jepsen: process, type, operation and value, apart at tabs or spaces,
-    /// with or without a level, a date, a worker and `jepsen.util` before them. Lines of
-    /// other loggers and of the nemesis are skipped, and so are the further lines of a
-    /// message. `:fail` of a `:cas` means what it means everywhere: it did not happen.
+    /// A Jepsen log: process, type, operation and value, separated by tabs or spaces and
+    /// optionally preceded by a level, a date, a worker and `jepsen.util`. Lines from other
+    /// loggers and from the nemesis are skipped, as are continuation lines. As for any
+    /// operation, `:fail` for a `:cas` means that it did not take effect.
     Jepsen,
-    /// Maps of EDN with `:process`, `:type`, `:f`, `:value` and perhaps `:key` and
-    /// `:time`, over as many lines as they like, by themselves or in a vector or a list;
-    /// what else is in the map is skipped, and so is the nemesis.
+    /// EDN maps with `:process`, `:type`, `:f`, `:value` and optionally `:key` and `:time`.
+    /// Maps may span lines and may be enclosed in a vector or a list. Other keys and
+    /// nemesis events are skipped.
     Edn,
-    /// Objects of JSON, see [the module](super), by themselves or in an array.
+    /// JSON objects, optionally enclosed in an array; see [the module](super).
     Json,
 }
 
-/// What a piece of a file is.
+/// The result of parsing a piece of a file.
 pub(super) enum Line {
     Event(Entry),
-    /// Something that says nothing of the history.
+    /// Input that is not part of the history.
     Skipped,
 }
 
-/// Why something is no event.
+/// A syntax error.
 #[derive(Debug)]
 pub(super) struct Fault {
-    /// Where: how many lines further than the event begins, and the column there.
+    /// The location: the line offset from the start of the event, and the column.
     pub(super) place: Option<(usize, usize)>,
     pub(super) reason: String,
 }
 
 impl Fault {
-    /// A fault in a text, at the place from which on the `rest` is left.
+    /// Creates an error at the position in `text` where the suffix `rest` starts.
     pub(super) fn at(text: &str, rest: &str, reason: String) -> Self {
         let before = &text[..text.len() - rest.len()];
         let last = before.rsplit('\n').next().unwrap_or_default();
@@ -57,10 +57,10 @@ impl From<String> for Fault {
 }
 
 impl Format {
-    /// All of them.
+    /// All formats.
     pub const ALL: [Self; 3] = [Self::Jepsen, Self::Edn, Self::Json];
 
-    /// Its name, as on the command line.
+    /// Returns the name used on the command line.
     #[must_use]
     pub const fn word(self) -> &'static str {
         match self {
@@ -70,7 +70,7 @@ impl Format {
         }
     }
 
-    /// The format that a text seems to have, by its beginning.
+    /// Guesses the format from the start of the input.
     pub(super) fn detect(text: &str) -> Option<Self> {
         let line = text.lines().next().unwrap_or_default();
         if jepsen::is_log(line) || jepsen::is_event(line) {
@@ -90,8 +90,8 @@ impl Format {
         line.contains(":invoke").then_some(Self::Jepsen)
     }
 
-    /// Reads what may be an event. `first` says that nothing came before it, `in_log`
-    /// that a line of a logger did.
+    /// Parses a possible event. `first` is set for the first piece of the file, and
+    /// `in_log` if a logger line preceded it.
     pub(super) fn parse(self, text: &str, first: bool, in_log: bool) -> Result<Line, Fault> {
         match self {
             Self::Jepsen => jepsen::parse(text, in_log),

@@ -1,22 +1,22 @@
-//! Lines of Jepsen's log.
+//! Parses Jepsen log lines.
 
 use super::edn_value::read_value;
 use super::entry::{Entry, Kind};
 use super::format::{Fault, Line};
 use super::value::Value;
 
-/// The levels that a line of a log can begin with.
+/// The log levels that a line can start with.
 const LEVELS: [&str; 5] = ["INFO", "WARN", "ERROR", "DEBUG", "TRACE"];
 
-/// What the logger of operations is called.
+/// The name of the logger that records operations.
 const LOGGER: &str = "jepsen.util";
 
-/// Whether it is a line of a logger, of operations or not.
+/// Returns whether the line comes from any logger.
 pub(super) fn is_log(line: &str) -> bool {
     logged(line).is_some()
 }
 
-/// Whether a line tells of an operation: it begins with a process and a type.
+/// Returns whether the line is an event, that is, starts with a process and a type.
 pub(super) fn is_event(line: &str) -> bool {
     let (_, event) = relative_time(line);
     let (process, rest) = word(event);
@@ -25,7 +25,7 @@ pub(super) fn is_event(line: &str) -> bool {
     asks && kind.starts_with(':')
 }
 
-/// The logger and the message of a line of a log, which has one of these layouts:
+/// Returns the logger and the message of a log line in one of these layouts:
 ///
 /// ```text
 /// INFO  jepsen.util - 0  :invoke  :read  nil
@@ -41,7 +41,7 @@ fn logged(line: &str) -> Option<(&str, &str)> {
         return None;
     }
     let of_operations = line.split_once(LOGGER).filter(|(_, rest)| {
-        // Not a place in its code.
+        // Exclude source locations that contain the logger's name.
         rest.starts_with(|next: char| next == ':' || next.is_whitespace())
     });
     let Some((_, message)) = of_operations else {
@@ -51,7 +51,7 @@ fn logged(line: &str) -> Option<(&str, &str)> {
     Some((LOGGER, message.strip_prefix("- ").unwrap_or(message)))
 }
 
-/// Whether a word is a date, such as `2021-02-26`.
+/// Returns whether a word is a date, such as `2021-02-26`.
 fn is_date(word: &str) -> bool {
     let parts: Vec<&str> = word.split('-').collect();
     parts.iter().map(|part| part.len()).eq([4, 2, 2]) && parts.iter().all(|part| is_number(part))
@@ -61,11 +61,11 @@ fn is_number(word: &str) -> bool {
     !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Reads a line. `in_log` says that a logger wrote one before it: what is no operation
-/// then is the further text of a message.
+/// Parses a line. If `in_log` is set, a logger line preceded it, and a line that is not an
+/// event is treated as a continuation line.
 pub(super) fn parse(line: &str, in_log: bool) -> Result<Line, Fault> {
     let event = match logged(line) {
-        // This logger has other things to say, too.
+        // This logger also writes messages that are not events.
         Some((LOGGER, message)) if is_event(message) => message,
         Some(_) => return Ok(Line::Skipped),
         None if in_log && !is_event(line) => return Ok(Line::Skipped),
@@ -90,8 +90,7 @@ pub(super) fn parse(line: &str, in_log: bool) -> Result<Line, Fault> {
         let reason = format!("an operation begins with a colon, not {op:?}");
         return Err(Fault::at(line, after_kind.trim_start(), reason));
     };
-    // Where it is not known or did not happen, the error may stand in place of the
-    // value.
+    // A failed or indeterminate completion may have an error in place of the value.
     let value = match kind {
         Kind::Invoke | Kind::Ok => value(line, rest)?,
         Kind::Fail | Kind::Info => Value::Null,
@@ -108,7 +107,8 @@ pub(super) fn parse(line: &str, in_log: bool) -> Result<Line, Fault> {
     Ok(Line::Event(entry.untuple()))
 }
 
-/// The nanoseconds since the test began, which may stand in brackets before an event.
+/// Splits off the optional bracketed prefix with the nanoseconds since the start of the
+/// test.
 fn relative_time(event: &str) -> (Option<u64>, &str) {
     let time = event.trim_start().strip_prefix('[');
     let time = time.and_then(|rest| rest.split_once(']'));
@@ -118,7 +118,7 @@ fn relative_time(event: &str) -> (Option<u64>, &str) {
     }
 }
 
-/// The value, after which an error may stand.
+/// Parses the value, which may be followed by an error.
 fn value(line: &str, text: &str) -> Result<Value, Fault> {
     let text = text.trim_start();
     if text.is_empty() {
@@ -138,7 +138,7 @@ fn keyword(word: &str) -> Option<&str> {
     word.strip_prefix(':').filter(|name| !name.is_empty())
 }
 
-/// The first word, and what comes after it.
+/// Splits off the first word.
 fn word(text: &str) -> (&str, &str) {
     let text = text.trim_start();
     let end = text.find(char::is_whitespace).unwrap_or(text.len());

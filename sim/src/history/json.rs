@@ -1,4 +1,4 @@
-//! Events as objects of JSON: our own, or with Jepsen's names.
+//! Events as JSON objects, with native or Jepsen field names.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -12,12 +12,12 @@ use super::fields::{Field, Fields, Names};
 use super::format::{Fault, Line};
 use super::value::Value;
 
-/// The version of the format that is read.
+/// The supported format version.
 const VERSION: i64 = 1;
 
 pub(super) fn parse(text: &str, first: bool) -> Result<Line, Fault> {
     let fields: Fields = serde_json::from_str(text).map_err(|error| {
-        // The message ends with the place.
+        // Strip the location from the end of the message.
         let reason = error.to_string();
         let reason = reason.split(" at line ").next().unwrap_or_default();
         Fault {
@@ -75,7 +75,7 @@ impl<'de> Visitor<'de> for FieldsVisitor {
     }
 }
 
-/// The name of a field, which is only copied if something in it is escaped.
+/// A field name, which is copied only if it contains escapes.
 struct Name<'de>(Cow<'de, str>);
 
 impl<'de> Deserialize<'de> for Name<'de> {
@@ -100,7 +100,7 @@ impl<'de> Deserialize<'de> for Name<'de> {
     }
 }
 
-/// Any value of JSON; `None` for one that no operation has.
+/// Any JSON value; `None` if its type is unsupported.
 struct AnyValue(Field);
 
 impl<'de> Deserialize<'de> for AnyValue {
@@ -159,7 +159,7 @@ impl<'de> Visitor<'de> for AnyValueVisitor {
     }
 }
 
-/// A line as it is written.
+/// The serialized form of an event.
 #[derive(Serialize)]
 struct JsonLine<'a> {
     process: &'a Label,
@@ -177,7 +177,7 @@ struct JsonLine<'a> {
     error: Option<&'a str>,
 }
 
-/// Writes an event, with the error that a client was told, if there was one.
+/// Serializes an event, with the error that the client received, if any.
 pub(super) fn write(entry: &Entry, error: Option<&str>) -> String {
     let line = JsonLine {
         process: &entry.process,

@@ -1,4 +1,4 @@
-//! A history as it grows.
+//! Incremental construction of a history.
 
 use std::collections::BTreeMap;
 
@@ -7,31 +7,30 @@ use steadfast::Label;
 use super::error::EventError;
 use super::operation::{Moment, Operation, Outcome};
 
-/// What a client is told.
+/// The outcome that a client observed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Completion<A> {
-    /// Done, with this answer.
+    /// The operation succeeded with this result.
     Ok(A),
-    /// Certainly not done.
+    /// The operation definitely did not take effect.
     Failed,
-    /// Nobody knows.
+    /// The outcome is unknown.
     Unknown,
 }
 
-/// Operations in the order of their invocations. Events are added in the order of
-/// real time.
+/// A list of operations in invocation order. Events must be added in real-time order.
 #[derive(Debug, Clone)]
 pub struct History<C, A> {
     operations: Vec<Operation<C, A>>,
-    /// The open operation of each process.
+    /// The pending operation of each process.
     open: BTreeMap<Label, usize>,
-    /// The place of the last event.
+    /// The position of the last event.
     last: Option<u64>,
     operations_max: usize,
 }
 
 impl<C, A> History<C, A> {
-    /// No events; it takes at most `operations_max` operations.
+    /// Creates an empty history that accepts at most `operations_max` operations.
     #[must_use]
     pub const fn new(operations_max: usize) -> Self {
         Self {
@@ -42,12 +41,12 @@ impl<C, A> History<C, A> {
         }
     }
 
-    /// A process asks for something.
+    /// Records an invocation.
     ///
     /// # Errors
     ///
-    /// If it has an open operation, if the moment is not after the last one, or if
-    /// there are too many operations. Nothing is added then.
+    /// Returns an error, and adds nothing, if the process has a pending operation, if
+    /// `moment` is not after the last event, or if the operation limit is reached.
     pub fn invoke(
         &mut self,
         process: Label,
@@ -76,12 +75,12 @@ impl<C, A> History<C, A> {
         Ok(())
     }
 
-    /// The open operation of a process is over.
+    /// Records the completion of a process's pending operation.
     ///
     /// # Errors
     ///
-    /// If it has none, or if the moment is not after the last one. Nothing changes
-    /// then.
+    /// Returns an error, and changes nothing, if the process has no pending operation or if
+    /// `moment` is not after the last event.
     pub fn complete(
         &mut self,
         process: &Label,
@@ -104,25 +103,25 @@ impl<C, A> History<C, A> {
         Ok(())
     }
 
-    /// The client of the open operation is gone, if it has one: its outcome stays
-    /// unknown, and the process may ask again.
+    /// Abandons a process's pending operation, if any. Its outcome stays unknown, and the
+    /// process may invoke another.
     pub fn abandon(&mut self, process: &Label) {
         self.open.remove(process);
     }
 
-    /// The open operation of a process.
+    /// Returns the pending operation of a process.
     #[must_use]
     pub fn open_operation(&self, process: &Label) -> Option<&Operation<C, A>> {
         self.open.get(process).map(|&index| &self.operations[index])
     }
 
-    /// The open operation of a process, with its place among the operations.
+    /// Returns the pending operation of a process, with its index.
     pub(super) fn open_entry(&self, process: &Label) -> Option<(usize, &Operation<C, A>)> {
         let index = *self.open.get(process)?;
         Some((index, &self.operations[index]))
     }
 
-    /// All operations so far; the open ones have an unknown outcome.
+    /// Returns all operations so far. Pending ones have an unknown outcome.
     #[must_use]
     pub fn operations(&self) -> &[Operation<C, A>] {
         &self.operations
@@ -132,7 +131,8 @@ impl<C, A> History<C, A> {
         &mut self.operations
     }
 
-    /// Events are ordered by their places alone: whoever notes times may be late with it.
+    /// Checks the order of events by position only, because timestamps may be recorded
+    /// late.
     fn advance(&mut self, moment: Moment) -> Result<(), EventError> {
         if self.last.is_some_and(|last| moment.position <= last) {
             return Err(EventError::Backwards);

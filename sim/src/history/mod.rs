@@ -1,20 +1,21 @@
-//! Histories: what clients asked of a system, and what they were told.
+//! Histories: the operations that clients invoked on a system, and their results.
 //!
-//! A history is a list of events in the order of real time: an *invocation* when a
-//! client asks, a *completion* when it is told. An operation ends as one of
+//! A history is a list of events in real-time order: an *invocation* when a client sends a
+//! request, and a *completion* when it receives the response. An operation has one of three
+//! outcomes:
 //!
 //! - **ok**: it took effect once, at some instant between the two events;
-//! - **failed**: it certainly never took effect;
-//! - **unknown** (Jepsen's `info`, and every operation that is still open when the
-//!   history ends): it may take effect at any instant after its invocation, even long
-//!   after its client gave up, or never.
+//! - **failed**: it definitely never took effect;
+//! - **unknown** (Jepsen's `info`, and every operation still pending at the end of the
+//!   history): it may take effect at any instant after its invocation, even long after the
+//!   client timed out, or never.
 //!
-//! Histories come from files in one of three [formats](Format), or from the notes of
-//! a run, which a [`HistoryRecorder`] writes.
+//! Histories are read from files in one of three [formats](Format), or from the notes that
+//! a [`HistoryRecorder`] writes during a run.
 //!
-//! # The lines of JSON
+//! # JSON Lines format
 //!
-//! One object a line, in the order of real time:
+//! One object per line, in real-time order:
 //!
 //! ```text
 //! {"history_version":1}
@@ -24,25 +25,25 @@
 //! {"process":"b","type":"info","error":"timed out"}
 //! ```
 //!
-//! | field | in | what |
+//! | field | appears in | meaning |
 //! |---|---|---|
-//! | `history_version` | an optional first line of its own | 1 |
-//! | `process` | every event | who: a whole number or a text; one operation at a time |
-//! | `type` | every event | `invoke`, `ok`, `fail` (certainly did not happen) or `info` (unknown) |
-//! | `op`, or Jepsen's `f` | invocations; in completions it may be repeated | the operation, see the models |
-//! | `key` | invocations; in completions it may be repeated | which object, a whole number or a text; none is one more object |
-//! | `value` | both | argument or answer: null, true, false, a whole number, a text, or a list of these |
+//! | `history_version` | an optional first line, with no other field | 1 |
+//! | `process` | every event | the client, an integer or a string; it has one pending operation at a time |
+//! | `type` | every event | `invoke`, `ok`, `fail` (definitely did not take effect) or `info` (unknown) |
+//! | `op`, or Jepsen's `f` | invocations; optional in completions | the operation; see the models |
+//! | `key` | invocations; optional in completions | the object, an integer or a string; operations without a key share one object |
+//! | `value` | both | the argument or result: null, a boolean, an integer, a string, or a list of these |
 //! | `time` | both, optional | nanoseconds since any origin |
-//! | `error` | completions, optional | any text, for people |
+//! | `error` | completions, optional | a human-readable message |
 //!
-//! A value that is left out is null, and other fields are passed over. Lines are compared
-//! by their place. Times are only shown; but where they begin anew, as in the logs of
-//! several clients one after the other, the file is refused. The objects may also be
-//! the elements of an array, and take several lines.
+//! An omitted value is null, and unknown fields are ignored. Events are ordered by their
+//! position in the file. Timestamps are informational, but the file is rejected if they
+//! restart, as in concatenated logs of several clients. The objects may also be enclosed in
+//! an array and may span lines.
 //!
-//! With `f` an event is in Jepsen's form: a value `[k v]` without a `key` is that of key
-//! `k`, what process `nemesis` does is passed over, and an ok repeats the value of its
-//! invocation unless it has an answer.
+//! An event with `f` follows Jepsen's conventions: a value `[k v]` without a `key` refers
+//! to key `k`, events of the process `nemesis` are skipped, and `ok` echoes the
+//! invocation's value unless there is a result.
 
 mod edn;
 mod edn_value;

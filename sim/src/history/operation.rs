@@ -2,19 +2,19 @@
 
 use steadfast::Label;
 
-/// An instant of a history.
+/// An instant in a history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Moment {
-    /// The place of the event, which is what orders events: the number of its line in
-    /// a file, from 1, or of the event where a line holds several; or the number of its
-    /// record in a trace, from 0.
+    /// The position that orders events. In a file, this is the line number starting at 1,
+    /// or the event number if a line contains several events. In a trace, it is the record
+    /// index starting at 0.
     pub position: u64,
-    /// Nanoseconds since some origin, if known; only shown.
+    /// Nanoseconds since an arbitrary origin, if known. Informational only.
     pub time: Option<u64>,
 }
 
 impl Moment {
-    /// The place alone.
+    /// Creates a moment without a timestamp.
     #[must_use]
     pub const fn at(position: u64) -> Self {
         Self {
@@ -24,30 +24,31 @@ impl Moment {
     }
 }
 
-/// How an operation ended.
+/// The outcome of an operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome<A> {
-    /// It took effect, with this answer.
+    /// The operation took effect, with this result.
     Ok(A),
-    /// It certainly never took effect.
+    /// The operation definitely never took effect.
     Failed,
-    /// It may have taken effect, may do so at any later time, or never.
+    /// The operation may have taken effect, may do so at any later time, or may never.
     Unknown,
 }
 
-/// One operation: who asked what, when, and how it ended.
+/// An operation with its process, call, timing and outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Operation<C, A> {
-    /// Who asked.
+    /// The invoking process.
     pub process: Label,
-    /// The object it is about; empty where there is only one.
+    /// The target object; empty if there is only one.
     pub key: Label,
-    /// What was asked.
+    /// The call.
     pub call: C,
-    /// How it ended.
+    /// The outcome.
     pub outcome: Outcome<A>,
-    /// When it was asked.
+    /// The moment of the invocation.
     pub invoked: Moment,
-    /// When its client was told, or gave up; `None` if the history ends before.
+    /// The moment at which the client received a result or gave up; `None` if still
+    /// pending.
     pub completed: Option<Moment>,
 }

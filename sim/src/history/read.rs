@@ -1,4 +1,4 @@
-//! Files of histories.
+//! Reading history files.
 
 use std::collections::BTreeMap;
 use std::io::BufRead;
@@ -15,22 +15,22 @@ use super::scanner::{Piece, Scanner};
 use super::value::Value;
 use super::vocabulary::{HistoryOf, Said, Vocabulary};
 
-/// How much of the beginning of a file is looked at to see its format.
+/// Number of bytes inspected to detect the format.
 const HEAD_BYTES: usize = 4096;
 
-/// How much of a file is taken before it is refused.
+/// Size limits above which a file is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HistoryLimits {
-    /// The most bytes of the text of the whole file, unpacked.
+    /// Maximum size of the decompressed file, in bytes.
     pub file_bytes: u64,
-    /// The most bytes of one line, or of one event that takes several.
+    /// Maximum size of a line or a multi-line event, in bytes.
     pub line_bytes: usize,
-    /// The most operations.
+    /// Maximum number of operations.
     pub operations: usize,
 }
 
 impl Default for HistoryLimits {
-    /// 256 MiB, 1 MiB a line, a million operations.
+    /// Returns 256 MiB per file, 1 MiB per line and one million operations.
     fn default() -> Self {
         Self {
             file_bytes: 256 << 20,
@@ -40,19 +40,19 @@ impl Default for HistoryLimits {
     }
 }
 
-/// A history, and what is known of its file.
+/// A history with information about its file.
 #[non_exhaustive]
 pub struct HistoryFile<V: Vocabulary> {
-    /// What clients asked and were told.
+    /// The history.
     pub history: HistoryOf<V>,
-    /// How it was written.
+    /// The file's format.
     pub format: Format,
-    /// What the places of the history are the numbers of: "line", or "event" if a line
-    /// holds several.
+    /// The unit of positions in the history: "line", or "event" if a line contains several
+    /// events.
     pub place: &'static str,
 }
 
-/// Reads a whole history, as [`HistoryFile::read`] does, and answers it with its format.
+/// Reads a whole history like [`HistoryFile::read`] and returns it with its format.
 ///
 /// # Errors
 ///
@@ -68,13 +68,14 @@ pub fn read<V: Vocabulary>(
 }
 
 impl<V: Vocabulary> HistoryFile<V> {
-    /// Reads a whole history, [however the file was saved](crate::trace::file::DecodedText);
-    /// without a format, the first lines decide. Never panics, whatever the input is.
+    /// Reads a whole history in [any supported encoding](crate::trace::file::DecodedText).
+    /// If `format` is `None`, it is detected from the first lines. Does not panic on any
+    /// input.
     ///
     /// # Errors
     ///
-    /// The first line that cannot be read or that does not fit the lines before it, or
-    /// that there are no operations at all.
+    /// Returns an error for the first line that is unreadable or inconsistent with earlier
+    /// lines, or if there are no operations.
     pub fn read(
         input: impl BufRead,
         format: Option<Format>,
@@ -128,8 +129,8 @@ impl<V: Vocabulary> HistoryFile<V> {
     }
 }
 
-/// Finds the first line whose format is known. What comes before it can only be what a
-/// log has to say.
+/// Detects the format from the first recognizable line. Only a Jepsen log may have
+/// unrecognized lines before it.
 fn detect(scanner: &mut Scanner<'_>) -> Result<Format, HistoryError> {
     let mut unknown = None;
     while scanner.skip_blank()? {
@@ -162,7 +163,7 @@ fn detect(scanner: &mut Scanner<'_>) -> Result<Format, HistoryError> {
     }
 }
 
-/// The error of a piece that is no event, with the place of the fault.
+/// Converts a syntax error in a piece to an error with its location in the file.
 fn refused(piece: &Piece<'_>, fault: Fault) -> HistoryError {
     let (lines, column) = match fault.place {
         Some((0, column)) => (0, Some(piece.column - 1 + column)),
@@ -179,22 +180,22 @@ fn refused(piece: &Piece<'_>, fault: Fault) -> HistoryError {
     }
 }
 
-/// What an open operation was invoked with.
+/// The argument of a pending operation.
 struct Asked {
     value: Value,
-    /// Why the value means nothing there, unless it is the answer already.
+    /// The error to report for an invalid argument, unless it turns out to be the result.
     complaint: Option<String>,
 }
 
-/// A history as it is read. Until it is complete, places are the numbers of events.
+/// A history being read. Positions are event numbers until it is complete.
 struct Reader<'a, V: Vocabulary> {
     vocabulary: &'a V,
     history: HistoryOf<V>,
     /// The line of each event.
     lines: Vec<u64>,
     asked: BTreeMap<Label, Asked>,
-    /// The operations whose answers may only repeat what was asked, unless one that
-    /// could does not.
+    /// Operations whose results may merely echo their arguments. `None` once such a result
+    /// differs from its argument.
     repeated: Option<Vec<usize>>,
     times: Times,
 }
@@ -221,7 +222,7 @@ impl<V: Vocabulary> Reader<'_, V> {
         }
     }
 
-    /// Completed histories tell in the invocation already what was answered.
+    /// Adds an invocation. In a completed history, it may already contain the result.
     fn invoke(&mut self, mut entry: Entry, moment: Moment) -> Result<(), EventError> {
         let entered = enter(&entry, moment, self.vocabulary, &mut self.history);
         let value = std::mem::take(&mut entry.value);
@@ -259,7 +260,7 @@ impl<V: Vocabulary> Reader<'_, V> {
         enter(entry, moment, self.vocabulary, &mut self.history)
     }
 
-    /// Notes whether an answer that could also be a repetition is one.
+    /// Records whether a result that could be an echo of the argument is one.
     fn compare(&mut self, process: &Label, repeats: bool) {
         let Some((index, open)) = self.history.open_entry(process) else {
             return;
@@ -296,20 +297,19 @@ impl<V: Vocabulary> Reader<'_, V> {
     }
 }
 
-/// Whether the times of a file agree with the order of its lines.
+/// Checks that a file's timestamps agree with the order of its lines.
 ///
-/// Clients that note the time themselves are a little late with it, which says nothing.
-/// But where the logs of several clients stand one after the other, their times begin
-/// anew, and the order of the lines is not that of real time.
+/// Clients record timestamps with a small delay, so small inversions are harmless. In
+/// concatenated logs of several clients, however, the timestamps restart, and the line
+/// order is not the real-time order.
 #[derive(Default)]
 struct Times {
-    /// The first and the last of all.
+    /// The minimum and maximum timestamps.
     range: Option<(u64, u64)>,
-    /// The latest time at which an operation ended.
+    /// The latest completion time.
     ended: u64,
-    /// The farthest step back: how far, from when, to when, and in which line. Only
-    /// invocations after the end of another operation count, for only there does the
-    /// order matter.
+    /// The largest backward step: its size, start time, end time and line. Only invocations
+    /// that follow a completion count, because only their order matters.
     back: Option<(u64, u64, u64, u64)>,
 }
 
@@ -379,7 +379,7 @@ fn invoke<V: Vocabulary>(
     history.invoke(entry.process.clone(), key, call, moment)
 }
 
-/// The call that a completion ends, if it says nothing else of it than its invocation.
+/// Returns the call that a completion belongs to, if its operation and key match.
 fn asked<'a, V: Vocabulary>(
     entry: &Entry,
     vocabulary: &V,

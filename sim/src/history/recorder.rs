@@ -1,4 +1,4 @@
-//! Histories that a run records.
+//! Recording histories during a run.
 
 use std::sync::Arc;
 
@@ -13,12 +13,12 @@ use crate::runtime::{Shared, SimRuntime};
 use crate::trace::{RunEvent, TraceEvent};
 use crate::world::World;
 
-/// How the note of an event begins; the name of the history and the line follow.
+/// The prefix of an event's note. The history's name and the JSON line follow.
 const PREFIX: &str = "history ";
 
-/// Writes a history into the trace, as notes: `history NAME {…}`, where the braces are
-/// [our own line of JSON](super). What is after the name, written to a file, is a
-/// history that `steadfast check` reads. Cheap to clone.
+/// Records a history in the trace as notes of the form `history NAME {…}`, where the braces
+/// are a line in the [native JSON format](super). Written to a file, those lines form a
+/// history that `steadfast check` can read. Cheap to clone.
 ///
 /// ```no_run
 /// # async fn in_a_workload(world: steadfast_sim::World) {
@@ -33,13 +33,13 @@ const PREFIX: &str = "history ";
 #[derive(Clone)]
 pub struct HistoryRecorder {
     shared: Arc<Shared>,
-    /// The node that records, and whether it may still.
+    /// The recording node, used to check that its incarnation is alive.
     node: Option<SimRuntime>,
     name: Label,
 }
 
 impl HistoryRecorder {
-    /// Records from outside the nodes. The name has no spaces.
+    /// Creates a recorder for code outside the nodes. The name must not contain spaces.
     pub fn of_world(world: &World, name: impl Into<Label>) -> Self {
         Self {
             shared: world.shared(),
@@ -48,8 +48,8 @@ impl HistoryRecorder {
         }
     }
 
-    /// Records as code on a node. Once that incarnation is dead nothing is recorded
-    /// any more, so that what it had asked for stays unknown. The name has no spaces.
+    /// Creates a recorder for code on a node. It stops recording when that incarnation
+    /// dies, so pending operations stay unknown. The name must not contain spaces.
     pub fn of_node(runtime: &SimRuntime, name: impl Into<Label>) -> Self {
         Self {
             shared: Arc::clone(&runtime.0.shared),
@@ -58,8 +58,8 @@ impl HistoryRecorder {
         }
     }
 
-    /// A process asks. It has one open operation at a time: if it asks again before
-    /// it was told, what it had asked before stays unknown.
+    /// Records an invocation. A process has one pending operation at a time: if it invokes
+    /// another first, the outcome of the earlier one stays unknown.
     pub fn invoke(
         &self,
         process: impl Into<Label>,
@@ -97,8 +97,8 @@ impl HistoryRecorder {
     }
 }
 
-/// An operation that was asked for. Dropped, its outcome is unknown: it may take
-/// effect at any later time, or never.
+/// A pending operation. If it is dropped, its outcome is unknown: it may take effect at any
+/// later time, or never.
 #[must_use = "say how the operation ended; dropped, its outcome is unknown"]
 pub struct RecordedCall {
     recorder: HistoryRecorder,
@@ -106,28 +106,29 @@ pub struct RecordedCall {
 }
 
 impl RecordedCall {
-    /// It is done, with this answer.
+    /// Records that the operation succeeded with this result.
     pub fn ok(self, answer: impl Into<Value>) {
         self.end(Kind::Ok, answer.into(), None);
     }
 
-    /// It certainly was not done and never will be. If that is not certain, it is
-    /// [unknown](Self::unknown).
+    /// Records that the operation definitely did not and will not take effect. If that is
+    /// uncertain, use [unknown](Self::unknown).
     pub fn failed(self) {
         self.end(Kind::Fail, Value::Null, None);
     }
 
-    /// The same, with the reason.
+    /// Like `failed`, with an error message.
     pub(crate) fn failed_with(self, error: &str) {
         self.end(Kind::Fail, Value::Null, Some(error));
     }
 
-    /// Nobody knows: a time limit passed, the connection broke.
+    /// Records that the outcome is unknown, for example after a timeout or a broken
+    /// connection.
     pub fn unknown(self) {
         self.end(Kind::Info, Value::Null, None);
     }
 
-    /// The same, with the reason.
+    /// Like `unknown`, with an error message.
     pub(crate) fn unknown_with(self, error: &str) {
         self.end(Kind::Info, Value::Null, Some(error));
     }
@@ -146,13 +147,13 @@ impl RecordedCall {
     }
 }
 
-/// The name of the history that a note belongs to.
+/// Returns the name of the history that a note belongs to.
 pub(crate) fn history_of(note: &str) -> Option<&str> {
     let (name, _) = note.strip_prefix(PREFIX)?.split_once(' ')?;
     Some(name)
 }
 
-/// The event that a note records, if it is one of the history of this name.
+/// Parses the event in a note, if the note belongs to the named history.
 pub(crate) fn event_of_note(note: &str, name: &str) -> Option<Result<Entry, String>> {
     let line = note
         .strip_prefix(PREFIX)?

@@ -1,4 +1,4 @@
-//! A file, taken apart into what may be events.
+//! Splits a file into possible events.
 
 use std::io::{BufRead, Read};
 
@@ -6,27 +6,27 @@ use super::error::{EventError, HistoryError};
 use super::read::HistoryLimits;
 use crate::trace::file::DecodedText;
 
-/// What may be an event: a line of a log, or a map with all of its lines.
+/// A possible event: a log line, or a map that may span lines.
 pub(super) struct Piece<'a> {
     pub(super) text: &'a str,
-    /// The line and the column at which it begins, from 1.
+    /// The starting line and column, counted from 1.
     pub(super) line: u64,
     pub(super) column: usize,
 }
 
-/// A file as it is read.
+/// A scanner over a history file.
 pub(super) struct Scanner<'a> {
     input: DecodedText<'a>,
     limits: HistoryLimits,
-    /// Where the next character stands, from 1.
+    /// The line and column of the next character, counted from 1.
     line: u64,
     column: usize,
-    /// How much was read.
+    /// Number of bytes read.
     bytes: u64,
-    /// The end of the array, vector or list around the events, and the line at which
-    /// that begins.
+    /// The closing bracket of the enclosing array, vector or list, and the line on which it
+    /// opened.
     around: Option<(u8, u64)>,
-    /// The last piece, and where it begins.
+    /// The last piece and its starting position.
     text: Vec<u8>,
     begin: (u64, usize),
 }
@@ -46,13 +46,13 @@ impl<'a> Scanner<'a> {
         })
     }
 
-    /// How many lines were read.
+    /// Returns the number of lines read.
     pub(super) fn lines(&self) -> u64 {
-        // A line that was begun counts.
+        // A partial line counts.
         self.line - u64::from(self.column == 1)
     }
 
-    /// Skips white space; answers whether anything comes after it.
+    /// Skips whitespace and returns whether any input remains.
     pub(super) fn skip_blank(&mut self) -> Result<bool, HistoryError> {
         while let Some(byte) = self.next_byte()? {
             if !byte.is_ascii_whitespace() {
@@ -63,14 +63,14 @@ impl<'a> Scanner<'a> {
         Ok(false)
     }
 
-    /// What comes next, without taking it.
+    /// Returns the next bytes without consuming them.
     pub(super) fn peek(&mut self, bytes: usize) -> Result<&[u8], HistoryError> {
         let line = self.line;
         let peeked = self.input.peek(bytes);
         peeked.map_err(|error| HistoryError::Io { line, error })
     }
 
-    /// The rest of this line.
+    /// Reads the rest of the current line.
     pub(super) fn rest_of_line(&mut self) -> Result<Piece<'_>, HistoryError> {
         self.begin();
         while let Some(byte) = self.next_byte()?
@@ -81,8 +81,8 @@ impl<'a> Scanner<'a> {
         self.piece()
     }
 
-    /// The next map, or whatever else stands where one must. White space, commas,
-    /// comments and brackets around all maps are skipped.
+    /// Reads the next map, or any other input in its position. Skips whitespace, commas,
+    /// comments and the enclosing brackets.
     pub(super) fn map(&mut self) -> Result<Option<Piece<'_>>, HistoryError> {
         while self.skip_blank()? {
             let Some(byte) = self.next_byte()? else { break };
@@ -115,15 +115,16 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// What stands here up to the bracket that ends it, or to the end of the line if
-    /// there is no bracket.
+    /// Reads up to the matching closing bracket, or to the end of the line if no bracket
+    /// opens.
     fn balanced(&mut self) -> Result<Piece<'_>, HistoryError> {
         self.begin();
         let mut depth = 0_usize;
         let (mut quoted, mut escaped, mut comment) = (false, false, false);
         while let Some(byte) = self.next_byte()? {
             if self.column == 1 && !self.text.is_empty() {
-                // A line that begins like an event is the next one: this one was cut off.
+                // A line that starts like an event begins the next one; the current one is
+                // truncated.
                 let next = matches!(self.peek(2)?, b"{:" | b"{\"");
                 if depth == 0 || next {
                     break;
@@ -210,7 +211,7 @@ impl<'a> Scanner<'a> {
             self.line += 1;
             self.column = 1;
         } else if byte & 0xc0 != 0x80 {
-            // Not within a character.
+            // Do not count UTF-8 continuation bytes.
             self.column += 1;
         }
         Ok(())

@@ -1,4 +1,4 @@
-//! What operations carry and answer, whatever the format.
+//! Format-independent arguments and results of operations.
 
 use std::fmt;
 
@@ -6,44 +6,44 @@ use serde::de::{Deserializer, Error, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
 use steadfast::Label;
 
-/// An argument or an answer of an operation. In JSON it is written as itself.
+/// An argument or a result of an operation. Serialized as a plain JSON value.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, Serialize)]
 #[serde(untagged)]
 pub enum Value {
-    /// Nothing: `null` in JSON, `nil` in EDN.
+    /// `null` in JSON, `nil` in EDN.
     #[default]
     Null,
-    /// Yes or no.
+    /// A boolean.
     Bool(bool),
-    /// A whole number.
+    /// An integer.
     Int(i64),
-    /// A text. EDN keywords and symbols are texts, too.
+    /// A string. EDN keywords and symbols are also read as strings.
     Text(Label),
-    /// Several, in order.
+    /// A list of values.
     List(Vec<Self>),
 }
 
 impl Value {
-    /// What a value can be.
+    /// The supported types, for error messages.
     pub(super) const EXPECTED: &str =
         "null, true, false, a whole number of 64 bits, a text or a list of these";
 
-    /// A whole number that is written with a point, as spreadsheets do; `None` for any
-    /// other fraction.
+    /// Converts an integer written with a decimal point, as spreadsheets do. Returns `None`
+    /// for any other float.
     pub(super) fn whole(number: f64) -> Option<Self> {
-        // Up to here every whole number is exact.
+        // Every integer up to this value is exactly representable.
         const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
         let whole = number.fract() == 0.0 && number.abs() <= EXACT_MAX;
         whole.then_some(Self::Int(number as i64))
     }
 
-    /// Whether it is nothing.
+    /// Returns `true` if the value is null.
     #[must_use]
     pub const fn is_null(&self) -> bool {
         matches!(self, Self::Null)
     }
 
-    /// Its text, if it can name something: texts and whole numbers can.
+    /// Returns the value as a name, if it is a string or an integer.
     #[must_use]
     pub fn name(&self) -> Option<Label> {
         match self {
@@ -53,7 +53,7 @@ impl Value {
         }
     }
 
-    /// The two elements, if it is a list of two.
+    /// Returns the elements of a two-element list.
     #[must_use]
     pub fn pair(&self) -> Option<(&Self, &Self)> {
         match self {
@@ -65,7 +65,7 @@ impl Value {
         }
     }
 
-    /// How many bytes it takes beside itself.
+    /// Returns the heap size in bytes.
     #[must_use]
     pub fn heap_bytes(&self) -> usize {
         match self {
@@ -79,8 +79,9 @@ impl Value {
     }
 }
 
-// By hand, because runs read a value for each of their events: what is derived for an
-// untagged type tries one variant after the other and writes an error for each.
+// Implemented manually because a run parses a value for every event, and the derived
+// implementation for an untagged enum tries each variant in turn and builds an error for
+// each.
 impl<'de> Deserialize<'de> for Value {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_any(ValueVisitor)
@@ -142,7 +143,7 @@ impl From<i64> for Value {
 }
 
 impl From<u64> for Value {
-    /// Numbers that are too large for [`Value::Int`] become their text.
+    /// Numbers too large for [`Value::Int`] are converted to strings.
     fn from(number: u64) -> Self {
         i64::try_from(number).map_or_else(|_| Self::Text(number.to_string().into()), Self::Int)
     }
@@ -185,7 +186,7 @@ impl From<Label> for Value {
 }
 
 impl<T: Into<Self>> From<Option<T>> for Value {
-    /// `None` is nothing.
+    /// `None` is converted to null.
     fn from(value: Option<T>) -> Self {
         value.map_or(Self::Null, Into::into)
     }

@@ -1,4 +1,4 @@
-//! What words mean to a model.
+//! The mapping from history events to a model's calls and results.
 
 use std::fmt;
 
@@ -7,53 +7,55 @@ use steadfast::Label;
 use super::log::History;
 use super::value::Value;
 
-/// What an invocation says.
+/// The contents of an invocation.
 #[derive(Debug, Clone, Copy)]
 pub struct Said<'a> {
-    /// Who.
+    /// The invoking process.
     pub process: &'a Label,
     /// The operation.
     pub op: &'a str,
-    /// The object, if it is named.
+    /// The key, if any.
     pub key: Option<&'a Label>,
     /// The argument.
     pub value: &'a Value,
 }
 
-/// How the operations of a model are written in histories.
+/// Defines how a model's operations are written in histories.
 pub trait Vocabulary {
-    /// What can be asked. Its `Display` is what people are shown.
+    /// The type of calls. Its `Display` output appears in reports.
     type Call: Clone + Ord + fmt::Display;
-    /// What can be answered.
+    /// The type of results.
     type Answer: Clone + fmt::Display;
 
-    /// The operation that a call is, as it is written.
+    /// Returns the name of a call's operation, as written in histories.
     fn op(&self, call: &Self::Call) -> &str;
 
-    /// Reads an invocation.
+    /// Parses an invocation.
     ///
     /// # Errors
     ///
-    /// If it means nothing; the text says why and names the input.
+    /// Returns a message with the cause and the offending input if the invocation is
+    /// invalid.
     fn call(&self, said: Said<'_>) -> Result<Self::Call, String>;
 
-    /// Reads the value of a completion that is ok.
+    /// Parses the value of an `ok` completion.
     ///
     /// # Errors
     ///
-    /// If it is no answer to that call; the text says why and names the input.
+    /// Returns a message with the cause and the offending input if the value is not a valid
+    /// result of the call.
     fn answer(&self, call: &Self::Call, value: &Value) -> Result<Self::Answer, String>;
 
-    /// The answer of a call of which it is only known that it was done, if the value of
-    /// ok could also be taken for an answer: of an addition, what was added or the sum.
+    /// Returns the result that means only "succeeded", for a call whose `ok` value is
+    /// ambiguous. For an addition, the value could be the amount or the sum.
     ///
-    /// Jepsen's clients repeat the value of the invocation in ok unless they are told
-    /// something. Where all of a file's answers to such calls are repeated ones, they
-    /// are read as this answer. `None`, the default, takes each value for an answer.
+    /// Jepsen clients echo the invocation's value in `ok` unless they received a result. If
+    /// all such calls in a file echo their arguments, they are given this result. The
+    /// default, `None`, treats every value as a result.
     fn done(&self, _call: &Self::Call) -> Option<Self::Answer> {
         None
     }
 }
 
-/// A history in the words of a model.
+/// A history of a model's calls and results.
 pub type HistoryOf<V> = History<<V as Vocabulary>::Call, <V as Vocabulary>::Answer>;

@@ -1,4 +1,4 @@
-//! Faults, and when and where they hold.
+//! Strategies for faults and episodes.
 
 use std::time::Duration;
 
@@ -9,21 +9,21 @@ use steadfast::runtime::NodeId;
 
 use crate::fault::{Delay, Episode, Fault, FaultKind, Start, Target};
 
-/// How many faults a plan has at most.
+/// Maximum number of episodes in a plan.
 const EPISODES_MAX: usize = 8;
 
-/// The longest that a fault holds, in milliseconds.
+/// Maximum duration of an episode, in milliseconds.
 const LENGTH_MAX: u64 = 3_000;
 
-/// The longest additional delay, in milliseconds.
+/// Maximum additional delay, in milliseconds.
 const DELAY_MAX: u64 = 500;
 
-/// Up to 8 faults of these kinds on some of `nodes` nodes. They begin before `last`, and hold
-/// for up to 3 seconds each.
+/// Generates up to 8 episodes of the given fault kinds for a cluster of `nodes` nodes. Each
+/// starts no later than `last` and lasts up to 3 seconds.
 ///
 /// # Panics
 ///
-/// If there are no kinds or no nodes.
+/// Panics if `kinds` is empty or `nodes` is zero.
 pub fn episodes(
     kinds: &[FaultKind],
     nodes: u32,
@@ -48,12 +48,12 @@ pub fn episodes(
     collection::vec(episode, 0..=EPISODES_MAX)
 }
 
-/// A fault of one of these kinds. A failing case gets the first kind that does, with
-/// certainty in the place of a probability.
+/// Generates a fault of one of the given kinds. Shrinks towards the first kind and towards
+/// a probability of 1.
 ///
 /// # Panics
 ///
-/// If there are no kinds.
+/// Panics if `kinds` is empty.
 pub fn faults(kinds: &[FaultKind]) -> impl Strategy<Value = Fault> + use<> {
     Union::new(kinds.iter().map(|kind| of_kind(*kind)))
 }
@@ -99,7 +99,7 @@ fn of_kind(kind: FaultKind) -> BoxedStrategy<Fault> {
     }
 }
 
-/// Simplest is what happens always.
+/// Generates a probability that shrinks towards 1.
 fn probability() -> impl Strategy<Value = f64> {
     (0..100_u32).prop_map(|missing| f64::from(100 - missing) / 100.0)
 }
@@ -127,7 +127,7 @@ pub(super) fn node(nodes: u32) -> impl Strategy<Value = NodeId> + use<> {
     (1..=nodes).prop_map(NodeId)
 }
 
-/// An isolated node, a link, a partition, or the whole network.
+/// Generates a network target: an isolated node, a link, a partition, or the whole network.
 fn links(nodes: u32) -> BoxedStrategy<Target> {
     if nodes < 2 {
         return Just(Target::All).boxed();

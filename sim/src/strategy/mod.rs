@@ -1,10 +1,11 @@
-//! Strategies of [proptest](https://docs.rs/proptest) for faults, operations and plans. Needs
-//! the feature `proptest`.
+//! [proptest](https://docs.rs/proptest) strategies for faults, operations and plans.
+//! Requires the `proptest` feature.
 //!
-//! What is drawn becomes small when a property fails: few faults and operations, early and
-//! short, on the first node, in the simplest form.
+//! When a property fails, the generated values shrink towards fewer faults and operations
+//! that are earlier, shorter, on the first node, and in their simplest form.
 //!
-//! This property claims too much. proptest finds the one crash that matters:
+//! The following property is false, and proptest shrinks the failure to the one relevant
+//! crash:
 //!
 //! ```test_harness,should_panic
 //! use std::time::Duration;
@@ -42,7 +43,7 @@
 //!     0 crash on n2 at 0ns for 1ms (effective, healed)
 //! ```
 //!
-//! Each case is a run on a thread of its own in the process of the test, without a watchdog.
+//! Each case runs on its own thread in the test process, without a watchdog.
 
 mod episodes;
 mod operations;

@@ -1,4 +1,4 @@
-//! What a workload does, and whole plans.
+//! Strategies for workload operations and whole plans.
 
 use std::time::Duration;
 
@@ -10,15 +10,15 @@ use super::episodes::{episodes, node};
 use crate::fault::FaultKind;
 use crate::plan::{Operation, Plan};
 
-/// How many operations a plan has at most.
+/// Maximum number of operations in a plan.
 const OPERATIONS_MAX: usize = 20;
 
-/// Up to 20 operations before `last`, in ascending order of time, on some of `nodes` nodes.
-/// Each has one of these actions and a value up to `value_max`.
+/// Generates up to 20 operations, sorted by time and no later than `last`, for a cluster of
+/// `nodes` nodes. Each has one of the given actions and a value of at most `value_max`.
 ///
 /// # Panics
 ///
-/// If there are no actions or no nodes.
+/// Panics if `actions` is empty or `nodes` is zero.
 pub fn operations(
     actions: &[&str],
     value_max: u64,
@@ -45,10 +45,11 @@ pub fn operations(
     })
 }
 
-/// The plan with other operations and faults: up to 20 with these actions and the values that
-/// the plan has, and up to 8 of these kinds. All begin within its safety phase.
+/// Generates variants of `plan` with new operations and faults: up to 20 operations with
+/// the given actions and values of at most `value_max`, and up to 8 faults of the given
+/// kinds. All start within the plan's safety phase.
 ///
-/// [`assert_passes`](crate::assert_passes) runs it:
+/// Run the result with [`assert_passes`](crate::assert_passes):
 ///
 /// ```test_harness
 /// use proptest::prelude::*;
@@ -68,7 +69,7 @@ pub fn operations(
 ///
 /// # Panics
 ///
-/// If there are no kinds, no actions or no nodes.
+/// Panics if `kinds` or `actions` is empty, or if the plan has no nodes.
 pub fn plans(
     plan: Plan,
     kinds: &[FaultKind],
