@@ -1,4 +1,4 @@
-//! The attempts of one call within its time limit, for recipes without a session.
+//! Retries of one call within its timeout, for recipes without a session.
 
 use std::error::Error;
 use std::time::Duration;
@@ -8,8 +8,8 @@ use super::patience::{Patience, may_pass};
 use crate::runtime::{Clock as _, Timestamp};
 use crate::store::{Key, KeyRange, Read, ReadError, Reading, Store, TransactError};
 
-/// Retries until the outcome is certain, a retry cannot help, or the time is over. The
-/// first attempt is made even if there is no time.
+/// Retries until the outcome is known, an error is permanent, or the timeout elapses. The
+/// first attempt is made even with a zero timeout.
 pub(super) struct Attempts<'a> {
     coordinator: &'a CoordinatorState,
     began: Timestamp,
@@ -18,7 +18,7 @@ pub(super) struct Attempts<'a> {
 }
 
 impl<'a> Attempts<'a> {
-    /// The least time for one attempt, if so much is left.
+    /// The minimum timeout of one attempt, if that much time remains.
     const SHORTEST: Duration = Duration::from_millis(50);
 
     pub(super) fn begin(coordinator: &'a CoordinatorState, within: Duration) -> Self {
@@ -34,7 +34,7 @@ impl<'a> Attempts<'a> {
         self.within
     }
 
-    /// How long the call has taken.
+    /// Returns the time elapsed since the call began.
     pub(super) fn took(&self) -> Duration {
         self.coordinator.node.runtime().now().since(self.began)
     }
@@ -43,15 +43,15 @@ impl<'a> Attempts<'a> {
         self.within.saturating_sub(self.took())
     }
 
-    /// The store, for one attempt. It gets half of the time that is left, so that the rest
-    /// can be used to find out what became of an attempt that was not answered.
+    /// Returns a store handle for one attempt. Its timeout is half of the remaining time,
+    /// which leaves the rest to resolve an attempt with an unknown outcome.
     pub(super) fn store(&self) -> Store {
         let (store, left) = (&self.coordinator.store, self.left());
         let limit = (left / 2).max(Self::SHORTEST).min(left);
         store.within(limit.min(store.limit()))
     }
 
-    /// Reads one key, linearizable.
+    /// Performs a linearizable read of one key.
     pub(super) async fn read(
         &mut self,
         doing: &'static str,
@@ -70,12 +70,12 @@ impl<'a> Attempts<'a> {
         }
     }
 
-    /// After a transaction that failed: waits, and answers whether to try again.
+    /// Backs off after a failed transaction. Returns `true` if it should be retried.
     pub(super) async fn after(&mut self, doing: &'static str, error: &TransactError) -> bool {
         may_pass(error) && self.pause(doing, error.clone()).await
     }
 
-    /// Waits before the next attempt. Answers whether there is time for it.
+    /// Backs off before the next attempt. Returns `true` if time remains for it.
     async fn pause<E>(&mut self, doing: &'static str, error: E) -> bool
     where
         E: Error + Send + 'static,

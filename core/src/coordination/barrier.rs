@@ -18,12 +18,12 @@ use crate::runtime::{AnyRuntime, BoxFuture, Runtime, timeout};
 use crate::store::{Change, Key, Read, Reading, Revision};
 use crate::types::LossCause;
 
-/// A distributed barrier: one session holds it, and others wait until it is released, as with
-/// Curator's `DistributedBarrier`. Making one costs nothing.
+/// A distributed barrier, like Curator's `DistributedBarrier`: one session holds it, and
+/// others wait until it is released. Creating one does not access the store.
 ///
-/// Those who wait when it is released all pass, even if it is held again at once. It is also
-/// released when the session of its holder ends. A session can wait for a barrier that it
-/// holds itself: until its time limit, or until another task releases it.
+/// On release, all current waiters pass, even if the barrier is immediately held again. The
+/// barrier is also released when its holder's session ends. A session can wait on a barrier
+/// that it holds; the wait lasts until it times out or another task releases the barrier.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -55,46 +55,48 @@ pub struct Barrier<R: Runtime = AnyRuntime> {
 }
 
 impl<R: Runtime> Barrier<R> {
-    /// The barrier of this name, for a session.
+    /// Creates a handle to the named barrier for a session.
     pub fn new(session: &Session<R>, name: impl Into<Label>) -> Self {
         let (session, name) = (session.clone(), name.into());
         Self { session, name }
     }
 
-    /// The name.
+    /// Returns the name of the barrier.
     #[must_use]
     pub const fn name(&self) -> &Label {
         &self.name
     }
 
-    /// Holds the barrier, if nobody does. One whose guard was just dropped, not released, may
-    /// still be held for a moment. Takes at most the [limit](crate::store::Store::limit) of
-    /// one operation of the store.
+    /// Holds the barrier if it is free. A barrier whose guard was dropped rather than
+    /// released may remain held briefly. Takes at most the store's operation
+    /// [timeout](crate::store::Store::limit).
     ///
     /// # Errors
     ///
-    /// See [`BarrierError`]; `AlreadyHeld` if somebody holds it, perhaps the same session.
+    /// Returns [`BarrierError`] on failure, in particular `AlreadyHeld` if the barrier is
+    /// held, possibly by the same session.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future leaves the barrier as it was, at once or in the background.
+    /// Dropping the future restores the barrier's previous state, immediately or in the
+    /// background.
     pub async fn hold(&self) -> Result<BarrierGuard<R>, BarrierError> {
         let held = hold(self.session.state(), &self.name).await?;
         let session = self.session.clone();
         Ok(BarrierGuard { held, session })
     }
 
-    /// Waits until whoever holds the barrier now has released it, for `within` at most.
-    /// Passes at once if nobody holds it. Writes nothing to the store.
+    /// Waits up to `within` for the current holder to release the barrier. Returns
+    /// immediately if it is not held. Does not write to the store.
     ///
     /// # Errors
     ///
-    /// See [`BarrierError`]: `TimedOut`, or `SessionEnded` once the session has ended.
+    /// Returns [`BarrierError`] if the wait times out (`TimedOut`), the session ends
+    /// (`SessionEnded`), or the barrier cannot be read.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future has no effect. Another call waits for whoever holds the barrier
-    /// then.
+    /// Dropping the future has no effect. A later call waits for the holder at that time.
     pub async fn wait(&self, within: Duration) -> Result<(), BarrierError> {
         wait(self.session.state(), &self.name, within).await
     }
@@ -108,51 +110,52 @@ impl<R: Runtime> fmt::Debug for Barrier<R> {
     }
 }
 
-/// Holds a barrier. Dropping it releases the barrier in the background: those who wait may
-/// wait a moment longer than after [`release`](Self::release).
+/// A guard that holds a barrier. Dropping it releases the barrier in the background, so
+/// waiters may wait slightly longer than after [`release`](Self::release).
 #[must_use = "a barrier is held as long as its guard exists"]
 pub struct BarrierGuard<R: Runtime = AnyRuntime> {
     held: Held,
-    // Dropped last: it may be what keeps the session open.
+    // Dropped last: it may be the last handle that keeps the session open.
     session: Session<R>,
 }
 
 impl<R: Runtime> BarrierGuard<R> {
-    /// Which time this is that the barrier is held: higher each time.
+    /// Returns the generation, which increases each time the barrier is held.
     #[must_use]
     pub fn generation(&self) -> Revision {
         self.held.token().0
     }
 
-    /// The session that holds the barrier.
+    /// Returns the session that holds the barrier.
     #[must_use]
     pub const fn session(&self) -> &Session<R> {
         &self.session
     }
 
-    /// Whether the barrier is held now, as far as this node knows: by its clock, by what the
-    /// store has said, and by who on this node has passed.
+    /// Returns `true` if the barrier is still held according to this node's clock, the
+    /// store's responses, and the local waiters that have passed.
     #[must_use]
     pub fn is_held(&self) -> bool {
         self.held.is_held()
     }
 
-    /// Waits until the barrier is lost: its session has ended, or somebody deleted its key
+    /// Waits until the barrier is lost because its session ended or its key was deleted
     /// from the store. Never completes once the barrier is released.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses nothing.
+    /// This method is cancel safe.
     pub async fn lost(&self) -> LossCause {
         self.held.lost().await
     }
 
-    /// Releases the barrier, and waits until the store has confirmed it, for the
-    /// [limit](crate::store::Store::limit) of one operation at most.
+    /// Releases the barrier and waits for the store's acknowledgement, up to its operation
+    /// [timeout](crate::store::Store::limit).
     ///
     /// # Errors
     ///
-    /// See [`ReleaseError`]. This guard does not hold the barrier any more in any case.
+    /// Returns [`ReleaseError`] if the barrier was already released or lost, or the release
+    /// was not acknowledged. In every case, this guard no longer holds the barrier.
     ///
     /// # Cancel safety
     ///
@@ -244,7 +247,7 @@ async fn pass(
     })?
 }
 
-/// Answers the generation that was waited for.
+/// Waits for the release and returns the generation that was waited for.
 async fn wait_for_release(
     session: &SessionState,
     barrier: &Label,
@@ -267,26 +270,25 @@ async fn wait_for_release(
         let may_end = |change: &_| waiter.may_end(change);
         let released = patience.wait_for_change(session, doing, range.clone(), after, may_end);
         if released.await {
-            // A holder on this node learns of its loss before anybody passes.
+            // Notify a local holder of its loss before any waiter passes.
             held_places.compare(&range, &[], waiter.generation());
             return Ok(waiter.generation());
         }
     }
 }
 
-/// Decides when somebody who waits may pass. Pure.
+/// Pure logic that decides when a waiter may pass.
 ///
-/// It waits for the end of the generation that it found first, not for a moment in which
-/// nobody holds the barrier: one that is held again at once does not block those who waited
-/// before.
+/// A waiter waits for the end of the first generation it observed, not for the barrier to
+/// be free, so a barrier that is immediately held again does not block earlier waiters.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct Waiter {
-    /// Who held the barrier at the first reading, and since when.
+    /// The holder's key and create revision at the first read.
     held: Option<(Key, Revision)>,
 }
 
 impl Waiter {
-    /// Takes a reading of the holders.
+    /// Processes a read of the holders. Returns `true` if the waiter may pass.
     fn may_pass(&mut self, reading: &Reading) -> bool {
         let holders = reading.entries.iter();
         let mut holders = holders.map(|entry| (&entry.key, entry.create_revision));
@@ -300,13 +302,13 @@ impl Waiter {
         }
     }
 
-    /// Whether a change may end the wait.
+    /// Returns `true` if a change may end the wait.
     fn may_end(&self, change: &Change) -> bool {
         let held = self.held.as_ref();
         matches!(change, Change::Deleted { key, .. } if held.is_some_and(|(own, _)| own == key))
     }
 
-    /// The generation that it waits for; [`Revision::NONE`] if nobody held the barrier.
+    /// Returns the awaited generation, or [`Revision::NONE`] if the barrier was not held.
     fn generation(&self) -> Revision {
         let held = self.held.as_ref();
         held.map_or(Revision::NONE, |(_, since)| *since)
@@ -370,7 +372,7 @@ mod tests {
         assert!(!waiter.may_pass(&reading(&[("a", 5)])));
         assert!(waiter.may_pass(&reading(&[("b", 8)])));
         assert_eq!(waiter.generation(), Revision(5));
-        // The same key, as somebody else may put it.
+        // The same key, recreated by an external writer.
         let mut waiter = Waiter::default();
         assert!(!waiter.may_pass(&reading(&[("a", 5)])));
         assert!(waiter.may_pass(&reading(&[("a", 8)])));

@@ -7,18 +7,18 @@ use crate::store::{
     Change, Compare, Key, KeyRange, LeaseId, Operation, Revision, Transaction, Value,
 };
 
-/// The version of what is stored for a generation.
+/// The format version of a stored generation.
 const VERSION: u8 = 1;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Phase {
     /// Some participants are missing.
     Gathering,
-    /// All participants were there at one revision. Nobody else can enter.
+    /// All participants were present at one revision. No more can enter.
     Inside,
 }
 
-/// What is stored for a generation.
+/// The stored record of a generation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Generation {
     /// The number of participants.
@@ -28,13 +28,13 @@ pub(super) struct Generation {
 
 impl Generation {
     pub(super) fn encode(&self) -> Value {
-        // Only a serializer of its own could fail, and these types have none.
+        // Only a custom serializer could fail, and these types have none.
         postcard::to_extend(self, vec![VERSION])
             .unwrap_or_default()
             .into()
     }
 
-    /// `None` for what no version of this crate has written.
+    /// Decodes a record. Returns `None` if it is malformed or has an unknown version.
     pub(super) fn decode(value: &Value) -> Option<Self> {
         let (version, rest) = value.split_first()?;
         if *version != VERSION {
@@ -53,21 +53,22 @@ pub(super) struct ParticipantId {
 
 /// The keys of one double barrier:
 ///
-/// - `generation` exists for as long as a generation does. Its creation revision identifies
+/// - `generation` exists for the lifetime of a generation. Its create revision identifies
 ///   the generation.
-/// - `<generation>/<session>-<attempt>` is the place of a participant, under its session.
+/// - `<generation>/<session>-<attempt>` is a participant's entry, attached to its session's
+///   lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct BarrierKeys(Keyspace);
 
 impl BarrierKeys {
-    /// The value of a place whose participant is leaving.
+    /// The value of an entry whose participant is leaving.
     const LEAVING: &str = "leaving";
 
     pub(super) const fn new(keyspace: Keyspace) -> Self {
         Self(keyspace)
     }
 
-    /// All keys of the barrier.
+    /// Returns the range of all keys of the barrier.
     pub(super) fn range(&self) -> KeyRange {
         self.0.range()
     }
@@ -76,7 +77,7 @@ impl BarrierKeys {
         self.0.key("generation")
     }
 
-    /// The places of one generation.
+    /// Returns the range of one generation's entries.
     pub(super) fn places(&self, generation: Revision) -> KeyRange {
         KeyRange::prefix(self.0.key(&format!("{:016x}/", generation.0)))
     }
@@ -88,7 +89,7 @@ impl BarrierKeys {
             .key(&format!("{generation:016x}/{session:016x}-{attempt:08x}"))
     }
 
-    /// The generation of a place; `None` for another key.
+    /// Returns the generation of an entry, or `None` for any other key.
     pub(super) fn generation_of(&self, place: &Key) -> Option<Revision> {
         let (generation, _) = self.0.last(place)?.split_once('/')?;
         u64::from_str_radix(generation, 16).ok().map(Revision)
@@ -102,7 +103,7 @@ impl BarrierKeys {
         value.as_bytes() == Self::LEAVING.as_bytes()
     }
 
-    /// Begins a generation, if there is none.
+    /// Returns a transaction that begins a generation if there is none.
     pub(super) fn begin(&self, expected: u64) -> Transaction {
         let (key, phase) = (self.generation(), Phase::Gathering);
         let generation = Generation { expected, phase };
@@ -110,14 +111,15 @@ impl BarrierKeys {
             .then([Operation::put(&key, generation.encode())])
     }
 
-    /// Ends a generation, if it still exists.
+    /// Returns a transaction that ends a generation if it still exists.
     pub(super) fn end(&self, generation: Revision) -> Transaction {
         let key = self.generation();
         let same = Compare::create_revision(&key, generation);
         Transaction::when([same]).then([Operation::delete(key)])
     }
 
-    /// Ends a generation, if it still exists and has no participants.
+    /// Returns a transaction that ends a generation if it still exists and has no
+    /// participants.
     pub(super) fn end_if_empty(&self, generation: Revision) -> Transaction {
         let key = self.generation();
         let same = Compare::create_revision(&key, generation);
@@ -125,8 +127,8 @@ impl BarrierKeys {
         Transaction::when([same, empty]).then([Operation::delete(key)])
     }
 
-    /// Whether a change may end the wait of those who gather. Somebody entering or leaving
-    /// does not.
+    /// Returns `true` if a change may end the gathering phase. An individual arrival or
+    /// departure does not.
     pub(super) fn may_end_gathering(&self, change: &Change) -> bool {
         match change {
             Change::Put { entry, .. } => {
@@ -138,7 +140,7 @@ impl BarrierKeys {
         }
     }
 
-    /// Whether a change may end the wait for a participant who has not left yet.
+    /// Returns `true` if a change may end the wait for a participant that has not left yet.
     pub(super) fn may_end_leaving(&self, change: &Change, inside: &Key) -> bool {
         change.key() == inside || *change.key() == self.generation()
     }

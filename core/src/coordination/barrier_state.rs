@@ -1,4 +1,4 @@
-//! Who is at a double barrier at one revision of the store, and what follows from it. Pure.
+//! Pure decision logic over the state of a double barrier at one revision.
 
 use super::barrier_keys::{BarrierKeys, Generation, ParticipantId, Phase};
 use crate::store::{Key, Reading, Revision};
@@ -9,12 +9,12 @@ use crate::types::FencingToken;
 struct Current {
     /// Identifies the generation.
     since: Revision,
-    /// When somebody last entered.
+    /// The revision at which a participant last entered.
     changed: Revision,
     stored: Generation,
 }
 
-/// The place of a participant of any generation.
+/// The entry of a participant of any generation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Member {
     key: Key,
@@ -23,19 +23,19 @@ struct Member {
     leaving: bool,
 }
 
-/// How a participant can enter.
+/// The conditions under which a participant can enter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Opening {
     pub(super) generation: Revision,
-    /// When somebody last entered. Nobody may have entered since.
+    /// The revision at which a participant last entered. It must be unchanged.
     pub(super) changed: Revision,
-    /// The generation with this participant.
+    /// The generation record including this participant.
     pub(super) stored: Generation,
-    /// If this participant is the last one: the others, each of whom must still be there.
+    /// If this participant is the last: the others, all of which must still be present.
     pub(super) others: Vec<(Key, FencingToken)>,
 }
 
-/// What a participant who wants to enter does next.
+/// The next action of an entering participant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Admission {
     /// Begin a generation: there is none.
@@ -45,26 +45,26 @@ pub(super) enum Admission {
     Enter(Opening),
     /// Wait: an earlier attempt has entered this generation.
     Entered(Revision, FencingToken),
-    /// Give up: an earlier attempt has entered this generation, which was ended since.
+    /// Fail: an earlier attempt entered this generation, which has since ended.
     Reset(Revision, FencingToken),
-    /// Give up: all participants are inside.
+    /// Fail: all participants are inside.
     Full,
-    /// Give up: the others expect another number of participants.
+    /// Fail: the others expect a different number of participants.
     Mismatch {
         found: u64,
     },
 }
 
-/// What a participant who has entered waits for.
+/// The progress of a participant that has entered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Progress {
     /// Some participants are missing.
     Gathering,
-    /// All were there.
+    /// All participants arrived.
     Passed,
-    /// The generation was ended before all were there.
+    /// The generation ended before all participants arrived.
     Reset,
-    /// Its place was removed.
+    /// The participant's entry was removed.
     Missing,
 }
 
@@ -73,9 +73,9 @@ pub(super) enum Progress {
 pub(super) enum Exit {
     /// All others are leaving or gone.
     Open,
-    /// The participant with this place is not leaving yet.
+    /// The participant with this entry is not leaving yet.
     Blocked(Key),
-    /// Somebody is not leaving yet, but the generation was ended.
+    /// A participant is not leaving yet, but the generation has ended.
     Reset,
 }
 
@@ -88,8 +88,8 @@ pub(super) struct BarrierState {
 }
 
 impl BarrierState {
-    /// From a reading of all keys of the barrier; `None` if it is incomplete, or not what
-    /// this crate writes.
+    /// Builds the state from a read of all the barrier's keys. Returns `None` if the read
+    /// is truncated or the data is malformed.
     pub(super) fn of(keys: &BarrierKeys, reading: &Reading) -> Option<Self> {
         let (mut current, mut members) = (None, Vec::new());
         let generation_key = keys.generation();
@@ -126,19 +126,20 @@ impl BarrierState {
             .is_some_and(|current| current.since == generation)
     }
 
-    /// How many participants a generation has besides the one with this place.
+    /// Returns the number of participants in a generation, excluding `own`.
     pub(super) fn others(&self, generation: Revision, own: &Key) -> u64 {
         let members = self.members(generation);
         members.filter(|member| member.key != *own).count() as u64
     }
 
-    /// How many participants the current generation has.
+    /// Returns the number of participants in the current generation.
     pub(super) fn gathered(&self) -> u64 {
         let current = self.current.iter();
         current.flat_map(|it| self.members(it.since)).count() as u64
     }
 
-    /// What a participant who expects so many does next to enter.
+    /// Returns the next action of an entering participant that expects `expected`
+    /// participants.
     pub(super) fn admission(
         &self,
         keys: &BarrierKeys,
@@ -166,11 +167,11 @@ impl BarrierState {
             .map(|other| (other.key.clone(), other.token))
             .collect();
         match stored.phase {
-            // That is final: nobody enters, and nobody stops leaving.
+            // This state is final: no participant can enter or stop leaving.
             Phase::Inside if self.members(since).all(|member| member.leaving) => {
                 return Admission::End(since);
             }
-            // Those who expected another number have all gone.
+            // Any participants that expected a different count are gone.
             Phase::Gathering if others.is_empty() => {}
             Phase::Gathering | Phase::Inside if stored.expected != expected => {
                 let found = stored.expected;
@@ -193,7 +194,7 @@ impl BarrierState {
         })
     }
 
-    /// What a participant who has entered a generation waits for.
+    /// Returns the progress of a participant that has entered a generation.
     pub(super) fn progress(&self, generation: Revision, own: &Key) -> Progress {
         if !self.members.iter().any(|member| member.key == *own) {
             return Progress::Missing;
@@ -207,7 +208,7 @@ impl BarrierState {
         }
     }
 
-    /// Whether a participant who is leaving a generation can leave.
+    /// Returns whether a leaving participant of a generation can exit.
     pub(super) fn exit(&self, generation: Revision) -> Exit {
         let mut members = self.members(generation);
         match members.find(|member| !member.leaving) {

@@ -1,4 +1,4 @@
-//! Agreement on one value.
+//! Consensus on a single value.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -20,12 +20,12 @@ use crate::store::{
     Transaction, Unavailable, Value,
 };
 
-/// What was decided, for good.
+/// The final decision of a consensus instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decision {
     /// The chosen value.
     pub value: Value,
-    /// The revision of the store at which it was chosen. Of two instances, the one with the
+    /// The store revision at which the value was chosen. Of two instances, the one with the
     /// lower index was decided first.
     pub index: Revision,
 }
@@ -39,18 +39,19 @@ impl Decision {
     }
 }
 
-/// One instance of consensus: the first proposed value is chosen, and everybody learns it.
-/// Cheap to make, and needs no session.
+/// A single-value consensus instance: the first proposed value is chosen. Cheap to create
+/// and needs no session.
 ///
-/// - **Agreement**: all learn the same value and the same index, on every node, at any time.
-/// - **Validity**: the value was proposed by somebody.
-/// - **Integrity**: it is chosen once. Later proposals, of whatever value, answer the chosen
-///   one.
-/// - **Termination**: every call ends by its time limit, with the decision if the store
-///   answers.
+/// - **Agreement**: all callers observe the same value and index, on every node and at any
+///   time.
+/// - **Validity**: the chosen value is one of the proposed values.
+/// - **Integrity**: a value is chosen only once. Later proposals return the chosen value.
+/// - **Termination**: every call returns within its timeout, with the decision if the store
+///   responds.
 ///
-/// It tolerates as many failures as the store does. The decision stays in the store. Do not
-/// delete its key, or the instance could be decided again; take a new name for each decision.
+/// It tolerates the same failures as the store. The decision remains in the store. Do not
+/// delete its key, or the instance could be decided again; use a new name for each
+/// decision.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -80,29 +81,30 @@ pub struct Consensus<R: Runtime = AnyRuntime> {
 }
 
 impl<R: Runtime> Consensus<R> {
-    /// The instance of this name.
+    /// Creates a handle to the named instance.
     pub fn new(coordinator: &Coordinator<R>, instance: impl Into<Label>) -> Self {
         let instance = Instance::new(coordinator.state(), instance.into());
         let runtime = PhantomData;
         Self { instance, runtime }
     }
 
-    /// The name.
+    /// Returns the name of the instance.
     #[must_use]
     pub const fn instance(&self) -> &Label {
         &self.instance.name
     }
 
-    /// Proposes a value, and answers the chosen one.
+    /// Proposes a value and returns the decision.
     ///
     /// # Errors
     ///
-    /// See [`ConsensusError`].
+    /// Returns [`ConsensusError`] if the store rejects the proposal or does not respond
+    /// within `within`.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future leaves open whether the value is chosen. The next call answers
-    /// what was decided.
+    /// If the future is dropped, the value may or may not be chosen. The next call returns
+    /// the decision.
     pub async fn propose(
         &self,
         value: impl Into<Value>,
@@ -111,11 +113,11 @@ impl<R: Runtime> Consensus<R> {
         self.instance.propose(value.into(), within).await
     }
 
-    /// What was decided, if anything was.
+    /// Returns the decision, or `None` if no value has been chosen.
     ///
     /// # Errors
     ///
-    /// [`Unreadable`](ConsensusError::Unreadable).
+    /// Returns [`Unreadable`](ConsensusError::Unreadable) if the store cannot be read.
     ///
     /// # Cancel safety
     ///
@@ -140,7 +142,7 @@ impl<R: Runtime> fmt::Debug for Consensus<R> {
     }
 }
 
-/// An instance, for any runtime.
+/// The runtime-independent part of an instance.
 #[derive(Clone)]
 struct Instance {
     coordinator: Arc<CoordinatorState>,
@@ -221,11 +223,11 @@ impl Instance {
     }
 }
 
-/// One proposal. If it is dropped before it is over, it announces a timeout.
+/// One proposal. Emits a timeout event if dropped before completion.
 struct Proposal<'a> {
     instance: &'a Instance,
     attempts: Attempts<'a>,
-    /// The value as events show it.
+    /// The value as shown in events.
     excerpt: Label,
     /// Whether the value may have been chosen, or may yet be.
     pending: bool,
@@ -233,15 +235,15 @@ struct Proposal<'a> {
 }
 
 impl Proposal<'_> {
-    /// Puts the value if there is none yet. However often and however late that is tried,
-    /// only the first value stays.
+    /// Puts the value if none exists. Retries and delayed requests cannot overwrite the
+    /// first value.
     async fn run(&mut self, value: Value) -> Result<Decision, ConsensusError> {
         let key = &self.instance.key;
         let step = Transaction::when([Compare::missing(key)])
             .then([Operation::put(key, &value)])
             .otherwise([Operation::read(key)]);
         loop {
-            // Until the answer, even if the call is dropped meanwhile.
+            // Pending until the response arrives, even if the future is dropped meanwhile.
             let before = std::mem::replace(&mut self.pending, true);
             let error = match self.attempts.store().transact(step.clone()).await {
                 Ok(done) if done.succeeded => {
@@ -269,11 +271,12 @@ impl Proposal<'_> {
         }
     }
 
-    /// The decision, if one node of the store knows it. That needs no quorum, and is final.
+    /// Returns the decision from a local read. That needs no quorum, and a decision is
+    /// final.
     async fn known_locally(&self) -> Option<Decision> {
         let read = Read::new(KeyRange::key(&self.instance.key)).consistency(Consistency::Local);
         let reading = self.attempts.store().read(read).await;
-        // If that fails, the earlier error counts.
+        // If the read fails, the earlier error is reported.
         reading.ok()?.into_first().map(Decision::of)
     }
 
@@ -292,7 +295,8 @@ impl Proposal<'_> {
     }
 }
 
-/// The comparison found the key, and the reading did not.
+/// Returns the error for a transaction whose comparison found the key but whose read did
+/// not.
 fn contradiction(key: &Key) -> TransactError {
     let reason = format!("a step found {key} both there and missing");
     Unavailable::Failed { reason }.into()

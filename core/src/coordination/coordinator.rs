@@ -1,4 +1,4 @@
-//! The coordinator of a node: it opens sessions, and runs what renews them and cleans up.
+//! A node's coordinator, which opens sessions and supervises their renewal and cleanup.
 
 use std::fmt;
 use std::sync::atomic::AtomicU64;
@@ -22,16 +22,16 @@ use crate::supervision::{
 };
 use crate::types::Member;
 
-/// How a coordinator is started.
+/// Options for a coordinator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CoordinatorOptions {
-    /// The prefix of all its keys in the store. Coordinators with the same root share locks,
-    /// elections and everything else.
+    /// The prefix of all its keys in the store. Coordinators with the same root share
+    /// locks, elections and all other primitives.
     pub root: Label,
-    /// The limit of requests at once: waiting, held, or being removed.
+    /// The maximum number of concurrent requests, whether waiting, held or being removed.
     pub requests_max: usize,
-    /// The limit of sessions at once.
+    /// The maximum number of concurrent sessions.
     pub sessions_max: usize,
 }
 
@@ -46,21 +46,21 @@ impl Default for CoordinatorOptions {
 }
 
 impl CoordinatorOptions {
-    /// The prefix of all its keys in the store.
+    /// Sets the prefix of all the coordinator's keys in the store.
     #[must_use]
     pub fn root(mut self, root: impl Into<Label>) -> Self {
         self.root = root.into();
         self
     }
 
-    /// The limit of requests at once.
+    /// Sets the maximum number of concurrent requests.
     #[must_use]
     pub const fn requests_max(mut self, requests_max: usize) -> Self {
         self.requests_max = requests_max;
         self
     }
 
-    /// The limit of sessions at once.
+    /// Sets the maximum number of concurrent sessions.
     #[must_use]
     pub const fn sessions_max(mut self, sessions_max: usize) -> Self {
         self.sessions_max = sessions_max;
@@ -68,11 +68,11 @@ impl CoordinatorOptions {
     }
 }
 
-/// Opens [sessions](Session) of a store. Cheap to clone; one is enough for a node.
+/// Opens [sessions](Session) on a store. Cheap to clone; one per node is enough.
 ///
-/// Its supervisor has one process for each session, and one that removes what was given up.
-/// When it stops, its sessions are closed, what was held under them is lost, and whoever waits
-/// gets an error.
+/// Its supervisor runs one process per session and one that removes withdrawn requests.
+/// When it stops, its sessions are closed, everything held under them is lost, and waiters
+/// receive an error.
 pub struct Coordinator<R: Runtime = AnyRuntime> {
     shared: Arc<Shared>,
     node: Node<R>,
@@ -86,11 +86,11 @@ impl<R: Runtime> Clone for Coordinator<R> {
 }
 
 impl<R: Runtime> Coordinator<R> {
-    /// Starts a coordinator under a supervisor of its own at the top of the node.
+    /// Starts a coordinator under its own top-level supervisor.
     ///
     /// # Errors
     ///
-    /// See [`StartError`].
+    /// Returns [`StartError`] if the supervisor fails to start.
     ///
     /// # Cancel safety
     ///
@@ -106,11 +106,11 @@ impl<R: Runtime> Coordinator<R> {
         Ok(coordinator)
     }
 
-    /// As [`start`](Self::start), as a child of `supervisor`.
+    /// Like [`start`](Self::start), but starts the coordinator as a child of `supervisor`.
     ///
     /// # Errors
     ///
-    /// See [`StartChildError`].
+    /// Returns [`StartChildError`] if the child cannot be started.
     pub async fn start_under(
         node: &Node<R>,
         supervisor: &SupervisorRef<R>,
@@ -123,8 +123,8 @@ impl<R: Runtime> Coordinator<R> {
         Ok(coordinator)
     }
 
-    /// A coordinator that does not run yet: give its [`child_spec`](Self::child_spec) to a
-    /// supervisor.
+    /// Creates a coordinator without starting it. Pass its [`child_spec`](Self::child_spec)
+    /// to a supervisor.
     pub fn new(
         node: &Node<R>,
         name: impl Into<Label>,
@@ -137,32 +137,32 @@ impl<R: Runtime> Coordinator<R> {
         }
     }
 
-    /// The same coordinator, for code that does not name the type of the runtime.
+    /// Returns the same coordinator with the runtime type erased.
     #[must_use]
     pub fn erased(&self) -> Coordinator {
         let (shared, node) = (self.shared.clone(), self.node.erased());
         Coordinator { shared, node }
     }
 
-    /// Its supervisor, as a child of another one.
+    /// Returns a child spec that runs the coordinator's supervisor.
     #[must_use]
     pub fn child_spec(&self) -> ChildSpec<R> {
         self.shared.child_spec().cast()
     }
 
-    /// The name.
+    /// Returns the name of the coordinator.
     #[must_use]
     pub fn name(&self) -> &Label {
         &self.state().name
     }
 
-    /// The store that it uses.
+    /// Returns the underlying store.
     #[must_use]
     pub fn store(&self) -> &Store {
         &self.state().store
     }
 
-    /// The node that it runs on.
+    /// Returns the node that the coordinator runs on.
     #[must_use]
     pub fn node(&self) -> &Node<R> {
         &self.node
@@ -176,11 +176,12 @@ impl<R: Runtime> Coordinator<R> {
     ///
     /// # Errors
     ///
-    /// See [`SessionError`].
+    /// Returns [`SessionError`] if the options are invalid, the coordinator is not running,
+    /// or the session's lease, key or process cannot be created.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future closes a session that has been opened already.
+    /// Dropping the future closes the session if it has already been opened.
     pub async fn session(&self, options: SessionOptions) -> Result<Session<R>, SessionError> {
         let session = self.shared.session(options).await?;
         Ok(session.cast())
@@ -196,16 +197,16 @@ impl<R: Runtime> fmt::Debug for Coordinator<R> {
     }
 }
 
-/// The id of the supervisor of the sessions.
+/// The child ID of the sessions' supervisor.
 const SESSIONS: &str = "sessions";
 
-/// How long the start of a session may take besides the requests to the store.
+/// The start timeout of a session, excluding its store requests.
 const START_LIMIT: Duration = Duration::from_secs(5);
 
-/// How long a session may take to tell the store that it ends.
+/// The time allowed for a stopping session to revoke its lease.
 const STOP_LIMIT: Duration = Duration::from_secs(5);
 
-/// A coordinator, for any runtime.
+/// The runtime-independent part of a coordinator.
 struct Shared {
     state: Arc<CoordinatorState>,
     options: CoordinatorOptions,
@@ -258,7 +259,7 @@ impl Shared {
         let state = self.state.clone();
         let withdrawals = move |context| withdrawal::run(context, state.clone());
         let withdrawals = ChildSpec::worker("withdrawals", withdrawals);
-        // The sessions stop last, and take along the places that were not removed by then.
+        // Sessions stop last; revoking their leases deletes any remaining queue entries.
         SupervisorSpec::new(Strategy::OneForOne)
             .intensity(5, Duration::from_secs(10))
             .listener(self.clone())
@@ -288,7 +289,7 @@ impl Shared {
                 let (state, inside) = (state.clone(), inside.clone());
                 session::run(context, state, options, owner.clone(), inside)
             };
-            // A grant, a put and their repetitions.
+            // Allows for a grant, a put and their retries.
             let limit = self.state.store.limit().saturating_mul(4);
             let limit = limit.saturating_add(START_LIMIT);
             let spec = ChildSpec::worker("session", body)

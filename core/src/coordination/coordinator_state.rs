@@ -1,4 +1,4 @@
-//! What the sessions and recipes of one coordinator share.
+//! State shared by the sessions and recipes of one coordinator.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::label::Label;
 use crate::process::Node;
 use crate::store::Store;
 
-/// An error of the store, and what was being done.
+/// A store error and the operation that caused it.
 #[derive(Debug, thiserror::Error)]
 #[error("{coordinator}: the {kind} store failed while {doing}")]
 struct StoreFailure<E: Error + 'static> {
@@ -32,9 +32,9 @@ pub(super) struct CoordinatorState {
     pub(super) withdrawals: Arc<Withdrawals>,
     pub(super) sessions: Sessions,
     pub(super) held_places: HeldPlaces,
-    /// How many election observers there have been.
+    /// The number of election observers created so far.
     pub(super) observers: AtomicU64,
-    /// How many changes of counters there have been.
+    /// The number of counter updates started so far.
     pub(super) changes: AtomicU64,
 }
 

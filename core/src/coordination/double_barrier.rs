@@ -1,4 +1,4 @@
-//! A barrier that a number of participants enter and leave together.
+//! A barrier that a fixed number of participants enter and leave together.
 
 use std::fmt;
 use std::time::Duration;
@@ -11,22 +11,22 @@ use crate::runtime::{AnyRuntime, Runtime};
 use crate::store::Revision;
 use crate::types::LossCause;
 
-/// A distributed double barrier, as Curator's `DistributedDoubleBarrier`: nobody enters before
-/// all participants are there, and nobody leaves before all others are leaving or gone. Making
-/// one costs nothing.
+/// A distributed double barrier, like Curator's `DistributedDoubleBarrier`: no participant
+/// enters before all have arrived, and none leaves before all others are leaving or gone.
+/// Creating one does not access the store.
 ///
-/// The number of participants is given by users, and all must give the same: others are
-/// refused with [`Mismatch`](BarrierError::Mismatch), and whoever comes while all are inside
-/// with [`TooMany`](BarrierError::TooMany). Once all are leaving, the next generation can
-/// enter at once.
+/// All participants must specify the same count; others are rejected with
+/// [`Mismatch`](BarrierError::Mismatch). A participant that arrives while all are inside is
+/// rejected with [`TooMany`](BarrierError::TooMany). Once all are leaving, the next
+/// generation can enter immediately.
 ///
-/// "All are there" means that all had a place at one revision of the store. A participant does
-/// not count any more once its session has ended or its call has returned an error. Each call
-/// to [`enter`](Self::enter) is a participant of its own, also under one session. A generation
-/// whose participants all died leaves one key, which the next generation takes over.
+/// "All have arrived" means that all had an entry at the same store revision. A participant
+/// stops counting once its session ends or its call returns an error. Each call to
+/// [`enter`](Self::enter) is a separate participant, even within one session. A generation
+/// whose participants all crashed leaves one key behind, which the next generation reuses.
 ///
-/// Entering takes as many attempts as there are others who enter at the same time; waiting
-/// takes one read when all are there.
+/// Entering takes as many attempts as there are concurrent entrants; waiting takes one read
+/// once all have arrived.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -66,7 +66,8 @@ pub struct DoubleBarrier<R: Runtime = AnyRuntime> {
 }
 
 impl<R: Runtime> DoubleBarrier<R> {
-    /// The double barrier of this name for `expected` participants, for a session.
+    /// Creates a handle to the named double barrier with `expected` participants, for a
+    /// session.
     pub fn new(session: &Session<R>, name: impl Into<Label>, expected: u64) -> Self {
         Self {
             session: session.clone(),
@@ -75,19 +76,19 @@ impl<R: Runtime> DoubleBarrier<R> {
         }
     }
 
-    /// The name.
+    /// Returns the name of the barrier.
     #[must_use]
     pub const fn name(&self) -> &Label {
         &self.name
     }
 
-    /// The number of participants.
+    /// Returns the expected number of participants.
     #[must_use]
     pub const fn expected(&self) -> u64 {
         self.expected
     }
 
-    /// The highest number of participants that the store supports.
+    /// Returns the maximum number of participants that the store supports.
     #[must_use]
     pub fn expected_max(&self) -> u64 {
         BarrierClient::expected_max(self.session.state())
@@ -97,38 +98,40 @@ impl<R: Runtime> DoubleBarrier<R> {
         BarrierClient::new(self.session.state(), &self.name)
     }
 
-    /// Enters, and waits until all participants are there, for `within` at most. If the time
-    /// is over, it takes up to one [limit](crate::store::Store::limit) of the store more to
-    /// withdraw, and enters after all if the last participant has come by then. Only if the
-    /// store does not answer in that time either, this participant may still count after the
-    /// error, until its place is removed in the background or with its session.
+    /// Enters the barrier and waits up to `within` for all participants to arrive. On
+    /// timeout, withdrawing takes up to one more store
+    /// [timeout](crate::store::Store::limit), and the call still succeeds if the last
+    /// participant arrives by then. Only if the store does not respond in that time either
+    /// may this participant still count after the error, until its entry is removed in the
+    /// background or with its session.
     ///
     /// # Errors
     ///
-    /// See [`BarrierError`]; `Incomplete` if not all came in time, with the number of the
-    /// others who are there.
+    /// Returns [`BarrierError`] on failure, in particular `Incomplete`, with the number of
+    /// other participants present, if not all arrived in time.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future withdraws the participant in a moment, or, if the store does not
-    /// answer, when its session ends.
+    /// Dropping the future withdraws the participant in the background or, if the store is
+    /// unavailable, when its session ends.
     pub async fn enter(&self, within: Duration) -> Result<DoubleBarrierGuard<R>, BarrierError> {
         let inside = self.client().enter(self.expected, within).await?;
         let session = self.session.clone();
         Ok(DoubleBarrierGuard { inside, session })
     }
 
-    /// Ends the current generation: all who wait to enter or to leave get
-    /// [`Reset`](BarrierError::Reset), and a new generation can begin. Answers which
-    /// generation it was, if there was one.
+    /// Ends the current generation. All participants waiting to enter or leave fail with
+    /// [`Reset`](BarrierError::Reset), and a new generation can begin. Returns the
+    /// generation that was ended, if any.
     ///
     /// # Errors
     ///
-    /// See [`BarrierError`]; after `Refused` the reset may still happen.
+    /// Returns [`BarrierError`] if the session has ended or the store fails. After
+    /// `Refused`, the reset may still take effect.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future may leave the barrier reset or not.
+    /// If the future is dropped, the barrier may or may not be reset.
     pub async fn reset(&self) -> Result<Option<Revision>, BarrierError> {
         self.client().reset().await
     }
@@ -143,53 +146,54 @@ impl<R: Runtime> fmt::Debug for DoubleBarrier<R> {
     }
 }
 
-/// A participant inside a [`DoubleBarrier`]. Dropping it leaves without waiting for the
-/// others, in the background.
+/// A guard for a participant inside a [`DoubleBarrier`]. Dropping it leaves in the
+/// background without waiting for the others.
 #[must_use = "a participant stays inside as long as its guard exists"]
 pub struct DoubleBarrierGuard<R: Runtime = AnyRuntime> {
     inside: Inside,
-    // Dropped last: it may be what keeps the session open.
+    // Dropped last: it may be the last handle that keeps the session open.
     session: Session<R>,
 }
 
 impl<R: Runtime> DoubleBarrierGuard<R> {
-    /// Which time this is that the barrier is entered: the same for all who are inside
-    /// together, and higher each time.
+    /// Returns the generation, which is shared by all participants that entered together
+    /// and increases with each round.
     #[must_use]
     pub const fn generation(&self) -> Revision {
         self.inside.generation()
     }
 
-    /// The session that is inside.
+    /// Returns the participant's session.
     #[must_use]
     pub const fn session(&self) -> &Session<R> {
         &self.session
     }
 
-    /// Whether the others wait for this participant before they leave, as far as this node
-    /// knows.
+    /// Returns `true` if, as far as this node knows, the others still wait for this
+    /// participant before leaving.
     #[must_use]
     pub fn is_inside(&self) -> bool {
         self.inside.held().is_held()
     }
 
-    /// Waits until the others do not wait for this participant any more: its session has
-    /// ended, or somebody deleted its key from the store.
+    /// Waits until this participant no longer counts, because its session ended or its key
+    /// was deleted from the store.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses nothing.
+    /// This method is cancel safe.
     pub async fn lost(&self) -> LossCause {
         self.inside.held().lost().await
     }
 
-    /// Leaves: waits until all others are leaving or gone, for `within` at most, and for one
-    /// [limit](crate::store::Store::limit) of the store more until its place is removed.
+    /// Leaves the barrier. Waits up to `within` until all others are leaving or gone, then
+    /// up to one store [timeout](crate::store::Store::limit) for this participant's entry
+    /// to be removed.
     ///
     /// # Errors
     ///
-    /// See [`BarrierError`]: `TimedOut`, `Reset`, `SessionEnded` or `Removed`. After an error
-    /// this participant has left without the others.
+    /// Returns [`BarrierError`] on failure, typically `TimedOut`, `Reset`, `SessionEnded`
+    /// or `Removed`. After an error, this participant has left without the others.
     ///
     /// # Cancel safety
     ///

@@ -3,10 +3,10 @@
 use crate::label::Label;
 use crate::store::Value;
 
-/// How many bytes are shown.
+/// The maximum number of bytes shown.
 const SHOWN: usize = 48;
 
-/// The beginning of a value as text, with the number of bytes that are not shown.
+/// Returns the start of a value as text, followed by the number of omitted bytes.
 pub(super) fn excerpt(value: &Value) -> Label {
     let (shown, rest) = value.split_at(value.len().min(SHOWN));
     let text = shown.escape_ascii();

@@ -8,20 +8,20 @@ use super::session::Session;
 use crate::runtime::{AnyRuntime, Runtime};
 use crate::types::{FencingToken, LossCause};
 
-/// Holds a lock of any kind. Dropping it releases the lock in the background: the next in
-/// line may wait a moment longer than after [`release`](Self::release).
+/// A guard for a lock of any kind. Dropping it releases the lock in the background, so the
+/// next waiter may wait slightly longer than after [`release`](Self::release).
 ///
-/// A lock can be lost while its guard exists, if its session ends. The holder learns that
-/// from [`lost`](Self::lost) or [`is_held`](Self::is_held), at least a session's
-/// [delay](super::SessionOptions::delay) before the next one gets the lock, as long as the
-/// clocks of holder and store run at nearly the same pace and nobody
-/// [ends the session in the store](Session#lost-sessions). Time in which the machine sleeps
-/// [counts](crate::runtime::Clock::now). A holder that does not look, or is paused, learns
-/// nothing: pass the [`token`](Self::token) to the resource that the lock protects.
+/// A lock is lost if its session ends, even while the guard exists. [`lost`](Self::lost)
+/// and [`is_held`](Self::is_held) report the loss at least the session's
+/// [delay](super::SessionOptions::delay) before the next holder acquires the lock, provided
+/// that clock drift between holder and store is small and the session is not [revoked in
+/// the store](Session#lost-sessions). Time during which the machine is suspended
+/// [counts](crate::runtime::Clock::now). A holder that is paused or does not check will not
+/// notice, so pass the [`token`](Self::token) to the protected resource.
 #[must_use = "a lock is held as long as its guard exists"]
 pub struct LockGuard<R: Runtime = AnyRuntime> {
     held: Held,
-    // Dropped last: it may be what keeps the session open.
+    // Dropped last: it may be the last handle that keeps the session open.
     session: Session<R>,
 }
 
@@ -35,51 +35,53 @@ impl<R: Runtime> LockGuard<R> {
         &self.held
     }
 
-    /// The fencing token: higher than that of every earlier grant of the lock.
+    /// Returns the fencing token, which is higher than that of every earlier grant of the
+    /// lock.
     #[must_use]
     pub fn token(&self) -> FencingToken {
         self.held.token()
     }
 
-    /// The session that holds the lock.
+    /// Returns the session that holds the lock.
     #[must_use]
     pub const fn session(&self) -> &Session<R> {
         &self.session
     }
 
-    /// Whether the lock is held now, as far as this node knows: by its clock, by what the
-    /// store has said, and by who else on this node got the lock.
+    /// Returns `true` if the lock is still held according to this node's clock, the store's
+    /// responses, and grants to other local sessions.
     #[must_use]
     pub fn is_held(&self) -> bool {
         self.held.is_held()
     }
 
-    /// Waits until the lock is lost: its session has ended, or somebody deleted its key from
+    /// Waits until the lock is lost because its session ended or its key was deleted from
     /// the store. Never completes once the lock is released.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses nothing.
+    /// This method is cancel safe.
     pub async fn lost(&self) -> LossCause {
         self.held.lost().await
     }
 
-    /// Waits until somebody asks the holder to release the lock. The holder may do so or not.
+    /// Waits until revocation of the lock is requested. The request is advisory.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses nothing.
+    /// This method is cancel safe.
     pub async fn revocation_requested(&self) {
         self.held.revocation_requested().await;
     }
 
-    /// Releases the lock, and waits until the store has confirmed it, for the
-    /// [limit](crate::store::Store::limit) of one operation at most. A late release never
-    /// takes the lock from the next holder: the store compares the token.
+    /// Releases the lock and waits for the store's acknowledgement, up to its operation
+    /// [timeout](crate::store::Store::limit). A delayed release never affects the next
+    /// holder, because the store compares the token.
     ///
     /// # Errors
     ///
-    /// See [`ReleaseError`]. The lock is not held any more in any case.
+    /// Returns [`ReleaseError`] if the lock was already released or lost, or the release
+    /// was not acknowledged. In every case, the lock is no longer held.
     ///
     /// # Cancel safety
     ///

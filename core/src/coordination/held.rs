@@ -22,14 +22,15 @@ use crate::store::{
 };
 use crate::types::{FencingToken, LossCause, SessionEnd};
 
-/// Something that is held. Dropping it releases it in the background.
+/// A granted request. Dropping it releases it in the background.
 pub(super) struct Held {
     session: Arc<SessionState>,
     hold: Arc<Hold>,
     places: Vec<PlaceKeys>,
-    /// From when on the places belong to the session: the token, unless they were taken over.
+    /// The revision since which the session owns the entries. Equals the token unless they
+    /// were taken over.
     since: Revision,
-    /// When the places were last changed, as far as this node knows.
+    /// The last known modification revision of the entries.
     written: AtomicU64,
     slot: Mutex<Option<Slot>>,
 }
@@ -44,7 +45,8 @@ impl Held {
         Self::from_revision(hold.token().0, session, hold, places, slot)
     }
 
-    /// As [`new`](Self::new), for places that belonged to another session before a revision.
+    /// Like [`new`](Self::new), for entries that belonged to another session before
+    /// `since`.
     pub(super) fn from_revision(
         since: Revision,
         session: Arc<SessionState>,
@@ -76,7 +78,7 @@ impl Held {
         self.hold.token()
     }
 
-    /// How it ended, if it has as far as this node knows.
+    /// Returns how the hold ended, if it is known to have ended.
     pub(super) fn ended(&self) -> Option<HoldEnd> {
         self.session.end_if_due();
         self.hold.ended.get()
@@ -86,12 +88,12 @@ impl Held {
         self.session.check().is_ok() && self.hold.ended.get().is_none()
     }
 
-    /// Changes what later events are about.
+    /// Sets the resource that later events refer to.
     pub(super) fn set_resource(&self, resource: Resource) {
         self.hold.set_resource(resource);
     }
 
-    /// The comparisons that succeed only while it is held.
+    /// Returns comparisons that succeed only while the request is held.
     pub(super) fn still_held(&self) -> Vec<Compare> {
         let (session, token) = (self.session.id(), self.token());
         let compares = self.places.iter().flat_map(|place| {
@@ -102,14 +104,14 @@ impl Held {
         compares.collect()
     }
 
-    /// The store says that it is not held any more. Answers how it ended.
+    /// Records that the store no longer has the entries. Returns how the hold ended.
     pub(super) fn not_held(&self) -> HoldEnd {
         let removed = HoldEnd::Lost(LossCause::Removed);
         let ended = self.session.end_hold(&self.hold, removed);
         ended.err().unwrap_or(removed)
     }
 
-    /// Waits until it is lost. Never completes if it is released.
+    /// Waits until the hold is lost. Never completes if it is released.
     pub(super) fn lost(&self) -> BoxFuture<'_, LossCause> {
         Box::pin(async {
             let mut ended = pin!(self.hold.ended.wait());
@@ -128,7 +130,7 @@ impl Held {
         })
     }
 
-    /// Waits until one of the places is gone, or belongs to another session.
+    /// Waits until an entry is deleted or moves to another session.
     async fn removed(&self) {
         let session = self.session.id();
         let lost = |found: Option<&Entry>| found.is_none_or(|found| found.lease != Some(session));
@@ -141,13 +143,13 @@ impl Held {
         places.filter_map(|place| place.revocation.as_ref())
     }
 
-    /// Waits until somebody asks the holder to release.
+    /// Waits until revocation is requested.
     pub(super) fn revocation_requested(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {
             let put = |found: Option<&Entry>| found.is_some();
             let asked = self.revocations().map(|key| self.until(key, put));
             first(asked.collect()).await;
-            // Whoever has lost it meanwhile has nothing left to release.
+            // If the hold has ended meanwhile, there is nothing to release.
             if self.ended().is_none() {
                 let (session, resource) = (&self.session, self.hold.resource());
                 session.announce_all(resource.revocation_requested(session.id(), self.token()));
@@ -155,7 +157,7 @@ impl Held {
         })
     }
 
-    /// Waits until a key satisfies a condition, since the grant.
+    /// Waits until a key satisfies a condition at any revision after the grant.
     async fn until(&self, key: &Key, condition: impl Fn(Option<&Entry>) -> bool) {
         let changed = |change: &Change| match change {
             Change::Put { entry, .. } => condition(Some(entry)),
@@ -187,7 +189,7 @@ impl Held {
         }
     }
 
-    /// Releases it, and waits until the store has confirmed that.
+    /// Releases the hold and waits for the store's acknowledgement.
     ///
     /// # Cancel safety
     ///
@@ -198,7 +200,7 @@ impl Held {
 
     async fn release_and_confirm(&self) -> Result<(), ReleaseError> {
         let session = &self.session;
-        // After the end of its session it is lost and not released.
+        // If the session has ended, the hold counts as lost, not released.
         session.end_if_due();
         match session.end_hold(&self.hold, HoldEnd::Released) {
             Ok(()) => {}
@@ -215,7 +217,7 @@ impl Held {
             .then(places)
             .then(self.revocations().map(Operation::delete));
         match self.change(delete, "releasing").await {
-            // What is gone may have been removed by an earlier attempt.
+            // An earlier attempt may have deleted the missing entries.
             Ok(
                 Changed::Done
                 | Changed::NotHeld { in_doubt: true }
@@ -229,7 +231,7 @@ impl Held {
             Ok(Changed::NotHeld { in_doubt: false }) => Err(ReleaseError::Lost {
                 cause: LossCause::Removed,
             }),
-            // The places go with the lease, which is not renewed any more.
+            // The entries are deleted with the lease, which is no longer renewed.
             Ok(Changed::SessionEnded(end)) => {
                 drop(removal.cancel());
                 Err(ReleaseError::SessionEnded { end })
@@ -238,14 +240,14 @@ impl Held {
         }
     }
 
-    /// Makes a reader of a writer.
+    /// Downgrades a write lock to a read lock.
     pub(super) fn downgrade(&self) -> BoxFuture<'_, Result<(), ReleaseError>> {
         Box::pin(async {
             self.hold.set_kind(LockKind::Read);
             if let Some(end) = self.ended() {
                 return Err(end.into());
             }
-            // Before the store is asked, which then lets other readers in.
+            // Emit the event before the store update, which admits other readers.
             let (session, resource) = (&self.session, self.hold.resource());
             session.announce_all(resource.downgraded(session.id(), self.token()));
             match self.put(LockKind::Read.share(), &[], "downgrading").await {
@@ -258,8 +260,8 @@ impl Held {
         })
     }
 
-    /// Puts another value into the places, if they are still held. The request names the revision
-    /// that it replaces, so that a copy of it that arrives late does not undo a later one.
+    /// Updates the entries' value if they are still held. The request compares the revision
+    /// that it replaces, so a delayed duplicate cannot undo a later update.
     pub(super) async fn put(
         &self,
         permits: PermitRequest,
@@ -284,7 +286,8 @@ impl Held {
                 self.written.fetch_max(done.revision.0, Ordering::AcqRel);
                 return Ok(Changed::Done);
             }
-            // An attempt whose answer was lost may have changed them, or another caller.
+            // Another caller, or an attempt whose response was lost, may have changed the
+            // entries.
             let found = done.readings().find_map(|reading| reading.entries.first());
             let Some(found) = found.filter(|found| {
                 (found.create_revision, found.lease) == (self.token().0, Some(session))
@@ -300,8 +303,9 @@ impl Held {
         }
     }
 
-    /// Makes a change, which must be idempotent and compare [`still_held`](Self::still_held).
-    /// Ends by the limit of one operation, or with the session.
+    /// Applies a transaction, which must be idempotent and compare
+    /// [`still_held`](Self::still_held). Returns within the store's operation timeout, or
+    /// when the session ends.
     pub(super) async fn change(
         &self,
         change: Transaction,
@@ -315,8 +319,8 @@ impl Held {
         })
     }
 
-    /// The store's answer, and whether an earlier attempt may have taken effect. The store's time
-    /// limit counts from `begun`.
+    /// Returns the store's response and whether an earlier attempt may have taken effect.
+    /// The store's timeout counts from `begun`.
     async fn transact(
         &self,
         change: Transaction,
@@ -340,7 +344,7 @@ impl Held {
         }
     }
 
-    /// The removal of the places; `None` if it has begun already.
+    /// Returns the removal of the entries, or `None` if it has already begun.
     fn removal(&self) -> Option<Removal> {
         // Nothing that can panic runs under this lock.
         let slot = self
@@ -370,7 +374,7 @@ impl Drop for Held {
     }
 }
 
-/// Waits for the first of several futures, for ever if there are none.
+/// Waits for the first future to complete. Never completes if there are none.
 async fn first<F: Future<Output = ()>>(all: Vec<F>) {
     let mut all: Vec<Pin<Box<F>>> = all.into_iter().map(Box::pin).collect();
     std::future::poll_fn(|context| {
@@ -382,10 +386,10 @@ async fn first<F: Future<Output = ()>>(all: Vec<F>) {
     .await;
 }
 
-/// The outcome of a change of places.
+/// The outcome of updating queue entries.
 pub(super) enum Changed {
     Done,
-    /// Not all places are held any more.
+    /// At least one entry is no longer held.
     NotHeld {
         /// An earlier attempt may have made the change.
         in_doubt: bool,
@@ -393,7 +397,7 @@ pub(super) enum Changed {
     SessionEnded(SessionEnd),
 }
 
-/// Removes places in the background when it is dropped.
+/// A guard that removes queue entries in the background when dropped.
 pub(super) struct Removal(Option<(Slot, Withdrawal)>);
 
 impl Removal {
@@ -401,7 +405,7 @@ impl Removal {
         Self(Some((slot, withdrawal)))
     }
 
-    /// Leaves the places as they are. Answers the reserved slot.
+    /// Cancels the removal and returns the reserved slot.
     pub(super) fn cancel(&mut self) -> Option<Slot> {
         self.0.take().map(|(slot, _)| slot)
     }

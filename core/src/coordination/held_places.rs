@@ -1,8 +1,9 @@
-//! Which places of the store the sessions of one coordinator hold.
+//! The queue entries held by the sessions of one coordinator.
 //!
-//! When somebody revokes the lease of a session or deletes its keys, the next in line is let
-//! in at once. If that one uses the same coordinator, its reading of the queue shows that the
-//! place before it is gone, and the old holder is told before the new one is let in.
+//! If a session's lease is revoked or its keys are deleted externally, the next waiter is
+//! granted immediately. If that waiter uses the same coordinator, its read of the queue
+//! shows that the preceding entry is gone, and the old holder is notified before the new
+//! one proceeds.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
@@ -12,18 +13,18 @@ use super::session::{Hold, HoldEnd, SessionState};
 use crate::store::{Entry, Key, KeyRange, LeaseId, Revision};
 use crate::types::LossCause;
 
-/// Who holds a place.
+/// The holder of a queue entry.
 #[derive(Clone)]
 struct Holder {
     lease: LeaseId,
-    /// From when on the place has this lease.
+    /// The revision since which the entry has this lease.
     since: Revision,
     session: Weak<SessionState>,
     hold: Arc<Hold>,
 }
 
 impl Holder {
-    /// Ends the hold, unless it has ended.
+    /// Marks the hold as lost, unless it has already ended.
     fn lose(self) {
         if let Some(session) = self.session.upgrade() {
             session.end_if_due();
@@ -33,7 +34,7 @@ impl Holder {
     }
 }
 
-/// The places that are held now, by their keys.
+/// The currently held queue entries, by key.
 #[derive(Default)]
 pub(super) struct HeldPlaces(Mutex<BTreeMap<Key, Holder>>);
 
@@ -43,7 +44,7 @@ impl HeldPlaces {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Adds the places of a hold. An earlier hold of one of them ends.
+    /// Adds the entries of a hold, ending any earlier hold of the same entries.
     pub(super) fn add(
         &self,
         session: &Arc<SessionState>,
@@ -65,7 +66,7 @@ impl HeldPlaces {
         }
     }
 
-    /// Removes the places of a hold that no other hold has taken over.
+    /// Removes the entries of a hold, except those taken over by another hold.
     pub(super) fn remove(&self, hold: &Arc<Hold>, places: &[PlaceKeys]) {
         let mut held = self.lock();
         for place in places {
@@ -77,8 +78,8 @@ impl HeldPlaces {
         }
     }
 
-    /// `shown` are all keys of a range that were created up to a revision. Ends the holds
-    /// whose places are not among them.
+    /// Ends the holds whose entries are missing from `shown`, which must contain all keys
+    /// in `range` created up to `until`.
     pub(super) fn compare(&self, range: &KeyRange, shown: &[Entry], until: Revision) {
         let Some(bounds) = range.bounds() else { return };
         let lost: Vec<_> = {
@@ -93,7 +94,7 @@ impl HeldPlaces {
                 .collect();
             let lost = held.filter(|(key, holder)| {
                 let created = holder.hold.token().0;
-                // What was read before a takeover has the lease of the session before.
+                // An entry read before a takeover still has the previous session's lease.
                 let is_held = |entry: &&Entry| {
                     entry.lease == Some(holder.lease) || entry.mod_revision < holder.since
                 };

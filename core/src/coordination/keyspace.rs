@@ -5,8 +5,8 @@ use crate::store::{Key, KeyRange, LeaseId};
 
 /// The keys of one recipe under one name.
 ///
-/// The length of a name precedes it in its keys, so that the keys of two names never overlap,
-/// even if one name is a prefix of the other or contains slashes.
+/// Names are length-prefixed in keys, so the keys of two names never overlap, even if one
+/// name is a prefix of the other or contains slashes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Keyspace {
     prefix: String,
@@ -18,29 +18,29 @@ impl Keyspace {
         Self { prefix }
     }
 
-    /// The key that ends in `last`.
+    /// Returns the key with the suffix `last`.
     pub(super) fn key(&self, last: &str) -> Key {
         format!("{}{last}", self.prefix).into()
     }
 
-    /// The key of the place of an attempt of a session, which no other attempt ever has.
+    /// Returns the unique queue entry key of one attempt of a session.
     pub(super) fn place(&self, session: LeaseId, attempt: u64) -> Key {
         self.key(&format!("{:016x}-{attempt:08x}", session.0))
     }
 
-    /// The key of another keyspace that ends as a key of this one.
+    /// Returns the key in `other` that has the same suffix as `key`.
     pub(super) fn moved(&self, key: &Key, other: &Self) -> Key {
         let last = key.get(self.prefix.len()..).unwrap_or_default();
         [other.prefix.as_bytes(), last].concat().into()
     }
 
-    /// How a key of this keyspace ends.
+    /// Returns the suffix of a key in this keyspace.
     pub(super) fn last<'a>(&self, key: &'a Key) -> Option<&'a str> {
         let last = key.strip_prefix(self.prefix.as_bytes())?;
         std::str::from_utf8(last).ok()
     }
 
-    /// All keys.
+    /// Returns the range of all keys.
     pub(super) fn range(&self) -> KeyRange {
         KeyRange::prefix(self.prefix.as_str())
     }

@@ -1,11 +1,11 @@
-//! How much of a lock a request takes.
+//! The permits that each kind of lock takes.
 
 use serde::{Deserialize, Serialize};
 
 pub use crate::types::LockKind;
 
 impl LockKind {
-    /// How many permits this kind of lock takes, of how many.
+    /// Returns the number of permits that this kind of lock takes, and the capacity.
     #[must_use]
     pub const fn share(self) -> PermitRequest {
         match self {
@@ -26,13 +26,13 @@ impl LockKind {
     }
 }
 
-/// How many permits a request takes, of how many there are: every lock is a semaphore
-/// underneath. A mutex takes 1 of 1, a reader 1 of 2⁶⁴ - 1, a writer all of them.
+/// A request for a number of permits out of a capacity. Every lock is implemented as a
+/// semaphore: a mutex takes 1 of 1, a reader 1 of 2⁶⁴ - 1, and a writer all of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct PermitRequest {
-    /// How many are taken.
+    /// The number of permits requested.
     pub units: u64,
-    /// How many there are.
+    /// The total number of permits.
     pub capacity: u64,
 }
 
@@ -43,7 +43,7 @@ impl PermitRequest {
         capacity: 1,
     };
 
-    /// Whether it leaves none to others.
+    /// Returns `true` if the request takes all permits.
     #[must_use]
     pub const fn is_all(self) -> bool {
         self.units >= self.capacity

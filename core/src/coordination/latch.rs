@@ -12,7 +12,7 @@ struct State<T> {
     waited: u64,
 }
 
-/// A value that is set once. A future that waits for it and is dropped takes no memory.
+/// A value that is set once. Dropping a waiting future frees its registration.
 pub(super) struct Latch<T>(Mutex<State<T>>);
 
 impl<T> Default for Latch<T> {
@@ -31,7 +31,7 @@ impl<T: Clone> Latch<T> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sets the value; whether it was the first.
+    /// Sets the value unless it is already set. Returns `true` if this call set it.
     pub(super) fn set(&self, value: T) -> bool {
         let woken = {
             let mut state = self.lock();
@@ -45,7 +45,7 @@ impl<T: Clone> Latch<T> {
         true
     }
 
-    /// The value, if it is set.
+    /// Returns the value, if it is set.
     pub(super) fn get(&self) -> Option<T> {
         self.lock().value.clone()
     }

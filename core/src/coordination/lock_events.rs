@@ -1,4 +1,4 @@
-//! The events of a request, from when it is made until what was acquired is gone.
+//! The events emitted over the lifecycle of a request.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::label::Label;
 use crate::store::{LeaseId, Revision};
 use crate::types::{FencingToken, LossCause};
 
-/// What a request asks for.
+/// The resource that a request acquires.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Resource {
     /// One or several locks of one kind.
@@ -21,7 +21,7 @@ pub(super) enum Resource {
 type Events = Vec<CoordinationEvent>;
 
 impl Resource {
-    /// The names, for people.
+    /// Returns the names for display.
     pub(super) fn name(&self) -> Label {
         match self {
             Self::Locks(names, _) => match names.as_slice() {
@@ -33,7 +33,7 @@ impl Resource {
         }
     }
 
-    /// One event for each lock, or at most one for the election or the barrier.
+    /// Builds one event per lock, or at most one for an election or barrier.
     fn each(
         &self,
         lock: impl Fn(Label, LockKind) -> LockEvent,
@@ -56,7 +56,8 @@ impl Resource {
         }
     }
 
-    /// The request was made. A candidacy is announced once it has a place.
+    /// Returns the events for a new request. A candidacy emits its event only once it is
+    /// queued.
     pub(super) fn requested(&self, session: LeaseId) -> Events {
         self.each(
             |lock, kind| LockEvent::Requested {
@@ -69,7 +70,7 @@ impl Resource {
         )
     }
 
-    /// It has a place in the queue, behind `ahead` others.
+    /// Returns the events for a request that was queued behind `ahead` others.
     pub(super) fn queued(&self, session: LeaseId, token: FencingToken, ahead: u64) -> Events {
         self.each(
             |lock, kind| LockEvent::Queued {
@@ -91,7 +92,7 @@ impl Resource {
         )
     }
 
-    /// It acquired what it asked for.
+    /// Returns the events for a granted request.
     pub(super) fn granted(
         &self,
         session: LeaseId,
@@ -120,7 +121,7 @@ impl Resource {
         )
     }
 
-    /// It failed.
+    /// Returns the events for a failed request.
     pub(super) fn refused(&self, session: LeaseId, why: &Label) -> Events {
         self.each(
             |lock, kind| LockEvent::Refused {
@@ -140,7 +141,8 @@ impl Resource {
         )
     }
 
-    /// Its place, if it has one, is removed in the background.
+    /// Returns the events for a withdrawn request, whose entry, if any, is removed in the
+    /// background.
     pub(super) fn withdrawn(&self, session: LeaseId, token: Option<FencingToken>) -> Events {
         self.each(
             |lock, kind| LockEvent::Withdrawn {
@@ -160,7 +162,7 @@ impl Resource {
         )
     }
 
-    /// A writer goes on as a reader.
+    /// Returns the events for a downgrade from write lock to read lock.
     pub(super) fn downgraded(&self, session: LeaseId, token: FencingToken) -> Events {
         self.each(
             |lock, kind| LockEvent::Downgraded {
@@ -174,7 +176,7 @@ impl Resource {
         )
     }
 
-    /// The holder learned that it is asked to release.
+    /// Returns the events for a revocation request that the holder received.
     pub(super) fn revocation_requested(&self, session: LeaseId, token: FencingToken) -> Events {
         self.each(
             |lock, kind| LockEvent::RevocationRequested {
@@ -188,7 +190,7 @@ impl Resource {
         )
     }
 
-    /// The holder released it.
+    /// Returns the events for a release.
     pub(super) fn released(&self, session: LeaseId, token: FencingToken, held: Duration) -> Events {
         self.each(
             |lock, kind| LockEvent::Released {
@@ -210,7 +212,7 @@ impl Resource {
         )
     }
 
-    /// The holder lost it.
+    /// Returns the events for a lost hold.
     pub(super) fn lost(
         &self,
         session: LeaseId,
@@ -240,7 +242,7 @@ impl Resource {
         )
     }
 
-    /// The place was removed from the store.
+    /// Returns the events for the removal of the entry from the store.
     pub(super) fn removed(&self, session: LeaseId, token: Option<FencingToken>) -> Events {
         self.each(
             |lock, _| LockEvent::Removed {
@@ -260,16 +262,16 @@ impl Resource {
     }
 }
 
-/// What the owner of a place is to a barrier.
+/// The role of an entry's owner in a barrier.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum BarrierRole {
-    /// It holds the barrier of this name. The generation is its token.
+    /// The holder of the named barrier. Its token is the generation.
     Holder(Label),
-    /// It takes part in a double barrier.
+    /// A participant of a double barrier.
     Participant {
         barrier: Label,
         generation: Revision,
-        /// Whether its place is removed because all are leaving.
+        /// Whether its entry is removed because all participants are leaving.
         leaves: bool,
     },
 }

@@ -1,4 +1,4 @@
-//! Acquiring locks of any kind, and asking their holders to release.
+//! Acquisition and revocation requests for all kinds of locks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use crate::runtime::BoxFuture;
 use crate::store::{Compare, Operation, Order, Read, TransactError, Transaction, Value};
 use crate::types::SessionEnd;
 
-/// How many locks one request can have.
+/// The maximum number of locks in one request.
 pub(super) const LOCKS_MAX: usize = 32;
 
 /// Whether a request waits.
@@ -59,7 +59,7 @@ fn request(
         return Err(LockError::Count { count, count_max });
     }
     let (claim, capacity) = match kind {
-        // A session may have permits more than once.
+        // A session may acquire permits more than once.
         LockKind::Semaphore { permits, capacity } => {
             if permits == 0 || permits > capacity {
                 return Err(LockError::Permits {
@@ -101,15 +101,16 @@ fn refusal(claimed: Claimed, wanted: LockKind) -> LockError {
     }
 }
 
-/// The keys with which others ask holders to release.
+/// Returns the keyspace of a lock's revocation requests.
 fn revocations(session: &SessionState, recipe: &str, lock: &Label) -> Keyspace {
     session.keyspace(&format!("{recipe}-wanted"), lock)
 }
 
-/// Asks everyone who holds a lock now to release it. Answers how many were asked.
+/// Requests revocation from all current holders of a lock. Returns the number of holders
+/// notified.
 ///
-/// The keys that ask are under the session of the caller, and go with it or when the holder
-/// releases the lock (not when it just drops the guard).
+/// The revocation keys are attached to the caller's session. They are deleted when it ends
+/// or when the holder releases the lock explicitly (not when it only drops the guard).
 pub(super) fn request_revocation<'a>(
     session: &'a SessionState,
     recipe: &'static str,

@@ -2,40 +2,41 @@
 //! counters, consensus.
 //!
 //! A [`Coordinator`] opens [`Session`]s. Locks, leaderships and barriers are held under a
-//! session, as under a lease of etcd or a session of ZooKeeper, and are lost when it ends.
-//! Each grant has a [`FencingToken`]. The holder learns of a loss before the next one is let
-//! in, unless the session was [ended in the store](Session#lost-sessions).
+//! session, which is like an etcd lease or a ZooKeeper session, and are lost when it ends.
+//! Each grant has a [`FencingToken`]. A holder is notified of a loss before the next grant,
+//! unless the session was [revoked in the store](Session#lost-sessions).
 //!
-//! Everything works over any [`Store`](crate::store::Store), and knows no engine.
+//! All primitives work on any [`Store`](crate::store::Store), regardless of its engine.
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
-//! | `coordinator.rs`, `coordinator_state.rs` | [`Coordinator`], and what its sessions share |
+//! | `coordinator.rs`, `coordinator_state.rs` | [`Coordinator`] and the state shared by its sessions |
 //! | `session/` | [`Session`] |
 //! | `mutex.rs`, `read_write_lock.rs`, `semaphore.rs`, `multi_lock.rs` | the kinds of locks |
-//! | `locking.rs`, `guard.rs`, `kind.rs` | what they share: acquiring, [`LockGuard`], permits |
+//! | `locking.rs`, `guard.rs`, `kind.rs` | code shared by all locks: acquisition, [`LockGuard`], permits |
 //! | `election/` | leader election |
 //! | `barrier.rs` | a barrier that one session holds |
 //! | `double_barrier.rs`, `participation.rs` | a barrier that participants enter and leave together |
-//! | `barrier_keys.rs`, `barrier_state.rs` | what is stored for it, and what follows from that, pure |
+//! | `barrier_keys.rs`, `barrier_state.rs` | its stored format and decision logic (pure) |
 //! | `counter/` | a linearizable counter |
-//! | `consensus.rs` | agreement on one value |
-//! | `vector_clock.rs`, `pn_counter.rs` | replicated values, pure |
-//! | `error/` | errors, one file a family |
+//! | `consensus.rs` | consensus on a single value |
+//! | `vector_clock.rs`, `pn_counter.rs` | replicated values (pure) |
+//! | `error/` | errors, one file per kind of primitive |
 //!
-//! Locks, elections and barriers queue in the same way:
+//! Locks, elections and barriers share one queue implementation. In identifiers, a *place*
+//! is a queue entry.
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
 //! | `keyspace.rs` | the keys of a recipe |
 //! | `queue.rs` | a request: entering queues, waiting |
-//! | `place.rs` | places in a queue, and which are granted, pure |
+//! | `place.rs` | queue entries and the grant rule (pure) |
 //! | `held.rs` | a granted request: losing, changing, releasing it |
-//! | `held_places.rs` | which places this coordinator holds |
-//! | `withdrawal.rs` | removing places in the background |
+//! | `held_places.rs` | the entries that this coordinator holds |
+//! | `withdrawal.rs` | background removal of entries |
 //! | `lock_events.rs` | the events of a request |
-//! | `patience.rs`, `attempts.rs`, `retry_until_known.rs` | retries: of a session, within a time limit, of one change |
-//! | `overview.rs` | who holds what and who waits, for operators |
+//! | `patience.rs`, `attempts.rs`, `retry_until_known.rs` | backoff, retries within a timeout, retries of idempotent transactions |
+//! | `overview.rs` | a listing of sessions, holders and waiters for operators |
 //! | `latch.rs`, `excerpt.rs` | a value that is set once; stored bytes as text |
 
 mod attempts;

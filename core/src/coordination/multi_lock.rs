@@ -1,4 +1,4 @@
-//! Several mutexes at once, all or none.
+//! Atomic acquisition of several mutexes.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -14,21 +14,21 @@ use super::session::Session;
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
 
-/// Several [mutexes](super::Mutex) at once, all or none.
+/// A set of [mutexes](super::Mutex) that are acquired together, all or none.
 ///
-/// All queues are entered in one transaction, so that requests cannot deadlock, whatever
-/// their names and the order in which these are given. A request that fails holds nothing.
-/// The grant has one token, which is valid for each of the locks.
+/// All queues are entered in one transaction, so requests cannot deadlock regardless of the
+/// names or their order. A failed request holds nothing. The grant has one fencing token,
+/// which is valid for each of the locks.
 pub struct MultiLock<R: Runtime = AnyRuntime> {
     session: Session<R>,
     names: BTreeSet<Label>,
 }
 
 impl<R: Runtime> MultiLock<R> {
-    /// How many locks one request can have.
+    /// The maximum number of locks in one request.
     pub const LOCKS_MAX: usize = LOCKS_MAX;
 
-    /// The mutexes of these names, for a session. A name that is given twice counts once.
+    /// Creates a handle to the named mutexes for a session. Duplicate names are ignored.
     pub fn new<I>(session: &Session<R>, names: I) -> Self
     where
         I: IntoIterator,
@@ -40,16 +40,17 @@ impl<R: Runtime> MultiLock<R> {
         }
     }
 
-    /// Their names, in order.
+    /// Returns the names, sorted.
     pub fn names(&self) -> impl Iterator<Item = &Label> {
         self.names.iter()
     }
 
-    /// Waits for all of the locks, for `within` at most.
+    /// Acquires all locks, waiting up to `within`.
     ///
     /// # Errors
     ///
-    /// See [`LockError`].
+    /// Returns [`LockError`] if the wait times out, the session ends, or the request is
+    /// rejected.
     ///
     /// # Cancel safety
     ///
@@ -59,12 +60,13 @@ impl<R: Runtime> MultiLock<R> {
         Ok(LockGuard::new(held, &self.session))
     }
 
-    /// Takes the locks if nobody holds or awaits any of them. An attempt that fails
-    /// leaves nothing in the store.
+    /// Acquires the locks if none has a holder or waiter. A failed attempt leaves nothing
+    /// in the store.
     ///
     /// # Errors
     ///
-    /// See [`LockError`]; `Locked` if somebody does.
+    /// Returns [`LockError`] on failure, in particular `Locked` if any lock has a holder or
+    /// waiter.
     ///
     /// # Cancel safety
     ///

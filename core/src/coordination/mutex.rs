@@ -12,16 +12,16 @@ use super::session::Session;
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
 
-/// How mutexes are called in keys and claims.
+/// The recipe name of mutexes in keys and claims.
 pub(super) const RECIPE: &str = "mutex";
 
-/// A distributed mutex, held by one session at a time. First come, first served, in the
-/// order in which the store received the requests. Making one costs nothing.
+/// A distributed mutex, held by one session at a time. Requests are granted in FIFO order
+/// of their arrival at the store. Creating one does not access the store.
 ///
-/// **Not re-entrant.** A session that holds the lock or waits for it, and asks for it again
-/// with whatever object, is refused at once with
-/// [`WouldDeadlock`](LockError::WouldDeadlock). Tasks that are to exclude each other need
-/// sessions of their own.
+/// **Not reentrant.** If a session that holds or is waiting for the lock requests it again,
+/// through any handle, the request fails immediately with
+/// [`WouldDeadlock`](LockError::WouldDeadlock). Tasks that must exclude each other need
+/// separate sessions.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -53,40 +53,42 @@ pub struct Mutex<R: Runtime = AnyRuntime> {
 }
 
 impl<R: Runtime> Mutex<R> {
-    /// The mutex of this name, for a session.
+    /// Creates a handle to the named mutex for a session.
     pub fn new(session: &Session<R>, name: impl Into<Label>) -> Self {
         let (session, name) = (session.clone(), name.into());
         Self { session, name }
     }
 
-    /// The name.
+    /// Returns the name of the mutex.
     #[must_use]
     pub const fn name(&self) -> &Label {
         &self.name
     }
 
-    /// Waits for the lock, for `within` at most.
+    /// Acquires the lock, waiting up to `within`.
     ///
     /// # Errors
     ///
-    /// See [`LockError`].
+    /// Returns [`LockError`] if the wait times out, the session ends, or the request is
+    /// rejected.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future withdraws the request: its place in the queue is removed at
-    /// once, or, if the store does not answer, with the session.
+    /// Dropping the future withdraws the request. Its queue entry is removed immediately
+    /// or, if the store is unavailable, when the session ends.
     pub async fn lock(&self, within: Duration) -> Result<LockGuard<R>, LockError> {
         let held = self.acquire(Wait::Within(within)).await?;
         Ok(LockGuard::new(held, &self.session))
     }
 
-    /// Takes the lock if nobody holds it or waits for it. An attempt that fails leaves
-    /// nothing in the store. A lock whose guard was just dropped, not released, may still
-    /// be locked for a moment.
+    /// Acquires the lock if it has no holder or waiter. A failed attempt leaves nothing in
+    /// the store. A lock whose guard was dropped rather than released may remain locked
+    /// briefly.
     ///
     /// # Errors
     ///
-    /// See [`LockError`]; `Locked` if somebody does.
+    /// Returns [`LockError`] on failure, in particular `Locked` if the lock has a holder or
+    /// waiter.
     ///
     /// # Cancel safety
     ///
@@ -96,17 +98,18 @@ impl<R: Runtime> Mutex<R> {
         Ok(LockGuard::new(held, &self.session))
     }
 
-    /// Asks all who hold it now to release it, which they learn from
-    /// [`revocation_requested`](LockGuard::revocation_requested). Answers how many were
-    /// asked. The request stands until the session of the caller ends.
+    /// Requests that all current holders release the lock, notifying them through
+    /// [`revocation_requested`](LockGuard::revocation_requested). Returns the number of
+    /// holders notified. The request persists until the caller's session ends.
     ///
     /// # Errors
     ///
-    /// See [`LockError`]; some holders may have been asked.
+    /// Returns [`LockError`] if the session has ended or the store fails. Some holders may
+    /// have been notified.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future may leave some holders asked.
+    /// If the future is dropped, some holders may have been notified.
     pub async fn request_revocation(&self) -> Result<usize, LockError> {
         request_revocation(self.session.state(), RECIPE, &self.name).await
     }

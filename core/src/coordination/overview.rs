@@ -1,4 +1,4 @@
-//! Who has sessions, holds locks, leads elections and waits, for those who look after a cluster.
+//! A listing of sessions, lock holders, leaders and waiters for operators.
 
 use super::coordinator::Coordinator;
 use super::excerpt::excerpt;
@@ -8,52 +8,53 @@ use crate::runtime::NodeId;
 use crate::store::{Consistency, Entry, KeyRange, LeaseId, Read, ReadError, Reading, Store, Value};
 use crate::types::{FencingToken, Member};
 
-/// How many places of each recipe, and how many sessions, are read.
+/// The maximum number of sessions, and of entries per recipe, that are read.
 const READ_MAX: usize = 1_000;
 
-/// How many characters of the path of a process are stored.
+/// The maximum stored length of a process path, in characters.
 const PATH_MAX: usize = 200;
 
-/// A session, and who opened it.
+/// A session and its owner.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SessionView {
     pub(crate) session: LeaseId,
-    /// `None` if an earlier release opened it.
+    /// The owning node, or `None` if an earlier release opened the session.
     pub(crate) node: Option<NodeId>,
-    /// The path of the process; `None` for code outside of every process.
+    /// The path of the owning process, or `None` if the session was opened outside any
+    /// process.
     pub(crate) process: Option<Label>,
 }
 
-/// A place in a queue.
+/// A queue entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PlaceView {
     pub(crate) session: Option<LeaseId>,
     pub(crate) token: FencingToken,
     pub(crate) permits: u64,
-    /// What a candidate says of itself.
+    /// A candidate's value.
     pub(crate) value: Label,
 }
 
 /// The queue of a lock or an election.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct QueueView {
-    /// As in the keys of the store.
+    /// The recipe name, as used in store keys.
     pub(crate) recipe: &'static str,
     pub(crate) name: Label,
     pub(crate) holders: Vec<PlaceView>,
     pub(crate) waiting: Vec<PlaceView>,
 }
 
-/// What a node's store says of sessions and queues.
+/// The sessions and queues in a node's store.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Overview {
     pub(crate) sessions: Vec<SessionView>,
     pub(crate) queues: Vec<QueueView>,
-    /// Whether there are more than were read.
+    /// Whether the listing is truncated.
     pub(crate) more: bool,
 }
 
-/// What the key of a session says of who opened it.
+/// Returns the value of a session's key, which identifies its owner.
 pub(super) fn owner(member: Member, path: Option<&Label>) -> Value {
     let path = path.map_or("", Label::as_str);
     let path: String = path.chars().take(PATH_MAX).collect();
@@ -72,7 +73,7 @@ fn session(entry: &Entry) -> Option<SessionView> {
 }
 
 impl Overview {
-    /// Reads what the store of this node has, which may be behind. Needs no majority.
+    /// Reads from this node's store, which may be stale. Needs no quorum.
     pub(crate) async fn read(coordinator: &Coordinator) -> Result<Self, ReadError> {
         let (store, root) = (coordinator.store(), &coordinator.state().root);
         let mut overview = Self::default();
@@ -94,7 +95,7 @@ async fn read(store: &Store, prefix: String) -> Result<Reading, ReadError> {
     store.read(read.consistency(Consistency::Local)).await
 }
 
-/// Divides places by the names in their keys: see `keyspace.rs`.
+/// Groups entries by the name in their keys; see `keyspace.rs`.
 fn queues(recipe: &'static str, prefix: &str, reading: Reading) -> Vec<QueueView> {
     let mut queues: Vec<(Label, Vec<Entry>)> = Vec::new();
     for entry in reading.entries {

@@ -1,4 +1,4 @@
-//! Taking part in a double barrier: entering, waiting for the others, giving up, leaving.
+//! The double barrier protocol: entering, waiting, withdrawing and leaving.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ use crate::store::{
 };
 use crate::types::{FencingToken, LossCause};
 
-/// A double barrier, for a session.
+/// One session's client for a double barrier.
 #[derive(Clone)]
 pub(super) struct BarrierClient {
     session: Arc<SessionState>,
@@ -40,8 +40,8 @@ impl BarrierClient {
         }
     }
 
-    /// How many participants a barrier can have: the last one compares the places of all in
-    /// one transaction, with two comparisons besides.
+    /// Returns the maximum number of participants. The last one compares all entries in one
+    /// transaction, which needs two further comparisons.
     pub(super) fn expected_max(session: &SessionState) -> u64 {
         let compares = session.store().limits().transaction_len_max;
         compares.saturating_sub(2) as u64
@@ -66,7 +66,7 @@ impl BarrierClient {
         })
     }
 
-    /// Ends the current generation. Answers which it was.
+    /// Ends the current generation, if any, and returns it.
     pub(super) fn reset(self) -> BoxFuture<'static, Result<Option<Revision>, BarrierError>> {
         Box::pin(async move {
             let session = &self.session;
@@ -106,8 +106,7 @@ impl BarrierClient {
         Ok((done.succeeded || retry.in_doubt).then_some(generation))
     }
 
-    /// Ends a generation that nobody takes part in any more. If that fails, the next one who
-    /// enters does it.
+    /// Ends a generation that has no participants. If this fails, the next entrant ends it.
     async fn end_if_empty(&self, generation: Revision) {
         let end = self.keys.end_if_empty(generation);
         if let Err(error) = self.session.store().transact(end).await {
@@ -167,30 +166,30 @@ impl BarrierClient {
     }
 }
 
-/// The place of a participant.
+/// A participant's entry.
 #[derive(Clone)]
 struct Place {
     generation: Revision,
     key: Key,
 }
 
-/// Whether a participant has a place.
+/// Whether a participant has an entry.
 enum Entered {
-    /// It has none, and no request that was sent can make one.
+    /// There is no entry, and no request in flight can create one.
     No,
-    /// A request that was not answered may have made it, or may yet do so.
+    /// An unacknowledged request may have created the entry, or may still do so.
     Unknown(Place),
     Yes(Place, FencingToken),
 }
 
-/// One call to enter. Dropping it, at any point, removes its place in the background.
+/// One call to enter. Dropping it at any point removes its entry in the background.
 struct Participation {
     barrier: BarrierClient,
     id: ParticipantId,
     expected: u64,
     slot: Option<Slot>,
     entered: Entered,
-    /// How many others were there when the barrier was last read.
+    /// The number of other participants at the last read.
     others: u64,
 }
 
@@ -227,7 +226,7 @@ impl Participation {
         passed.inspect_err(|error| self.barrier.announce_error(error))
     }
 
-    /// Turns the place into a hold.
+    /// Converts the entry into a hold.
     fn hold(&mut self, session: &Arc<SessionState>) -> Result<Inside, BarrierError> {
         let Entered::Yes(Place { generation, key }, token) = &self.entered else {
             return Err(self.barrier.error(QueueError::Removed));
@@ -252,7 +251,7 @@ impl Participation {
         })
     }
 
-    /// Enters, and waits until all are there.
+    /// Enters and waits until all participants have arrived.
     async fn wait(&mut self, session: &SessionState) -> Result<(), BarrierError> {
         let (Place { generation, key }, state) = self.enter(session).await?;
         let (mut known, mut patience) = (Some(state), Patience::new());
@@ -275,7 +274,8 @@ impl Participation {
         }
     }
 
-    /// `None` if it has to wait.
+    /// Converts progress into a result. Returns `None` if the participant must keep
+    /// waiting.
     fn outcome(&self, progress: Progress) -> Option<Result<(), BarrierError>> {
         match progress {
             Progress::Gathering => None,
@@ -285,11 +285,11 @@ impl Participation {
         }
     }
 
-    /// Enters, and answers the state with its place.
+    /// Enters the barrier. Returns the participant's entry and the barrier state.
     ///
-    /// Each transaction succeeds only if nobody else has entered since the barrier was read.
-    /// So the last participant knows that it is the last, and stores that all are there in
-    /// the transaction with which it enters.
+    /// Each transaction succeeds only if no other participant has entered since the barrier
+    /// was read. The last participant can therefore identify itself, and marks the barrier
+    /// as complete in the transaction that enters it.
     async fn enter(
         &mut self,
         session: &SessionState,
@@ -329,8 +329,8 @@ impl Participation {
         }
     }
 
-    /// Takes over what a state says of this participant. No request of unknown outcome may be
-    /// on its way.
+    /// Updates this participant from a barrier state. No request with an unknown outcome
+    /// may be in flight.
     fn take_in(&mut self, state: &BarrierState) -> Admission {
         let admission = state.admission(&self.barrier.keys, self.id, self.expected);
         match &admission {
@@ -385,8 +385,8 @@ impl Participation {
         ])
     }
 
-    /// Tries one transaction, and answers the state after it; `None` if the barrier has to be
-    /// read again. A request of unknown outcome is fenced by then.
+    /// Attempts one transaction and returns the resulting state, or `None` if the barrier
+    /// must be read again. A request with an unknown outcome has been fenced by then.
     async fn step(
         &mut self,
         session: &SessionState,
@@ -435,9 +435,9 @@ impl Participation {
         self.barrier.state_of(readings.next())
     }
 
-    /// The time limit has passed: removes the place, unless all are there by now, and this
-    /// participant passes after all. Takes at most the limit of one operation; what is not
-    /// certain then happens in the background.
+    /// Handles a timeout by removing the entry, unless all participants have arrived
+    /// meanwhile, in which case this one passes. Takes at most one store operation timeout;
+    /// anything unresolved by then is finished in the background.
     async fn give_up(
         &mut self,
         session: &SessionState,
@@ -458,7 +458,8 @@ impl Participation {
         }
     }
 
-    /// Whether it is certain that there is no place; `false` if all are there.
+    /// Withdraws the entry. Returns `true` if it definitely does not exist, or `false` if
+    /// all participants have arrived.
     async fn withdraw(&mut self, session: &SessionState) -> Result<bool, BarrierError> {
         if let Entered::Unknown(_) = self.entered {
             session.fence_late_requests().await;
@@ -483,7 +484,7 @@ impl Participation {
             let outcome = self
                 .outcome(progress)
                 .map(|outcome| outcome.map(|()| false));
-            // Otherwise the comparisons and the reading contradict each other.
+            // Otherwise the comparisons and the read contradict each other.
             return outcome.unwrap_or_else(|| Err(self.barrier.corrupt()));
         }
         self.others = state.others(generation, &key);
@@ -496,7 +497,8 @@ impl Participation {
         Ok(true)
     }
 
-    /// Deletes the place if not all are there, and reads the barrier.
+    /// Returns a transaction that deletes the entry unless all participants have arrived,
+    /// and reads the barrier.
     fn withdraw_transaction(
         &self,
         generation: Revision,
@@ -540,7 +542,7 @@ impl Drop for Participation {
     }
 }
 
-/// A participant who has entered. Dropping it removes its place in the background.
+/// A participant that has entered. Dropping it removes its entry in the background.
 pub(super) struct Inside {
     held: Held,
     barrier: BarrierClient,
@@ -560,7 +562,7 @@ impl Inside {
         self.generation
     }
 
-    /// Waits until all are leaving, and removes the place.
+    /// Waits until all participants are leaving, then removes the entry.
     pub(super) fn leave(&self, within: Duration) -> BoxFuture<'_, Result<(), BarrierError>> {
         Box::pin(async move {
             let session = &self.barrier.session;
@@ -574,7 +576,8 @@ impl Inside {
             let left = self.barrier.resource(self.generation, true);
             self.held.set_resource(left);
             match self.held.release().await {
-                // All are leaving, so nobody minds how the place goes.
+                // All participants are leaving, so it does not matter how the entry is
+                // removed.
                 Ok(())
                 | Err(
                     ReleaseError::NotHeld
@@ -590,7 +593,7 @@ impl Inside {
         })
     }
 
-    /// Marks the place as leaving, and waits until all are.
+    /// Marks the entry as leaving and waits until all participants are leaving.
     async fn wait(&self, session: &SessionState) -> Result<(), BarrierError> {
         let value = BarrierKeys::place_value(true);
         let mark = |key| Operation::put_leased(key, &value, session.id());

@@ -1,4 +1,4 @@
-//! Retries with growing pauses.
+//! Retries with exponential backoff.
 
 use std::error::Error;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::store::{
     Change, KeyRange, Read, ReadError, Reading, Revision, TransactError, WatchError,
 };
 
-/// The pauses between the attempts of one call, and whether an error was reported.
+/// The backoff state of one call, and whether an error has been reported.
 pub(super) struct Patience {
     next: Duration,
     reported: bool,
@@ -39,7 +39,8 @@ impl Patience {
         session.runtime().sleep(pause).await;
     }
 
-    /// As [`pause`](Self::pause), for callers without a session: answers how long to wait.
+    /// Like [`pause`](Self::pause), for callers without a session. Returns the delay
+    /// instead of sleeping.
     pub(super) fn next_pause<E>(
         &mut self,
         coordinator: &CoordinatorState,
@@ -57,7 +58,7 @@ impl Patience {
         pause
     }
 
-    /// Reads until the store answers, or fails in a way that a retry cannot help.
+    /// Retries a read until it succeeds or fails permanently.
     pub(super) async fn read(
         &mut self,
         session: &SessionState,
@@ -74,12 +75,12 @@ impl Patience {
         }
     }
 
-    /// Waits for the first change after a revision that matters; `false` if the watch ended
-    /// before it came, after which the caller reads again.
+    /// Waits for the first change after `after` that satisfies `matters`. Returns `false`
+    /// if the watch failed first, in which case the caller must read again.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses nothing.
+    /// This method is cancel safe.
     pub(super) async fn wait_for_change(
         &mut self,
         session: &SessionState,
@@ -105,9 +106,9 @@ impl Patience {
         false
     }
 
-    /// After a transaction that failed: waits if a retry may help, and returns the error
-    /// otherwise. One of unknown outcome is fenced, so that it cannot take effect after the
-    /// next one.
+    /// Handles a failed transaction: backs off if it is retryable, and returns the error
+    /// otherwise. A transaction with an unknown outcome is fenced, so that it cannot take
+    /// effect after the next one.
     pub(super) async fn after(
         &mut self,
         session: &SessionState,
@@ -129,7 +130,7 @@ impl Patience {
     }
 }
 
-/// Whether another attempt at a transaction may have another outcome.
+/// Returns `true` if retrying the transaction may have a different outcome.
 pub(super) const fn may_pass(error: &TransactError) -> bool {
     match error {
         TransactError::Unknown(_) => true,

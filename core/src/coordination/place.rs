@@ -1,4 +1,4 @@
-//! Places in a queue, and which of them are granted. Pure.
+//! Queue entries and the rule that grants them. Pure logic.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,7 +6,7 @@ use super::kind::PermitRequest;
 use crate::store::{Entry, Key, KeyRange, LeaseId, Reading, Revision, Value};
 use crate::types::FencingToken;
 
-/// The version of what is stored for a place.
+/// The format version of a stored entry.
 const VERSION: u8 = 1;
 
 #[derive(Serialize, Deserialize)]
@@ -16,17 +16,18 @@ struct Stored<'a> {
     payload: &'a [u8],
 }
 
-/// The stored value of a place.
+/// Encodes the value of a queue entry.
 pub(super) fn encode(permits: PermitRequest, payload: &[u8]) -> Value {
     let stored = Stored { permits, payload };
     let start = vec![VERSION];
-    // Only a serializer of its own could fail, and these types have none.
+    // Only a custom serializer could fail, and these types have none.
     postcard::to_extend(&stored, start)
         .unwrap_or_default()
         .into()
 }
 
-/// `None` for what no version of this crate has written.
+/// Decodes the value of a queue entry. Returns `None` if it is malformed or has an unknown
+/// version.
 fn decode(value: &Value) -> Option<(PermitRequest, Vec<u8>)> {
     let (version, rest) = value.split_first()?;
     if *version != VERSION {
@@ -36,12 +37,12 @@ fn decode(value: &Value) -> Option<(PermitRequest, Vec<u8>)> {
     Some((stored.permits, stored.payload.to_vec()))
 }
 
-/// One place in a queue.
+/// A queue entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Place {
     pub(super) key: Key,
     pub(super) token: FencingToken,
-    /// When its value was last put.
+    /// The revision at which the value was last written.
     pub(super) changed: Revision,
     pub(super) session: Option<LeaseId>,
     pub(super) permits: PermitRequest,
@@ -49,8 +50,8 @@ pub(super) struct Place {
 }
 
 impl Place {
-    /// A value that cannot be decoded counts as taking all permits, so that nobody passes
-    /// it.
+    /// Decodes an entry. A malformed value counts as taking all permits, so that no request
+    /// overtakes it.
     pub(super) fn of(entry: &Entry) -> Self {
         let all = PermitRequest {
             units: u64::MAX,
@@ -68,17 +69,17 @@ impl Place {
     }
 }
 
-/// Whose removal a waiting place should watch for.
+/// The entries whose removal a waiter should watch for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Blocker {
-    /// This one: it cannot be granted before that is gone.
+    /// This entry, which must be removed before the waiter can be granted.
     Place(Key),
-    /// Any place in the queue.
+    /// Any entry in the queue.
     Any,
 }
 
 impl Blocker {
-    /// The keys to watch.
+    /// Returns the keys to watch.
     pub(super) fn range(self, queue: KeyRange) -> KeyRange {
         match self {
             Self::Place(key) => KeyRange::key(key),
@@ -87,30 +88,30 @@ impl Blocker {
     }
 }
 
-/// What is known of a place in its queue.
+/// The status of an entry in its queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Position {
-    /// It is granted, and stays so as long as it exists: places before it only go or take
-    /// fewer permits, and new ones come behind it.
+    /// The entry is granted and remains so while it exists: earlier entries can only be
+    /// removed or take fewer permits, and new ones queue behind it.
     Granted,
     Waiting(Blocker),
-    /// It is not in the queue.
+    /// The entry is not in the queue.
     Missing,
 }
 
-/// A queue at one revision, up to some place.
+/// A queue at one revision, possibly truncated.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Queue {
     places: Vec<Place>,
 }
 
 impl Queue {
-    /// From a reading in whatever order.
+    /// Builds a queue from a read in any order.
     pub(super) fn of(reading: &Reading) -> Self {
         Self::of_entries(&reading.entries)
     }
 
-    /// From its entries in whatever order.
+    /// Builds a queue from entries in any order.
     pub(super) fn of_entries(entries: &[Entry]) -> Self {
         let mut places: Vec<_> = entries.iter().map(Place::of).collect();
         places.sort_by(|a, b| (a.token, &a.key).cmp(&(b.token, &b.key)));
@@ -121,8 +122,8 @@ impl Queue {
         self.places.into_iter().next()
     }
 
-    /// Those that are granted, and those that wait: as [`position`](Self::position) has it,
-    /// for all.
+    /// Splits the queue into granted and waiting entries, by the same rule as
+    /// [`position`](Self::position).
     pub(super) fn divide(self) -> (Vec<Place>, Vec<Place>) {
         let mut ahead = None;
         self.places.into_iter().partition(|place| {
@@ -134,14 +135,14 @@ impl Queue {
         })
     }
 
-    /// How many permits all places take together.
+    /// Returns the total number of permits that all entries take.
     pub(super) fn units(&self) -> u64 {
         units(&self.places)
     }
 
-    /// Strictly first come, first served: a place is granted once it and all before it fit
-    /// together. A small request does not overtake a large one that waits, so nobody
-    /// starves.
+    /// Returns the status of an entry. Grants are strictly FIFO: an entry is granted once
+    /// it and all earlier entries fit within the capacity. A small request does not
+    /// overtake a large waiting one, so no request starves.
     pub(super) fn position(&self, key: &Key) -> Position {
         let Some(own) = self.places.iter().position(|place| place.key == *key) else {
             return Position::Missing;
@@ -159,7 +160,7 @@ impl Queue {
             return Position::Granted;
         }
         if own.permits.is_all() {
-            // All before it must go, the last one among them.
+            // All earlier entries must be removed, including the immediate predecessor.
             return Position::Waiting(Blocker::Place(last.key.clone()));
         }
         let exclusive = ahead.iter().rfind(|place| place.permits.is_all());

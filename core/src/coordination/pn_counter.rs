@@ -24,42 +24,43 @@ impl Part {
     }
 }
 
-/// A state-based PN-counter (Shapiro et al., 2011), a CRDT: every participant changes its own
-/// copy and sends it to the others, which [merge](Self::merge) it. A plain value; nothing is
-/// sent.
+/// A state-based PN-counter CRDT (Shapiro et al., 2011). Each participant updates its own
+/// replica and sends it to the others, which [merge](Self::merge) it. This is a plain value
+/// that performs no I/O.
 ///
-/// Copies that have seen the same changes have the same value, in whatever order and however
-/// often they were merged. It works while the others cannot be reached. If readers must see
-/// every confirmed change, use [`Counter`](super::Counter).
+/// Replicas that have seen the same updates have the same value, regardless of the order or
+/// number of merges. The counter remains available during partitions. If readers must see
+/// every acknowledged update, use [`Counter`](super::Counter).
 ///
-/// **A participant changes one copy only.** One that has lost its copy takes another name, or
-/// restores a copy with all its changes; otherwise its new changes are mistaken for old ones.
+/// **A participant must update only one replica.** A participant that has lost its replica
+/// must use a new name or restore a replica with all its updates; otherwise its new updates
+/// are mistaken for old ones.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(
     from = "BTreeMap<P, Part>",
     bound(serialize = "P: Serialize", deserialize = "P: Deserialize<'de> + Ord")
 )]
 pub struct PnCounter<P>(
-    /// Without empty parts, so that equal counters have equal maps.
+    /// Omits empty parts, so that equal counters have equal maps.
     BTreeMap<P, Part>,
 );
 
 impl<P: Ord> PnCounter<P> {
-    /// A counter of value 0.
+    /// Creates a counter with the value 0.
     #[must_use]
     pub const fn new() -> Self {
         Self(BTreeMap::new())
     }
 
-    /// The sum of all changes that this copy has seen.
+    /// Returns the sum of all updates that this replica has seen.
     #[must_use]
     pub fn value(&self) -> i128 {
-        // As many participants as would overflow this do not fit into memory.
+        // Overflow would require more participants than fit in memory.
         let of = |part: &Part| i128::from(part.increments) - i128::from(part.decrements);
         self.0.values().map(of).sum()
     }
 
-    /// The sum of the changes of one participant that this copy has seen.
+    /// Returns the sum of one participant's updates that this replica has seen.
     #[must_use]
     pub fn value_of(&self, participant: &P) -> i128 {
         let part = self.0.get(participant).copied().unwrap_or_default();
@@ -70,8 +71,9 @@ impl<P: Ord> PnCounter<P> {
     ///
     /// # Errors
     ///
-    /// [`Overflow`](PnCounterError::Overflow) if all increments of the participant, or
-    /// all its decrements, exceed 64 bits; the counter is then unchanged.
+    /// Returns [`Overflow`](PnCounterError::Overflow) if the sum of the participant's
+    /// increments, or of its decrements, would exceed 64 bits. The counter is then
+    /// unchanged.
     pub fn add(&mut self, participant: P, by: i64) -> Result<(), PnCounterError>
     where
         P: fmt::Display,
@@ -94,7 +96,7 @@ impl<P: Ord> PnCounter<P> {
         Ok(())
     }
 
-    /// Adds every change that the other copy has seen.
+    /// Merges the updates that another replica has seen into this one.
     pub fn merge(&mut self, other: &Self)
     where
         P: Clone,
@@ -159,7 +161,7 @@ mod tests {
         prop::collection::vec((by, -9..10_i64), 0..8)
     }
 
-    /// Copies as they may be underway: each participant's part of any age.
+    /// Generates replicas in which each participant's part may be arbitrarily stale.
     fn copy() -> impl Strategy<Value = Count> {
         changes(0..3).prop_map(|changes| counter(&changes))
     }

@@ -1,4 +1,4 @@
-//! Queueing for one place, or for several at once: entering, waiting, giving up.
+//! Requests on one or several queues: entering, waiting and withdrawing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,12 +23,12 @@ use crate::store::{
 use crate::telemetry::spans;
 use crate::types::FencingToken;
 
-/// The keys of one place of a request.
+/// The keys of one queue entry of a request.
 #[derive(Debug, Clone)]
 pub(super) struct PlaceKeys {
     pub(super) queue: KeyRange,
     pub(super) key: Key,
-    /// Where others ask the holder to release, if they can.
+    /// The key for revocation requests, if they are supported.
     pub(super) revocation: Option<Key>,
 }
 
@@ -36,57 +36,58 @@ pub(super) struct PlaceKeys {
 #[derive(Debug, Clone)]
 pub(super) struct QueueKeys {
     pub(super) places: Keyspace,
-    /// Where others ask holders to release, if they can.
+    /// The keyspace for revocation requests, if they are supported.
     pub(super) revocations: Option<Keyspace>,
 }
 
-/// What a request asks for.
+/// The parameters of a request.
 #[derive(Debug, Clone)]
 pub(super) struct Terms {
-    /// In each queue.
+    /// The permits requested in each queue.
     pub(super) permits: PermitRequest,
-    /// The payload of its places.
+    /// The payload of the request's entries.
     pub(super) payload: Vec<u8>,
-    /// Where the number of permits is stored, if users choose it.
+    /// The key that stores the capacity, if it is configurable.
     pub(super) capacity: Option<Key>,
 }
 
 impl Terms {
-    /// Whether the lock is exclusive: then a place needs to know only the one before it.
+    /// Returns `true` if the lock is exclusive, so that an entry depends only on its
+    /// predecessor.
     fn is_exclusive(&self) -> bool {
         self.permits.is_all() && self.capacity.is_none()
     }
 }
 
-/// Whether the places of a request exist.
+/// Whether the entries of a request exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Entered {
-    /// They do not, and no request that was sent can make them.
+    /// They do not exist, and no request in flight can create them.
     No,
-    /// A request that was not answered may have made them, or may yet do so.
+    /// An unacknowledged request may have created them, or may still do so.
     Unknown,
     Yes(FencingToken),
 }
 
-/// What is known of the stored number of permits.
+/// The last known state of the stored capacity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Capacity {
-    /// It is that of the request, as far as is known.
+    /// It is assumed to match the request's.
     Same,
-    /// It is another, or none, and the queue was empty: the request sets it.
+    /// It differs or is missing, and the queue was empty, so the request sets it.
     ToBeSet,
 }
 
 /// The outcome of an attempt to enter.
 enum Attempt {
-    /// The places exist. With the queues, if they were read in the same step.
+    /// The entries exist. Carries the queues if they were read in the same transaction.
     Entered(FencingToken, Option<Vec<Reading>>),
-    /// The conditions did not hold, or what the session knew was out of date.
+    /// The conditions did not hold, or the session's state was stale.
     Rejected(Vec<Reading>),
 }
 
-/// A request for a place in one or several queues. All places are entered in one
-/// transaction, so that two requests have the same order in every queue that they share and
+/// A request for an entry in one or several queues. All entries are created in one
+/// transaction, so two requests have the same order in every queue that they share and
 /// cannot deadlock.
 ///
 /// Dropping it, at any point, withdraws it in the background.
@@ -104,7 +105,7 @@ pub(super) struct Request {
 }
 
 impl Request {
-    /// A request that has not been sent yet.
+    /// Creates a request without sending it.
     pub(super) fn new(
         session: &Arc<SessionState>,
         resource: Resource,
@@ -138,7 +139,7 @@ impl Request {
         })
     }
 
-    /// Waits until everything is granted.
+    /// Waits until all entries are granted.
     ///
     /// # Cancel safety
     ///
@@ -156,7 +157,7 @@ impl Request {
         self.settle(outcome)
     }
 
-    /// Takes everything if it is free now.
+    /// Acquires all entries if they can be granted immediately.
     ///
     /// # Cancel safety
     ///
@@ -173,7 +174,7 @@ impl Request {
         self.settle(outcome)
     }
 
-    /// Turns a grant into a hold, and announces the outcome.
+    /// Converts a grant into a hold and emits the outcome event.
     fn settle(
         mut self,
         outcome: Result<(FencingToken, u64), QueueError>,
@@ -200,7 +201,7 @@ impl Request {
         }
     }
 
-    /// Enters all queues, and waits until all places are granted. Answers the token and the
+    /// Enters all queues and waits until all entries are granted. Returns the token and the
     /// length of the longest queue.
     async fn wait(&mut self, session: &SessionState) -> Result<(FencingToken, u64), QueueError> {
         session.announce_all(self.resource.requested(session.id()));
@@ -223,7 +224,7 @@ impl Request {
         Ok((token, longest))
     }
 
-    /// Enters all queues if all places would be granted at once.
+    /// Enters all queues if all entries would be granted immediately.
     async fn enter_if_free(
         &mut self,
         session: &SessionState,
@@ -245,7 +246,7 @@ impl Request {
                 }
                 Attempt::Rejected(queues) => queues,
             };
-            // It may still fit beside those who are there.
+            // The request may still fit alongside the current holders.
             for reading in &queues {
                 let sum = self.queue(reading)?.units().checked_add(permits.units);
                 if sum.is_none_or(|sum| sum > permits.capacity) {
@@ -262,7 +263,7 @@ impl Request {
         }
     }
 
-    /// Waits until a place is granted. Answers how long the queue was when it was read last.
+    /// Waits until an entry is granted. Returns the queue length at the last read.
     async fn wait_for_grant(
         &self,
         session: &SessionState,
@@ -296,7 +297,7 @@ impl Request {
         }
     }
 
-    /// Reads as much of a queue as decides about a place in it.
+    /// Returns a read of the part of a queue that determines an entry's status.
     fn read_queue(&self, place: &PlaceKeys, until: Option<FencingToken>) -> Read {
         let mut read = Read::new(place.queue.clone()).order(Order::CreateRevision);
         if let Some(until) = until {
@@ -318,8 +319,8 @@ impl Request {
 
     /// Enters all queues in one transaction, if the conditions hold.
     ///
-    /// An attempt of unknown outcome is fenced before the next one, which then finds the
-    /// places or makes them; nothing that is still on its way can make them later.
+    /// An attempt with an unknown outcome is fenced before the next one, which then finds
+    /// or creates the entries. No request still in flight can create them later.
     async fn enter(
         &mut self,
         session: &SessionState,
@@ -328,7 +329,7 @@ impl Request {
     ) -> Result<Attempt, QueueError> {
         loop {
             let enter = self.enter_transaction(session, conditions.clone());
-            // An earlier attempt may have entered, whatever becomes of this one.
+            // An earlier attempt may have succeeded, regardless of this one's outcome.
             let before = std::mem::replace(&mut self.entered, Entered::Unknown);
             let error = match session.store().transact(enter).await {
                 Ok(done) => return self.read_answer(session, &done),
@@ -348,8 +349,8 @@ impl Request {
         }
     }
 
-    /// Reads whether the last attempt entered, after which no request is on its way: all of
-    /// its places exist, or none.
+    /// Reads whether the last attempt succeeded. No request is in flight, so either all of
+    /// its entries exist or none do.
     async fn find_place(
         &mut self,
         session: &SessionState,
@@ -368,8 +369,9 @@ impl Request {
         Ok(Attempt::Entered(token, None))
     }
 
-    /// Puts the places and reads the queues, if all comparisons hold. Otherwise reads
-    /// whatever may have prevented it: the fence, the own place, the capacity, the queues.
+    /// Returns a transaction that creates the entries and reads the queues if all
+    /// comparisons hold. Otherwise it reads the possible causes: the fence, the request's
+    /// entry, the capacity and the queues.
     fn enter_transaction(&self, session: &SessionState, conditions: Vec<Compare>) -> Transaction {
         let value = encode(self.terms.permits, &self.terms.payload);
         let put = |place: &PlaceKeys| Operation::put_leased(&place.key, &value, session.id());
@@ -400,7 +402,7 @@ impl Request {
             .otherwise(self.places.iter().map(read))
     }
 
-    /// What the answer to [`enter_transaction`](Self::enter_transaction) says.
+    /// Interprets the response to [`enter_transaction`](Self::enter_transaction).
     fn read_answer(
         &mut self,
         session: &SessionState,
@@ -417,7 +419,7 @@ impl Request {
         let mut found = readings.into_iter().map(Reading::into_first);
         let (fence, own) = (found.next().flatten(), found.next().flatten());
         if let Some(own) = own {
-            // Made by an earlier attempt of unknown outcome.
+            // Created by an earlier attempt with an unknown outcome.
             let token = FencingToken(own.create_revision);
             self.entered = Entered::Yes(token);
             return Ok(Attempt::Entered(token, None));
@@ -451,15 +453,15 @@ impl Request {
     }
 }
 
-/// Ends the holds of this coordinator that a queue shows to be gone, before the holder of a
-/// place that is granted now learns of its grant.
+/// Ends this coordinator's holds that are missing from a queue, before the new holder is
+/// notified of its grant.
 fn end_earlier_holds(
     session: &SessionState,
     place: &PlaceKeys,
     queue: &Reading,
     token: FencingToken,
 ) {
-    // What the reading leaves out of the queue lies behind the place.
+    // Entries omitted from the read are behind this one.
     let held = &session.coordinator().held_places;
     held.compare(&place.queue, &queue.entries, token.0);
 }

@@ -13,38 +13,41 @@ use super::session::Session;
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
 
-/// How read-write locks are called in keys and claims.
+/// The recipe name of read-write locks in keys and claims.
 const RECIPE: &str = "rwlock";
 
-/// A distributed read-write lock: shared by readers, exclusive for a writer. First come,
-/// first served: readers that come after a waiting writer wait for it, so nobody starves.
+/// A distributed read-write lock: shared among readers, exclusive for a writer. Requests
+/// are granted in FIFO order: readers that arrive after a waiting writer wait for it, so no
+/// request starves.
 ///
-/// **Not re-entrant**, as [`Mutex`](super::Mutex). **No upgrade**: a session that reads and
-/// asks to write is refused with [`NoUpgrade`](LockError::NoUpgrade), since two such
-/// sessions would deadlock. A writer may [downgrade](WriteGuard::downgrade).
+/// **Not reentrant**, like [`Mutex`](super::Mutex). **No upgrade**: a session that holds a
+/// read lock and requests the write lock is rejected with
+/// [`NoUpgrade`](LockError::NoUpgrade), because two such sessions would deadlock. A writer
+/// may [downgrade](WriteGuard::downgrade).
 pub struct ReadWriteLock<R: Runtime = AnyRuntime> {
     session: Session<R>,
     name: Label,
 }
 
 impl<R: Runtime> ReadWriteLock<R> {
-    /// The lock of this name, for a session.
+    /// Creates a handle to the named lock for a session.
     pub fn new(session: &Session<R>, name: impl Into<Label>) -> Self {
         let (session, name) = (session.clone(), name.into());
         Self { session, name }
     }
 
-    /// The name.
+    /// Returns the name of the lock.
     #[must_use]
     pub const fn name(&self) -> &Label {
         &self.name
     }
 
-    /// Waits for a read lock, for `within` at most.
+    /// Acquires a read lock, waiting up to `within`.
     ///
     /// # Errors
     ///
-    /// See [`LockError`].
+    /// Returns [`LockError`] if the wait times out, the session ends, or the request is
+    /// rejected.
     ///
     /// # Cancel safety
     ///
@@ -55,12 +58,13 @@ impl<R: Runtime> ReadWriteLock<R> {
         Ok(LockGuard::new(held, &self.session))
     }
 
-    /// Takes a read lock if nobody writes or waits to write. An attempt that fails leaves
-    /// nothing in the store.
+    /// Acquires a read lock if no writer holds or is waiting for the lock. A failed attempt
+    /// leaves nothing in the store.
     ///
     /// # Errors
     ///
-    /// See [`LockError`]; `Locked` if somebody does.
+    /// Returns [`LockError`] on failure, in particular `Locked` if a writer holds or is
+    /// waiting for the lock.
     ///
     /// # Cancel safety
     ///
@@ -70,11 +74,12 @@ impl<R: Runtime> ReadWriteLock<R> {
         Ok(LockGuard::new(held, &self.session))
     }
 
-    /// Waits for the write lock, for `within` at most.
+    /// Acquires the write lock, waiting up to `within`.
     ///
     /// # Errors
     ///
-    /// See [`LockError`].
+    /// Returns [`LockError`] if the wait times out, the session ends, or the request is
+    /// rejected.
     ///
     /// # Cancel safety
     ///
@@ -85,12 +90,13 @@ impl<R: Runtime> ReadWriteLock<R> {
         Ok(WriteGuard(LockGuard::new(held, &self.session)))
     }
 
-    /// Takes the write lock if nobody reads, writes or waits. An attempt that fails leaves
+    /// Acquires the write lock if the lock has no holder or waiter. A failed attempt leaves
     /// nothing in the store.
     ///
     /// # Errors
     ///
-    /// See [`LockError`]; `Locked` if somebody does.
+    /// Returns [`LockError`] on failure, in particular `Locked` if the lock has a holder or
+    /// waiter.
     ///
     /// # Cancel safety
     ///
@@ -100,17 +106,18 @@ impl<R: Runtime> ReadWriteLock<R> {
         Ok(WriteGuard(LockGuard::new(held, &self.session)))
     }
 
-    /// Asks all who hold it now to release it, which they learn from
-    /// [`revocation_requested`](LockGuard::revocation_requested). Answers how many were
-    /// asked. The request stands until the session of the caller ends.
+    /// Requests that all current holders release the lock, notifying them through
+    /// [`revocation_requested`](LockGuard::revocation_requested). Returns the number of
+    /// holders notified. The request persists until the caller's session ends.
     ///
     /// # Errors
     ///
-    /// See [`LockError`]; some holders may have been asked.
+    /// Returns [`LockError`] if the session has ended or the store fails. Some holders may
+    /// have been notified.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future may leave some holders asked.
+    /// If the future is dropped, some holders may have been notified.
     pub async fn request_revocation(&self) -> Result<usize, LockError> {
         request_revocation(self.session.state(), RECIPE, &self.name).await
     }
@@ -129,18 +136,18 @@ impl<R: Runtime> fmt::Debug for ReadWriteLock<R> {
     }
 }
 
-/// Holds a write lock. Dereferences to a [`LockGuard`].
+/// A guard for a write lock. Dereferences to a [`LockGuard`].
 #[must_use = "a lock is held as long as its guard exists"]
 pub struct WriteGuard<R: Runtime = AnyRuntime>(LockGuard<R>);
 
 impl<R: Runtime> WriteGuard<R> {
-    /// Turns the write lock into a read lock, atomically: no other writer comes in between.
-    /// The token stays the same.
+    /// Atomically downgrades the write lock to a read lock, so that no other writer can
+    /// intervene. The token is unchanged.
     ///
     /// # Errors
     ///
-    /// See [`ReleaseError`]. The lock is not held any more then; unless it was lost, it is
-    /// released in the background.
+    /// Returns [`ReleaseError`] if the lock is no longer held or the downgrade was not
+    /// acknowledged. Unless it was lost, the lock is then released in the background.
     ///
     /// # Cancel safety
     ///

@@ -1,25 +1,24 @@
-//! Repeating an idempotent transaction until its outcome is known.
+//! Retrying an idempotent transaction until its outcome is known.
 
 use super::patience::{Patience, may_pass};
 use super::session::SessionState;
 use crate::store::{TransactError, Transacted, Transaction};
 
-/// What is known of a transaction that is repeated. Kept apart from the future that repeats
-/// it, to be read when that has timed out.
+/// The state of a retried transaction. Kept outside the retrying future so that it can be
+/// inspected after a timeout.
 #[derive(Default)]
 pub(super) struct RetryUntilKnown {
-    /// Whether an attempt was not answered: it may have taken effect.
+    /// Whether an attempt had an unknown outcome and may have taken effect.
     pub(super) in_doubt: bool,
     pub(super) last_error: Option<TransactError>,
 }
 
 impl RetryUntilKnown {
-    /// Repeats `change`, which must be idempotent, until it is answered or a retry cannot
-    /// help.
+    /// Retries `change`, which must be idempotent, until it completes or fails permanently.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future leaves open whether the change takes effect.
+    /// If the future is dropped, the change may or may not take effect.
     pub(super) async fn transact(
         &mut self,
         session: &SessionState,

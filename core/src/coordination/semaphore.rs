@@ -12,16 +12,16 @@ use super::session::Session;
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
 
-/// How semaphores are called in keys.
+/// The recipe name of semaphores in keys.
 const RECIPE: &str = "semaphore";
 
-/// A distributed semaphore. First come, first served: a request for many permits is not
-/// overtaken by later ones for few.
+/// A distributed semaphore. Requests are granted in FIFO order: a request for many permits
+/// is not overtaken by later, smaller ones.
 ///
-/// The capacity is given by users, and all who hold or wait must give the same: others are
-/// refused with [`Capacity`](LockError::Capacity). It stays in the store, as one small key
-/// for each semaphore that was ever used. A session may hold permits several times; one that
-/// waits for more than its own permits leave waits until its time limit.
+/// All holders and waiters must specify the same capacity; others are rejected with
+/// [`Capacity`](LockError::Capacity). The capacity remains in the store as one small key
+/// per semaphore ever used. A session may acquire permits several times; a request for more
+/// than its own permits leave available waits until it times out.
 pub struct Semaphore<R: Runtime = AnyRuntime> {
     session: Session<R>,
     name: Label,
@@ -29,7 +29,7 @@ pub struct Semaphore<R: Runtime = AnyRuntime> {
 }
 
 impl<R: Runtime> Semaphore<R> {
-    /// The semaphore of this name with `capacity` permits, for a session.
+    /// Creates a handle to the named semaphore with `capacity` permits, for a session.
     pub fn new(session: &Session<R>, name: impl Into<Label>, capacity: u64) -> Self {
         Self {
             session: session.clone(),
@@ -38,23 +38,24 @@ impl<R: Runtime> Semaphore<R> {
         }
     }
 
-    /// The name.
+    /// Returns the name of the semaphore.
     #[must_use]
     pub const fn name(&self) -> &Label {
         &self.name
     }
 
-    /// How many permits there are.
+    /// Returns the total number of permits.
     #[must_use]
     pub const fn capacity(&self) -> u64 {
         self.capacity
     }
 
-    /// Waits for permits, for `within` at most. Acquires all of them at once, or none.
+    /// Acquires `permits` permits atomically, waiting up to `within`.
     ///
     /// # Errors
     ///
-    /// See [`LockError`].
+    /// Returns [`LockError`] if the wait times out, the session ends, or the request is
+    /// rejected.
     ///
     /// # Cancel safety
     ///
@@ -64,12 +65,13 @@ impl<R: Runtime> Semaphore<R> {
         Ok(LockGuard::new(held, &self.session))
     }
 
-    /// Takes permits if so many are free and nobody waits. An attempt that fails leaves
-    /// nothing in the store.
+    /// Acquires permits if enough are available and there are no waiters. A failed attempt
+    /// leaves nothing in the store.
     ///
     /// # Errors
     ///
-    /// See [`LockError`]; `Locked` if they are not.
+    /// Returns [`LockError`] on failure, in particular `Locked` if the permits are not
+    /// immediately available.
     ///
     /// # Cancel safety
     ///
@@ -79,17 +81,18 @@ impl<R: Runtime> Semaphore<R> {
         Ok(LockGuard::new(held, &self.session))
     }
 
-    /// Asks all who hold it now to release it, which they learn from
-    /// [`revocation_requested`](LockGuard::revocation_requested). Answers how many were
-    /// asked. The request stands until the session of the caller ends.
+    /// Requests that all current holders release their permits, notifying them through
+    /// [`revocation_requested`](LockGuard::revocation_requested). Returns the number of
+    /// holders notified. The request persists until the caller's session ends.
     ///
     /// # Errors
     ///
-    /// See [`LockError`]; some holders may have been asked.
+    /// Returns [`LockError`] if the session has ended or the store fails. Some holders may
+    /// have been notified.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future may leave some holders asked.
+    /// If the future is dropped, some holders may have been notified.
     pub async fn request_revocation(&self) -> Result<usize, LockError> {
         request_revocation(self.session.state(), RECIPE, &self.name).await
     }

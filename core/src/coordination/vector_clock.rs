@@ -8,21 +8,21 @@ use serde::{Deserialize, Serialize};
 
 use super::error::VectorClockError;
 
-/// How two events are ordered by their vector clocks.
+/// The causal order of two events, according to their vector clocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Causality {
-    /// It happened before the other one.
+    /// The event happened before the other.
     Before,
-    /// It happened after the other one.
+    /// The event happened after the other.
     After,
-    /// They have the same clock.
+    /// The events have the same clock.
     Equal,
     /// Neither happened before the other.
     Concurrent,
 }
 
-/// A vector clock (Fidge and Mattern, 1988): for each participant, the number of its events
-/// that are known. A plain value; nothing is sent.
+/// A vector clock (Fidge and Mattern, 1988): the number of known events of each
+/// participant. This is a plain value that performs no I/O.
 ///
 /// A participant [increments](Self::increment) its own count with each event, sends the
 /// clock along with every message, and [merges](Self::merge) what it receives. A
@@ -33,35 +33,35 @@ pub enum Causality {
     bound(serialize = "P: Serialize", deserialize = "P: Deserialize<'de> + Ord")
 )]
 pub struct VectorClock<P>(
-    /// Without zeros, so that equal clocks have equal maps.
+    /// Omits zeros, so that equal clocks have equal maps.
     BTreeMap<P, u64>,
 );
 
 impl<P: Ord> VectorClock<P> {
-    /// The clock before any event.
+    /// Creates a clock with all counts at zero.
     #[must_use]
     pub const fn new() -> Self {
         Self(BTreeMap::new())
     }
 
-    /// The count of a participant.
+    /// Returns the count of a participant.
     #[must_use]
     pub fn get(&self, participant: &P) -> u64 {
         self.0.get(participant).copied().unwrap_or(0)
     }
 
-    /// The participants with at least one event, in order, each with its count.
+    /// Returns the participants with a nonzero count, and their counts, in order.
     pub fn iter(&self) -> impl Iterator<Item = (&P, u64)> {
         self.0
             .iter()
             .map(|(participant, count)| (participant, *count))
     }
 
-    /// Counts one more event of a participant. Answers the new count.
+    /// Increments a participant's count and returns the new count.
     ///
     /// # Errors
     ///
-    /// [`Overflow`](VectorClockError::Overflow) if the count is at its maximum; the
+    /// Returns [`Overflow`](VectorClockError::Overflow) if the count is at its maximum. The
     /// clock is then unchanged.
     pub fn increment(&mut self, participant: P) -> Result<u64, VectorClockError>
     where
@@ -75,7 +75,7 @@ impl<P: Ord> VectorClock<P> {
         Ok(count)
     }
 
-    /// Takes the higher count of each participant.
+    /// Merges another clock into this one, keeping the higher count of each participant.
     pub fn merge(&mut self, other: &Self)
     where
         P: Clone,
@@ -87,7 +87,7 @@ impl<P: Ord> VectorClock<P> {
         }
     }
 
-    /// How an event with this clock is ordered to one with the other clock.
+    /// Returns the causal order of this clock relative to `other`.
     #[must_use]
     pub fn compare(&self, other: &Self) -> Causality {
         match (self.is_within(other), other.is_within(self)) {
@@ -98,7 +98,7 @@ impl<P: Ord> VectorClock<P> {
         }
     }
 
-    /// Whether no count is higher than in the other clock.
+    /// Returns `true` if no count is higher than in `other`.
     fn is_within(&self, other: &Self) -> bool {
         self.iter()
             .all(|(participant, count)| count <= other.get(participant))
@@ -118,7 +118,7 @@ impl<P: Ord> From<BTreeMap<P, u64>> for VectorClock<P> {
     }
 }
 
-/// As [`compare`](VectorClock::compare); concurrent clocks have no order.
+/// Equivalent to [`compare`](VectorClock::compare); concurrent clocks are unordered.
 impl<P: Ord> PartialOrd for VectorClock<P> {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         match self.compare(other) {
@@ -144,8 +144,8 @@ mod tests {
 
     type Clock = VectorClock<u8>;
 
-    /// Few participants and low counts, so that clocks are often related; some counts
-    /// are said to be zero.
+    /// Generates clocks with few participants and low counts, so that they are often
+    /// ordered. Some counts are explicit zeros.
     fn clock() -> impl Strategy<Value = Clock> {
         prop::collection::btree_map(0..3_u8, 0..4_u64, 0..4).prop_map(Clock::from)
     }

@@ -1,4 +1,4 @@
-//! Removing places in the background that were given up.
+//! Background removal of withdrawn queue entries.
 
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -16,39 +16,39 @@ use crate::store::{
 };
 use crate::types::FencingToken;
 
-/// The places of one request, to be removed from the store.
+/// The entries of one request, to be removed from the store.
 #[derive(Clone)]
 pub(super) struct Withdrawal {
-    /// The session that they are under.
+    /// The session that owns the entries.
     pub(super) session: Arc<SessionState>,
     pub(super) keys: Vec<Key>,
-    /// `None` if it is not known whether the places exist, or will.
+    /// The entries' token, or `None` if it is unknown whether they exist or will exist.
     pub(super) token: Option<FencingToken>,
     pub(super) resource: Arc<Resource>,
 }
 
 struct State {
-    /// Slots in use: by places that may have to be withdrawn, and by withdrawals.
+    /// The number of slots in use, by live entries and by pending withdrawals.
     taken: usize,
     /// One for each [`Lane`].
     queues: [VecDeque<Withdrawal>; 2],
     driver: Option<Waker>,
 }
 
-/// Withdrawals of one lane are done one after the other, the lanes side by side.
+/// A withdrawal queue. Each lane is processed sequentially, and the lanes run concurrently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Lane {
-    /// Places that exist. They can be deleted at once.
+    /// Entries that exist and can be deleted immediately.
     Entered,
-    /// Places that a late request may yet make, which must be prevented first. That can
-    /// take until the store accepts changes again.
+    /// Entries that a delayed request may still create, which must be fenced first. That
+    /// can block until the store accepts writes again.
     Uncertain,
 }
 
 /// The withdrawals of one coordinator.
 ///
-/// Whoever enters a place reserves a [`Slot`] first, so that there is room for its
-/// withdrawal: entering can be refused, withdrawing cannot.
+/// A request reserves a [`Slot`] before creating an entry, so there is always room for its
+/// withdrawal: entering can be rejected, withdrawing cannot.
 pub(super) struct Withdrawals {
     limit: usize,
     state: Mutex<State>,
@@ -66,7 +66,7 @@ impl Withdrawals {
         })
     }
 
-    /// Reserves room for one withdrawal. The error is the limit.
+    /// Reserves a slot for one withdrawal. Returns the limit as the error if none is free.
     pub(super) fn reserve(self: &Arc<Self>) -> Result<Slot, usize> {
         let mut state = self.lock();
         if state.taken >= self.limit {
@@ -102,7 +102,7 @@ impl Withdrawals {
         drop(done);
     }
 
-    /// Whether a place that may be under this session is still to be removed.
+    /// Returns `true` if a withdrawal of this session's key is pending.
     pub(super) fn is_pending(&self, session: LeaseId, key: &Key) -> bool {
         let state = self.lock();
         let mut all = state.queues.iter().flatten();
@@ -134,11 +134,11 @@ impl Withdrawals {
     }
 }
 
-/// Room for one withdrawal. Dropping it gives the room back.
+/// A reservation for one withdrawal. Dropping it frees the slot.
 pub(super) struct Slot(Option<Arc<Withdrawals>>);
 
 impl Slot {
-    /// Removes the places in the background.
+    /// Removes the entries in the background.
     pub(super) fn withdraw(mut self, withdrawal: Withdrawal) {
         if let Some(withdrawals) = self.0.take() {
             withdrawals.push(withdrawal);
@@ -154,9 +154,9 @@ impl Drop for Slot {
     }
 }
 
-/// The body of the process that removes the places, until it is asked to exit. The sessions
-/// of the coordinator end after it, and take along what is left. It also watches the store
-/// for sessions that were ended there.
+/// Runs the withdrawal process until it receives an exit signal. The coordinator's sessions
+/// stop afterwards, which deletes any remaining entries. Also watches the store for revoked
+/// sessions.
 pub(super) async fn run(context: Context, coordinator: Arc<CoordinatorState>) -> ExitReason {
     let withdrawals = &coordinator.withdrawals;
     let mut exit = pin!(context.exit_requested());
@@ -185,13 +185,13 @@ pub(super) async fn run(context: Context, coordinator: Arc<CoordinatorState>) ->
     .await
 }
 
-/// Removes the places of one request, or waits for the end of their session, which removes
-/// them too.
+/// Removes the entries of one request, or returns when their session ends, which also
+/// removes them.
 async fn remove(withdrawal: &Withdrawal) {
     let session = &withdrawal.session;
     let removing = async {
         if withdrawal.token.is_none() {
-            // Otherwise a late request could make the places after they were deleted.
+            // Otherwise a delayed request could create the entries after they were deleted.
             session.fence_late_requests().await;
         }
         delete(session, withdrawal).await
@@ -202,11 +202,12 @@ async fn remove(withdrawal: &Withdrawal) {
     }
 }
 
-/// Deletes the places that are still under the session; `false` if a retry cannot help.
+/// Deletes the entries that still belong to the session. Returns `false` on a permanent
+/// error.
 async fn delete(session: &SessionState, withdrawal: &Withdrawal) -> bool {
     let mut patience = Patience::new();
     for key in &withdrawal.keys {
-        // A place may have been taken over by another session.
+        // Another session may have taken over the entry.
         let own = Operand::Lease(Some(session.id()));
         let own = Compare::new(KeyRange::key(key), Relation::Equal, own);
 
@@ -214,14 +215,15 @@ async fn delete(session: &SessionState, withdrawal: &Withdrawal) -> bool {
             own,
             match withdrawal.token {
                 Some(token) => Compare::create_revision(key, token.0),
-                // A late copy of this request must leave alone what the session resumes afterwards.
+                // A delayed duplicate of this request must not delete an entry that the
+                // session later resumes.
                 None => session.unchanged_since_fence(key),
             },
         ];
         let delete = Transaction::when(compares).then([Operation::delete(key)]);
         loop {
             match session.store().transact(delete.clone()).await {
-                // Deleted now, or by an earlier attempt, or never there.
+                // Deleted by this or an earlier attempt, or never created.
                 Ok(_) => break,
                 Err(
                     error @ (TransactError::Invalid(_)

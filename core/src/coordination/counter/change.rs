@@ -1,4 +1,4 @@
-//! The new value of an operation.
+//! Computation of a counter's new value.
 
 use super::record::Record;
 use crate::coordination::error::CounterError;
@@ -11,14 +11,14 @@ use crate::store::{Entry, Reading, Revision};
 pub(super) enum Change {
     Add(i64),
     Store(i64),
-    /// Only if the value is `expected`.
+    /// Sets the value only if it equals `expected`.
     Set {
         expected: i64,
         value: i64,
     },
 }
 
-/// What was found of a counter.
+/// The result of reading a counter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Found {
     pub(super) revision: Revision,
@@ -35,7 +35,7 @@ impl From<Reading> for Found {
 }
 
 impl Found {
-    /// The value, if there is one.
+    /// Returns the value, or `None` if the key does not exist.
     pub(super) fn value(&self, counter: &Label) -> Result<Option<i64>, CounterError> {
         let Some(entry) = &self.entry else {
             return Ok(None);
@@ -51,7 +51,7 @@ impl Found {
 }
 
 impl Change {
-    /// The value before, if there was one, and the value after.
+    /// Returns the previous value, if any, and the new value.
     pub(super) fn apply(
         self,
         counter: &Label,
@@ -59,7 +59,7 @@ impl Change {
     ) -> Result<(Option<i64>, i64), CounterError> {
         let before = found.value(counter);
         if let Self::Store(value) = self {
-            // This is how a corrupt value is repaired.
+            // Overwriting repairs a corrupt value.
             return Ok((before.unwrap_or(None), value));
         }
         let before = before?;

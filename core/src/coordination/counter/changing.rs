@@ -1,4 +1,4 @@
-//! One operation on a counter, retried until its outcome is certain.
+//! One counter update, retried until its outcome is known.
 
 use std::sync::atomic::Ordering;
 
@@ -19,20 +19,20 @@ const DOING: &str = "changing a counter";
 
 /// An operation that took effect.
 pub(super) struct Changed {
-    /// The value before, if there was one.
+    /// The previous value, if any.
     pub(super) from: Option<i64>,
     pub(super) value: i64,
     pub(super) revision: Revision,
 }
 
-/// The certain outcome of a replacement.
+/// The definite outcome of a compare-and-swap.
 enum Swap {
     Done(Revision),
-    /// It has no effect: another change came first.
+    /// The swap had no effect because of a concurrent update.
     Lost(Found),
 }
 
-/// The operation. If it is dropped while its outcome is unknown, it announces that.
+/// An update in progress. Emits an event if dropped while its outcome is unknown.
 pub(super) struct Changing<'a> {
     coordinator: &'a CoordinatorState,
     counter: &'a Label,
@@ -40,7 +40,7 @@ pub(super) struct Changing<'a> {
     change: Change,
     operation: u128,
     attempts: Attempts<'a>,
-    /// What may have been added, while the outcome is unknown.
+    /// The amount that may have been added, while the outcome is unknown.
     doubt: Option<i64>,
 }
 
@@ -67,7 +67,7 @@ impl<'a> Changing<'a> {
         }
     }
 
-    /// Reads, and replaces the value if it has not changed since, as often as needed.
+    /// Runs the read and compare-and-swap loop.
     pub(super) async fn run(&mut self) -> Result<Changed, CounterError> {
         let counter = self.counter.clone();
         let reading = self.attempts.read("reading a counter", self.key).await;
@@ -95,14 +95,14 @@ impl<'a> Changing<'a> {
         }
     }
 
-    /// Replaces what was found if it is still there. An attempt of unknown outcome is
-    /// repeated unchanged: at most one of them can succeed, since each changes what they
-    /// compare.
+    /// Swaps in `value` if the key is unchanged since `found`. An attempt with an unknown
+    /// outcome is retried verbatim: at most one copy can succeed, because each changes the
+    /// compared revision.
     async fn swap(&mut self, found: &Found, value: i64, by: i64) -> Result<Swap, CounterError> {
         let step = self.step(found, value);
         let mut unknown = None;
         loop {
-            // Until the answer, even if the call is dropped meanwhile.
+            // In doubt until the response arrives, even if the future is dropped meanwhile.
             let before = self.doubt.replace(by);
             let error = match self.attempts.store().transact(step.clone()).await {
                 Ok(done) if done.succeeded => {
@@ -156,8 +156,8 @@ impl<'a> Changing<'a> {
             .otherwise([Operation::read(self.key)])
     }
 
-    /// The value has changed since it was found: after an attempt of unknown outcome
-    /// perhaps by that one.
+    /// Handles a failed comparison, which an earlier attempt with an unknown outcome may
+    /// have caused.
     async fn lost(
         &mut self,
         found: &Found,
@@ -176,7 +176,7 @@ impl<'a> Changing<'a> {
                 .filter(own)
                 .map(|entry| entry.mod_revision);
             if happened.is_none() {
-                // An own attempt can only have been the first change after what was found.
+                // An earlier attempt can only have been the first change after `found`.
                 let Some(first) = self.first_change(found.revision).await else {
                     let counter = self.counter.clone();
                     return Err(CounterError::Unknown { counter, source });
@@ -192,7 +192,8 @@ impl<'a> Changing<'a> {
         Ok(happened.map_or(Swap::Lost(now), Swap::Done))
     }
 
-    /// The first change after a revision, if the store still knows it and answers in time.
+    /// Returns the first change after a revision, or `None` if it is compacted or the watch
+    /// fails or times out.
     async fn first_change(&self, after: Revision) -> Option<Changes> {
         let range = KeyRange::key(self.key);
         let looking = async {
@@ -209,7 +210,7 @@ impl<'a> Changing<'a> {
             looking,
         )
         .await;
-        // Whatever the error is, the outcome stays unknown.
+        // After any error, the outcome remains unknown.
         looked
             .ok()
             .and_then(|changes: Result<_, WatchError>| changes.ok())

@@ -17,23 +17,22 @@ use crate::label::Label;
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
 use crate::store::Key;
 
-/// A distributed counter of 64 bits. Cheap to make, and needs no session.
+/// A distributed 64-bit counter. Cheap to create and needs no session.
 ///
 /// **Linearizable**: every operation takes effect at one instant between its call and its
-/// answer. A counter that nobody has changed yet is 0. It stays in the store when its users
-/// are gone.
+/// return. The initial value is 0. The counter remains in the store after its handles are
+/// dropped.
 ///
-/// Each operation ends by its time limit, even if the store cannot be reached or other
-/// changes keep getting in first. Only after [`Unknown`](CounterError::Unknown) may it have
-/// taken effect despite the error.
+/// Each operation returns within its timeout, even if the store is unreachable or the
+/// counter is contended. A failed operation may have taken effect only if the error is
+/// [`Unknown`](CounterError::Unknown).
 ///
-/// Do not delete the key of a counter while it is in use: a late request may then take effect
-/// for the second time.
+/// Do not delete a counter's key while it is in use: a delayed request could then be
+/// applied twice.
 ///
 /// # Cancel safety
 ///
-/// Of every operation that changes the counter: dropping its future leaves open whether it
-/// takes effect.
+/// If the future of an update is dropped, the update may or may not take effect.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -64,34 +63,35 @@ pub struct Counter<R: Runtime = AnyRuntime> {
 }
 
 impl<R: Runtime> Counter<R> {
-    /// The counter of this name.
+    /// Creates a handle to the named counter.
     pub fn new(coordinator: &Coordinator<R>, name: impl Into<Label>) -> Self {
         let shared = SharedCounter::new(coordinator.state(), name.into());
         let runtime = PhantomData;
         Self { shared, runtime }
     }
 
-    /// The name.
+    /// Returns the name of the counter.
     #[must_use]
     pub const fn name(&self) -> &Label {
         &self.shared.name
     }
 
-    /// Adds `by`, which may be negative. Answers the new value.
+    /// Adds `by`, which may be negative, and returns the new value.
     ///
     /// # Errors
     ///
-    /// See [`CounterError`]; `Overflow` if the sum does not fit.
+    /// Returns [`CounterError`] on failure, in particular `Overflow` if the sum does not
+    /// fit in an `i64`.
     pub async fn add(&self, by: i64, within: Duration) -> Result<i64, CounterError> {
         let changed = self.shared.change(Change::Add(by), within).await?;
         Ok(changed.value)
     }
 
-    /// The value.
+    /// Returns the current value.
     ///
     /// # Errors
     ///
-    /// See [`CounterError`].
+    /// Returns [`CounterError`] if the counter cannot be read or its value is corrupt.
     ///
     /// # Cancel safety
     ///
@@ -100,22 +100,25 @@ impl<R: Runtime> Counter<R> {
         self.shared.load(within).await
     }
 
-    /// Replaces the value, even one that is corrupt. Answers the old value, if there was one
-    /// that can be read.
+    /// Replaces the value, even if it is corrupt. Returns the previous value if there was a
+    /// valid one.
     ///
     /// # Errors
     ///
-    /// See [`CounterError`].
+    /// Returns [`CounterError`] if the store fails, the update times out, or its outcome is
+    /// unknown.
     pub async fn store(&self, value: i64, within: Duration) -> Result<Option<i64>, CounterError> {
         let changed = self.shared.change(Change::Store(value), within).await?;
         Ok(changed.from)
     }
 
-    /// Replaces the value if it is `expected`; a counter that nobody has changed yet is 0.
+    /// Replaces the value if it equals `expected`. A counter that was never written has the
+    /// value 0.
     ///
     /// # Errors
     ///
-    /// See [`CounterError`]; `Unexpected` if it has another value.
+    /// Returns [`CounterError`] on failure, in particular `Unexpected` if the value differs
+    /// from `expected`.
     pub async fn compare_and_set(
         &self,
         expected: i64,
@@ -143,7 +146,7 @@ impl<R: Runtime> fmt::Debug for Counter<R> {
     }
 }
 
-/// A counter, for any runtime.
+/// The runtime-independent part of a counter.
 #[derive(Clone)]
 struct SharedCounter {
     coordinator: Arc<CoordinatorState>,
@@ -214,7 +217,7 @@ impl SharedCounter {
     }
 
     fn announce_error(&self, error: &CounterError) {
-        // An operation of unknown outcome has announced that itself.
+        // An update with an unknown outcome has already emitted its own event.
         if !matches!(error, CounterError::Unknown { .. }) {
             let counter = self.name.clone();
             let why = error.to_string().into();

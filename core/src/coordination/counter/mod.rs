@@ -1,11 +1,11 @@
 //! A linearizable counter.
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
-//! | `handle.rs` | [`Counter`], the handle of users |
-//! | `change.rs` | the new value of an operation, pure |
-//! | `record.rs` | what is stored, pure |
-//! | `changing.rs` | one operation, retried until its outcome is certain |
+//! | `handle.rs` | [`Counter`], the public handle |
+//! | `change.rs` | computation of the new value (pure) |
+//! | `record.rs` | the stored format (pure) |
+//! | `changing.rs` | one update, retried until its outcome is known |
 
 mod change;
 mod changing;

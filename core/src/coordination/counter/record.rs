@@ -2,11 +2,11 @@
 
 use crate::store::Value;
 
-/// The version of the form, and what ends each part.
+/// The format version, followed by the field separator.
 const VERSION: &str = "1:";
 
-/// The value, and the operation that put it: an operation whose answer was lost finds out by
-/// that whether it took effect.
+/// A value and the ID of the operation that wrote it. The ID lets an operation whose
+/// response was lost determine whether it took effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Record {
     pub(super) value: i64,
@@ -20,7 +20,7 @@ impl Record {
         format!("{VERSION}{value}:{operation:032x}").into()
     }
 
-    /// `None` for anything that `encode` does not return.
+    /// Decodes a record. Returns `None` for anything that `encode` does not produce.
     pub(super) fn decode(bytes: &Value) -> Option<Self> {
         let text = std::str::from_utf8(bytes).ok()?;
         let (value, operation) = text.strip_prefix(VERSION)?.split_once(':')?;
@@ -28,7 +28,7 @@ impl Record {
             value: value.parse().ok()?,
             operation: u128::from_str_radix(operation, 16).ok()?,
         };
-        // Numbers have other forms, such as `+1`, that nobody wrote.
+        // Reject non-canonical numbers such as `+1`.
         (record.encode() == *bytes).then_some(record)
     }
 }

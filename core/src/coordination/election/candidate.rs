@@ -1,4 +1,4 @@
-//! Taking part in an election, and asking who leads.
+//! Campaigning in an election and querying its leader.
 
 use std::fmt;
 use std::sync::Arc;
@@ -20,14 +20,14 @@ use crate::label::Label;
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
 use crate::store::{Order, Read, Value};
 
-/// How elections are called in keys and claims.
+/// The recipe name of elections in keys and claims.
 const RECIPE: &str = "election";
 
-/// A leader election: candidates queue in the order in which the store received them, and
-/// the first one leads. Making one costs nothing.
+/// A leader election. Candidates queue in the order in which the store received them, and
+/// the first is the leader. Creating one does not access the store.
 ///
-/// The term of a leader is the revision of the store at which it became a candidate, so
-/// terms strictly increase from leader to leader, across restarts too.
+/// A leader's term is the store revision at which it became a candidate, so terms strictly
+/// increase from leader to leader, even across restarts.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -62,13 +62,13 @@ pub struct Election<R: Runtime = AnyRuntime> {
 }
 
 impl<R: Runtime> Election<R> {
-    /// The election of this name, for a session.
+    /// Creates a handle to the named election for a session.
     pub fn new(session: &Session<R>, name: impl Into<Label>) -> Self {
         let (session, name) = (session.clone(), name.into());
         Self { session, name }
     }
 
-    /// The name.
+    /// Returns the name of the election.
     #[must_use]
     pub const fn name(&self) -> &Label {
         &self.name
@@ -81,18 +81,19 @@ impl<R: Runtime> Election<R> {
         }
     }
 
-    /// Becomes a candidate, and waits until it leads, for `within` at most. Observers see
-    /// `value`, such as an address. A session that leads already keeps its term, and changes
-    /// its value.
+    /// Becomes a candidate and waits up to `within` to be elected. Observers see `value`,
+    /// for example an address. If the session is already the leader, it keeps its term and
+    /// updates its value.
     ///
     /// # Errors
     ///
-    /// See [`ElectionError`].
+    /// Returns [`ElectionError`] if the session is not elected in time, is already a
+    /// candidate or has ended, or if the request fails.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future withdraws the candidacy at once, or, if the store does not answer,
-    /// with the session.
+    /// Dropping the future withdraws the candidacy immediately or, if the store is
+    /// unavailable, when the session ends.
     pub async fn campaign(
         &self,
         value: impl Into<Value>,
@@ -102,15 +103,16 @@ impl<R: Runtime> Election<R> {
         Ok(Leadership::new(led, &self.session))
     }
 
-    /// Continues a saved leadership under the session of this election, with the same term.
-    /// The leadership moves from its old session in one transaction.
+    /// Resumes a saved leadership under this election's session, with the same term. The
+    /// leadership moves from its old session in one transaction.
     ///
-    /// For a leader that was restarted. If the old leader still runs, it believes that it
-    /// leads until [`Leadership::lost`] has told it otherwise, and both have the same term.
+    /// Intended for a restarted leader. If the old leader is still running, it considers
+    /// itself the leader, with the same term, until [`Leadership::lost`] completes.
     ///
     /// # Errors
     ///
-    /// See [`ElectionError`]; `NotLeader` if the leadership was lost meanwhile.
+    /// Returns [`ElectionError`] on failure, in particular `NotLeader` if the leadership
+    /// has been lost.
     ///
     /// # Cancel safety
     ///
@@ -125,18 +127,19 @@ impl<R: Runtime> Election<R> {
         Ok(Leadership::new(led, &self.session))
     }
 
-    /// The leadership of the session, if it leads.
+    /// Returns the session's leadership, if it is the leader.
     #[must_use]
     pub fn leadership(&self) -> Option<Leadership<R>> {
         let led = self.candidate().leadership()?;
         Some(Leadership::new(led, &self.session))
     }
 
-    /// Who leads now.
+    /// Returns the current leader.
     ///
     /// # Errors
     ///
-    /// See [`ElectionError`]; `NoLeader` if nobody does.
+    /// Returns [`ElectionError`] if there is no leader (`NoLeader`) or the candidates
+    /// cannot be read.
     ///
     /// # Cancel safety
     ///
@@ -145,8 +148,8 @@ impl<R: Runtime> Election<R> {
         self.candidate().leader().await
     }
 
-    /// Follows who leads: first the current leader, then every change of the leader or of its
-    /// value. Never shows an older leader after a newer one.
+    /// Returns an observer that yields the current leader, then every change of the leader
+    /// or its value. It never yields an older leader after a newer one.
     #[must_use]
     pub fn observe(&self) -> Observer<R> {
         let range = self.candidate().keyspace().range();
@@ -162,7 +165,7 @@ impl<R: Runtime> fmt::Debug for Election<R> {
     }
 }
 
-/// An election, as one session sees it.
+/// One session's view of an election.
 #[derive(Clone, Copy)]
 struct Candidate<'a> {
     session: &'a Arc<SessionState>,

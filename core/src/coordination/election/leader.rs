@@ -1,4 +1,4 @@
-//! Who leads, as others see it.
+//! The leader as seen by observers.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,13 +9,14 @@ use crate::types::FencingToken;
 /// The leader of an election.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Leader {
-    /// Its term: higher than that of every earlier leader of this election.
+    /// The term, which is higher than that of every earlier leader of this election.
     pub term: FencingToken,
-    /// Its session; `None` if the key was put by other means than this crate.
+    /// The leader's session, or `None` if the key was not written by this crate.
     pub session: Option<LeaseId>,
-    /// The value that it campaigned with or [proclaimed](super::Leadership::proclaim) last.
+    /// The value that the leader campaigned with or last
+    /// [proclaimed](super::Leadership::proclaim).
     pub value: Value,
-    /// When that value was put.
+    /// The revision at which that value was written.
     pub said: Revision,
 }
 
@@ -30,17 +31,17 @@ impl Leader {
     }
 }
 
-/// A change of the leader or of its value, as an [`Observer`](super::Observer) sees it.
+/// A change of the leader or its value, yielded by an [`Observer`](super::Observer).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderChange {
-    /// The leader from then on; `None` if there is none.
+    /// The new leader, or `None` if there is none.
     pub leader: Option<Leader>,
-    /// The revision of the store. It increases from change to change.
+    /// The store revision, which increases with each change.
     pub revision: Revision,
 }
 
-/// What a leader saves so that it can continue its leadership after a restart, if the store
-/// has not ended its session by then. See [`Election::resume`](super::Election::resume).
+/// A record that a leader saves to resume its leadership after a restart, provided that its
+/// session has not expired in the store. See [`Election::resume`](super::Election::resume).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaderRecord {
     pub(super) key: Key,
@@ -48,7 +49,7 @@ pub struct LeaderRecord {
 }
 
 impl LeaderRecord {
-    /// The term.
+    /// Returns the term.
     #[must_use]
     pub const fn term(&self) -> FencingToken {
         self.term

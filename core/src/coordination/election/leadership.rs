@@ -14,18 +14,20 @@ use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
 use crate::store::{Operation, Transacted, Transaction, Value};
 use crate::types::{FencingToken, LossCause};
 
-/// Leads an election. Cheap to clone; dropping the last clone resigns in the background.
+/// A guard for the leadership of an election. Cheap to clone; dropping the last clone
+/// resigns in the background.
 ///
-/// A leadership can be lost while it exists, if its session ends. The leader learns that from
-/// [`lost`](Self::lost) or [`is_leading`](Self::is_leading), at least a session's
-/// [delay](crate::coordination::SessionOptions::delay) before the next one leads, as long as
-/// the clocks of leader and store run at nearly the same pace and nobody
-/// [ends the session in the store](Session#lost-sessions). A leader that does not look, or is
-/// paused, learns nothing: pass the [`term`](Self::term) to whatever it writes to.
+/// Leadership is lost if the session ends, even while this guard exists.
+/// [`lost`](Self::lost) and [`is_leading`](Self::is_leading) report the loss at least the
+/// session's [delay](crate::coordination::SessionOptions::delay) before the next leader is
+/// elected, provided that clock drift between leader and store is small and the session is
+/// not [revoked in the store](Session#lost-sessions). A leader that is paused or does not
+/// check will not notice, so pass the [`term`](Self::term) as a fencing token to every
+/// resource it writes to.
 #[must_use = "a leader leads as long as its leadership exists"]
 pub struct Leadership<R: Runtime = AnyRuntime> {
     led: Arc<Led>,
-    // Dropped last: it may be what keeps the session open.
+    // Dropped last: it may be the last handle that keeps the session open.
     session: Session<R>,
 }
 
@@ -41,37 +43,38 @@ impl<R: Runtime> Leadership<R> {
         Self { led, session }
     }
 
-    /// The term: higher than that of every earlier leader of this election.
+    /// Returns the term, which is higher than that of every earlier leader of this
+    /// election.
     #[must_use]
     pub fn term(&self) -> FencingToken {
         self.led.held.token()
     }
 
-    /// The session that leads.
+    /// Returns the leader's session.
     #[must_use]
     pub fn session(&self) -> &Session<R> {
         &self.session
     }
 
-    /// Whether the session leads now, as far as this node knows: by its clock, by what the
-    /// store has said, and by who else on this node was elected.
+    /// Returns `true` if the session is still the leader according to this node's clock,
+    /// the store's responses, and the results of local candidates.
     #[must_use]
     pub fn is_leading(&self) -> bool {
         self.led.held.is_held()
     }
 
-    /// Waits until the leadership is lost: its session has ended, or somebody deleted its key
-    /// from the store. Never completes once it was resigned.
+    /// Waits until the leadership is lost because its session ended or its key was deleted
+    /// from the store. Never completes after resignation.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses nothing.
+    /// This method is cancel safe.
     pub async fn lost(&self) -> LossCause {
         self.led.held.lost().await
     }
 
-    /// What to save so that [`Election::resume`](super::Election::resume) can continue the
-    /// leadership after a restart.
+    /// Returns the record that [`Election::resume`](super::Election::resume) needs to
+    /// resume the leadership after a restart.
     #[must_use]
     pub fn record(&self) -> Option<LeaderRecord> {
         self.led.record()
@@ -81,26 +84,27 @@ impl<R: Runtime> Leadership<R> {
     ///
     /// # Errors
     ///
-    /// See [`ElectionError`]; `NotLeader` if the leadership was lost or resigned.
+    /// Returns [`ElectionError`] if the leadership was lost or resigned (`NotLeader`), or
+    /// the store does not acknowledge the change.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future leaves open whether the value changes.
+    /// If the future is dropped, the value may or may not change.
     pub async fn proclaim(&self, value: impl Into<Value>) -> Result<(), ElectionError> {
         self.led.proclaim(value.into()).await
     }
 
-    /// Executes operations in the store only if the session still leads: the check and the
-    /// operations are one transaction.
+    /// Executes store operations only if the session is still the leader. The check and the
+    /// operations form one transaction.
     ///
     /// # Errors
     ///
-    /// See [`ElectionError`]; `NotLeader` if the session does not lead, and nothing happened.
-    /// An unknown outcome is `Refused`.
+    /// Returns [`ElectionError`] on failure: `NotLeader`, with no effect, if the session is
+    /// not the leader, and `Refused` if the store fails or the outcome is unknown.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future leaves open whether the operations are executed.
+    /// If the future is dropped, the operations may or may not be executed.
     pub async fn transact(
         &self,
         operations: impl IntoIterator<Item = Operation>,
@@ -108,13 +112,14 @@ impl<R: Runtime> Leadership<R> {
         self.led.transact(operations.into_iter().collect()).await
     }
 
-    /// Resigns, and waits until the store has confirmed it, for the
-    /// [limit](crate::store::Store::limit) of one operation at most. Then the next candidate
-    /// leads.
+    /// Resigns and waits for the store's acknowledgement, up to its operation
+    /// [timeout](crate::store::Store::limit). The next candidate then becomes the leader.
     ///
     /// # Errors
     ///
-    /// See [`ReleaseError`]. The session does not lead any more in any case.
+    /// Returns [`ReleaseError`] if the leadership was already resigned or lost, or the
+    /// resignation was not acknowledged. In every case, the session is no longer the
+    /// leader.
     ///
     /// # Cancel safety
     ///
@@ -134,7 +139,7 @@ impl<R: Runtime> fmt::Debug for Leadership<R> {
     }
 }
 
-/// What the clones of a leadership share.
+/// The state shared by the clones of a leadership.
 pub(super) struct Led {
     election: Label,
     pub(super) held: Held,

@@ -1,13 +1,13 @@
-//! Leader election: candidates queue, and the first one leads.
+//! Leader election: candidates queue, and the first is the leader.
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
-//! | `candidate.rs` | [`Election`]: campaigning, asking who leads |
+//! | `candidate.rs` | [`Election`]: campaigning and querying the leader |
 //! | `resume.rs` | moving a saved leadership to another session |
 //! | `leadership.rs` | [`Leadership`], the guard of a leader |
-//! | `leader.rs` | who leads, as others see it |
-//! | `view.rs` | the candidates as an observer knows them, pure |
-//! | `observer.rs` | [`Observer`]: following every change of the leader |
+//! | `leader.rs` | the leader as seen by observers |
+//! | `view.rs` | an observer's view of the candidates (pure) |
+//! | `observer.rs` | [`Observer`]: a stream of leader changes |
 
 mod candidate;
 mod leader;

@@ -1,4 +1,4 @@
-//! Following every change of the leader.
+//! Observation of leader changes.
 
 use std::fmt;
 
@@ -12,7 +12,7 @@ use crate::label::Label;
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
 use crate::store::{KeyRange, Read, Watch, WatchError};
 
-/// Follows who leads an election. Does nothing unless [`next`](Self::next) is called.
+/// Observes the leader of an election. Does nothing unless [`next`](Self::next) is called.
 pub struct Observer<R: Runtime = AnyRuntime> {
     follower: Follower,
     session: Session<R>,
@@ -32,20 +32,21 @@ impl<R: Runtime> Observer<R> {
         Self { follower, session }
     }
 
-    /// Waits for the next change. The first call answers the current leader, later ones every
-    /// change of the leader or of its value. Retries while the store cannot be reached.
+    /// Waits for the next change. The first call returns the current leader; later calls
+    /// return each change of the leader or its value. Retries while the store is
+    /// unavailable.
     ///
-    /// If it is called so seldom that the store has forgotten changes, the observer skips
-    /// them and goes on with the current leader.
+    /// If the observer falls behind compaction, it skips the compacted changes and
+    /// continues with the current leader.
     ///
     /// # Errors
     ///
-    /// See [`ElectionError`]: `SessionEnded` once the session has ended, or `Unreadable` if
-    /// a retry cannot help. Another call goes on.
+    /// Returns [`ElectionError`] if the session has ended (`SessionEnded`) or a read fails
+    /// permanently (`Unreadable`). The observer can be called again.
     ///
     /// # Cancel safety
     ///
-    /// Cancel-safe: dropping the future loses no change.
+    /// This method is cancel safe: dropping the future loses no change.
     pub async fn next(&mut self) -> Result<LeaderChange, ElectionError> {
         self.follower.next(self.session.state()).await
     }
@@ -62,7 +63,7 @@ impl<R: Runtime> fmt::Debug for Observer<R> {
 
 struct Follower {
     election: Label,
-    /// The candidates.
+    /// The key range of the candidates.
     range: KeyRange,
     number: u64,
     view: View,
@@ -110,7 +111,7 @@ impl Follower {
                 Err(WatchError::Compacted { .. }) => self.stale = true,
                 Err(error) => {
                     self.watch = None;
-                    // If a retry cannot help, the next reading says so.
+                    // If the error is permanent, the next read returns it.
                     self.stale |= matches!(&error, WatchError::Unavailable(it) if !it.may_pass());
                     patience.pause(session, doing, error).await;
                 }
@@ -118,7 +119,7 @@ impl Follower {
         }
     }
 
-    /// Takes over the next changes of the store.
+    /// Applies the next changes from the store.
     async fn watch(&mut self, session: &SessionState) -> Result<Option<LeaderChange>, WatchError> {
         let watch = match &mut self.watch {
             Some(watch) => watch,

@@ -22,19 +22,19 @@ use crate::store::{
 
 const REMOVAL_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// A saved leadership, and the session that it is to be under.
+/// A saved leadership and the session to move it to.
 pub(super) struct Resume<'a> {
     pub(super) session: &'a Arc<SessionState>,
     pub(super) election: &'a Label,
-    /// The candidates.
+    /// The key range of the candidates.
     pub(super) range: KeyRange,
     pub(super) record: &'a LeaderRecord,
     pub(super) value: Value,
 }
 
 impl Resume<'_> {
-    /// `None` if the leadership is gone. If the future is dropped after it was moved, it is
-    /// removed in the background.
+    /// Moves the leadership. Returns `None` if it no longer exists. If the future is
+    /// dropped after the move, the leadership is removed in the background.
     pub(super) async fn run(self, claim: Claim) -> Result<Option<Held>, QueueError> {
         let session = self.session;
         session.check().map_err(QueueError::Session)?;
@@ -45,7 +45,7 @@ impl Resume<'_> {
         let withdrawal = Withdrawal {
             session: session.clone(),
             keys: vec![key.clone()],
-            // A request to move it may be under way.
+            // A request to move it may be in flight.
             token: None,
             resource: resource.clone(),
         };
@@ -81,19 +81,21 @@ impl Resume<'_> {
         Ok(Some(held))
     }
 
-    /// Retries until the outcome is certain. When the leadership was moved, if it still existed.
+    /// Retries the move until its outcome is known. Returns its revision, or `None` if the
+    /// leadership no longer exists.
     async fn take_over(&self) -> Result<Option<Revision>, QueueError> {
         let session = self.session;
         let mut patience = Patience::new();
         let (term, key) = (self.record.term, &self.record.key);
         let value = encode(PermitRequest::ALL_OF_ONE, &self.value);
-        // The removal after an earlier call would also remove what this one takes.
+        // A pending removal from an earlier call would also delete the entry that this call
+        // takes over.
         while session.withdrawals().is_pending(session.id(), key) {
             session.runtime().sleep(REMOVAL_POLL_INTERVAL).await;
         }
         let mut written = term.0;
         loop {
-            // A copy of the request that arrives late must not undo what has happened since.
+            // A delayed duplicate of the request must not undo later changes.
             let unchanged = Compare::mod_revision(key, written);
             let same = Compare::create_revision(key, term.0);
             let found = [Operation::read(session.fence_key()), Operation::read(key)];
@@ -120,7 +122,8 @@ impl Resume<'_> {
         }
     }
 
-    /// When the leadership was last changed, if it still exists; `None` if the session is gone.
+    /// Returns the leadership's last modification revision, if it still exists. The outer
+    /// `None` means that the session is gone.
     fn found(&self, done: &Transacted) -> Option<Option<Revision>> {
         let mut found = done.readings().cloned().map(Reading::into_first);
         let (fence, place) = (found.next().flatten()?, found.next().flatten());

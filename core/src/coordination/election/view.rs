@@ -1,4 +1,4 @@
-//! The candidates as an observer knows them. Pure.
+//! An observer's view of the candidates. Pure logic.
 
 use std::collections::BTreeMap;
 
@@ -7,23 +7,24 @@ use crate::coordination::place::Place;
 use crate::store::{Change, Changes, Key, Reading, Revision};
 use crate::types::FencingToken;
 
-/// The candidates at one revision, and what was shown of them last.
+/// The candidates at one revision, and the last leader reported.
 #[derive(Debug, Clone, Default)]
 pub(super) struct View {
     revision: Revision,
     terms: BTreeMap<Key, FencingToken>,
     candidates: BTreeMap<(FencingToken, Key), Place>,
-    /// The term and the revision of the value that were shown last; `None` before the first.
+    /// The term and value revision last reported, or `None` before the first report.
     shown: Option<Option<(FencingToken, Revision)>>,
 }
 
 impl View {
-    /// The revision that is known.
+    /// Returns the revision of this view.
     pub(super) const fn revision(&self) -> Revision {
         self.revision
     }
 
-    /// Takes over a reading of all candidates. Answers what is to be shown.
+    /// Replaces the view with a read of all candidates. Returns the leader change to
+    /// report, if any.
     pub(super) fn read(&mut self, reading: &Reading) -> Option<LeaderChange> {
         if reading.revision < self.revision {
             return None;
@@ -37,7 +38,7 @@ impl View {
         self.leader_change()
     }
 
-    /// Takes over changes. Answers what is to be shown.
+    /// Applies changes. Returns the leader change to report, if any.
     pub(super) fn change(&mut self, changes: &Changes) -> Option<LeaderChange> {
         if changes.revision <= self.revision {
             return None;
@@ -65,7 +66,7 @@ impl View {
         }
     }
 
-    /// What is to be shown, if it is new.
+    /// Returns the current leader if it differs from the last one reported.
     fn leader_change(&mut self) -> Option<LeaderChange> {
         let first = self.candidates.values().next();
         let seen = first.map(|place| (place.token, place.changed));
@@ -132,7 +133,7 @@ mod tests {
         let mut view = View::default();
         let first = reading(9, vec![entry("b", 8, 8), entry("a", 5, 5)]);
         assert_eq!(term(view.read(&first)), Some(Some(5)));
-        // Another candidate is no change of leader; what the leader says is.
+        // A new candidate is not a leader change; a new leader value is.
         assert_eq!(term(view.change(&put(10, entry("c", 10, 10)))), None);
         assert_eq!(
             term(view.change(&put(11, entry("a", 5, 11)))),

@@ -1,4 +1,4 @@
-//! Errors of barriers.
+//! Barrier errors.
 
 use std::time::Duration;
 
@@ -8,40 +8,40 @@ use crate::process::ends_a_process;
 use crate::store::{ReadError, TransactError};
 use crate::types::SessionEnd;
 
-/// A barrier was not held, passed, entered, left or reset. After the error, the caller is not
-/// a participant any more, at once or in a moment.
+/// A barrier operation failed. The caller stops being a participant, immediately or shortly
+/// after.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BarrierError {
-    /// Somebody holds the barrier, perhaps the same session. No effect; a retry helps once it
+    /// The barrier is already held, possibly by the same session. No effect; retry after it
     /// is released.
     #[error("{barrier} is already held")]
     AlreadyHeld {
         /// The barrier.
         barrier: Label,
     },
-    /// The barrier was not released in time, and a retry may help; or not all participants of
-    /// a double barrier left in time, and this one has left without them.
+    /// The barrier was not released in time, in which case a retry may succeed; or not all
+    /// participants of a double barrier left in time, and this one left without them.
     #[error("{barrier} could not be passed within {within:?}")]
     TimedOut {
         /// The barrier.
         barrier: Label,
-        /// The time limit.
+        /// The timeout.
         within: Duration,
     },
-    /// Not all participants came in time. A retry may help.
+    /// Not all participants arrived in time. A retry may succeed.
     #[error("{barrier} had {arrived} of {expected} participants after {within:?}")]
     Incomplete {
         /// The barrier.
         barrier: Label,
-        /// The time limit.
+        /// The timeout.
         within: Duration,
-        /// How many others are there, as far as is known.
+        /// The last known number of other participants present.
         arrived: u64,
         /// The number of participants.
         expected: u64,
     },
-    /// All participants are inside already. A retry helps once they have left.
+    /// All participants are already inside. Retry after they have left.
     #[error("{barrier} already has all {expected} participants")]
     TooMany {
         /// The barrier.
@@ -49,8 +49,8 @@ pub enum BarrierError {
         /// The number of participants.
         expected: u64,
     },
-    /// Those who are there expect another number of participants. No effect; a retry helps
-    /// once they are gone.
+    /// The participants present expect a different count. No effect; retry after they are
+    /// gone.
     #[error("{barrier} expects {found} participants, not {expected}")]
     Mismatch {
         /// The barrier.
@@ -60,66 +60,66 @@ pub enum BarrierError {
         /// The number that the others expect.
         found: u64,
     },
-    /// A barrier cannot have so many participants, or none. A retry cannot help.
+    /// The participant count is zero or too large. Not retryable.
     #[error("{barrier} cannot have {expected} participants, only 1 to {expected_max}")]
     Count {
         /// The barrier.
         barrier: Label,
-        /// The number that was asked for.
+        /// The requested count.
         expected: u64,
         /// The limit.
         expected_max: u64,
     },
-    /// Somebody reset the barrier. A retry enters a new generation.
+    /// The barrier was reset. A retry enters a new generation.
     #[error("{barrier} was reset")]
     Reset {
         /// The barrier.
         barrier: Label,
     },
-    /// The session has ended. A retry needs another session.
+    /// The session has ended. Retry with a new session.
     #[error("the session ended ({end}) at {barrier}")]
     SessionEnded {
         /// The barrier.
         barrier: Label,
-        /// How it ended.
+        /// The reason why the session ended.
         end: SessionEnd,
     },
-    /// Somebody deleted the key of the participant from the store. A retry may help.
+    /// The participant's key was deleted from the store. A retry may succeed.
     #[error("the key of a participant of {barrier} was deleted from the store")]
     Removed {
         /// The barrier.
         barrier: Label,
     },
-    /// The keys of the barrier hold what this crate did not write, or are too many. A retry
-    /// helps once somebody has deleted them.
+    /// The barrier's keys contain malformed data or are too many to read. Retry after
+    /// deleting them.
     #[error("the stored state of {barrier} is corrupt")]
     Corrupt {
         /// The barrier.
         barrier: Label,
     },
-    /// The coordinator has reached its
-    /// [limit](super::super::CoordinatorOptions::requests_max) of requests. A retry helps once
-    /// some are over.
+    /// The coordinator has reached its request
+    /// [limit](super::super::CoordinatorOptions::requests_max). Retry after some requests
+    /// have completed.
     #[error("the coordinator has reached its limit of {limit} requests")]
     TooManyRequests {
         /// The limit.
         limit: usize,
     },
-    /// The store refused a change, or its outcome is unknown. Whether a retry helps depends on
-    /// the source.
+    /// The store rejected a write, or its outcome is unknown. Retryability depends on the
+    /// source.
     #[error("the store did not confirm a change of {barrier}")]
     Refused {
         /// The barrier.
         barrier: Label,
-        /// Why.
+        /// The store error.
         source: TransactError,
     },
-    /// The barrier could not be read. Whether a retry helps depends on the source.
+    /// The barrier could not be read. Retryability depends on the source.
     #[error("{barrier} could not be read")]
     Unreadable {
         /// The barrier.
         barrier: Label,
-        /// Why.
+        /// The store error.
         source: ReadError,
     },
 }
@@ -127,7 +127,7 @@ pub enum BarrierError {
 impl BarrierError {
     pub(in crate::coordination) fn of(error: QueueError, barrier: Label) -> Self {
         match error {
-            // A barrier has one holder, whatever the permits are.
+            // A barrier has one holder, so these all mean that it is held.
             QueueError::Taken { .. } | QueueError::TooLong { .. } | QueueError::Capacity { .. } => {
                 Self::AlreadyHeld { barrier }
             }

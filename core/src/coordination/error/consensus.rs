@@ -1,4 +1,4 @@
-//! Errors of consensus.
+//! Consensus errors.
 
 use std::time::Duration;
 
@@ -6,21 +6,22 @@ use crate::label::Label;
 use crate::process::ends_a_process;
 use crate::store::{ReadError, TransactError};
 
-/// The decision was not learned. If there is one, it is final, and a later call answers it.
+/// The decision could not be determined. If one exists, it is final, and a later call
+/// returns it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConsensusError {
-    /// The store refused the proposal. The value was not chosen. Whether a retry helps depends
-    /// on the source.
+    /// The store rejected the proposal. The value was not chosen. Retryability depends on
+    /// the source.
     #[error("the proposal in {instance} was aborted")]
     Aborted {
         /// The instance.
         instance: Label,
-        /// Why.
+        /// The store error.
         source: TransactError,
     },
-    /// The store did not answer in time. A retry may help, also with the same value: it is
-    /// decided only once.
+    /// The store did not respond in time. Retrying is safe, even with the same value,
+    /// because an instance is decided only once.
     #[error(
         "the decision of {instance} was not learned within {waited:?}; the value {}",
         if *.pending { "may have been chosen" } else { "was not chosen" }
@@ -28,21 +29,21 @@ pub enum ConsensusError {
     TimedOut {
         /// The instance.
         instance: Label,
-        /// How long the proposer waited.
+        /// The time that the proposer waited.
         waited: Duration,
-        /// Whether the value may have been chosen, or may yet be. If not, it certainly will
-        /// not be.
+        /// Whether the value may have been chosen, or may yet be. If `false`, it definitely
+        /// will not be.
         pending: bool,
-        /// The last answer of the store.
+        /// The last store error.
         source: TransactError,
     },
-    /// The decision could not be read until the time limit, or for good. Whether a retry helps
-    /// depends on the source.
+    /// Reading the decision timed out or failed permanently. Retryability depends on the
+    /// source.
     #[error("the decision of {instance} could not be read")]
     Unreadable {
         /// The instance.
         instance: Label,
-        /// Why.
+        /// The store error.
         source: ReadError,
     },
 }

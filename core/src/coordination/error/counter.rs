@@ -1,4 +1,4 @@
-//! Errors of counters.
+//! Counter errors.
 
 use std::time::Duration;
 
@@ -6,73 +6,73 @@ use crate::label::Label;
 use crate::process::ends_a_process;
 use crate::store::{ReadError, TransactError, Unknown};
 
-/// An operation on a counter had no effect, unless the error is
+/// A counter operation failed. It had no effect, unless the error is
 /// [`Unknown`](CounterError::Unknown).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CounterError {
-    /// The sum does not fit into 64 bits. A retry helps once the value has changed.
+    /// The sum does not fit in an `i64`. A retry may succeed after the value has changed.
     #[error("{counter} is {value}, and adding {by} would overflow")]
     Overflow {
         /// The counter.
         counter: Label,
-        /// Its value.
+        /// The current value.
         value: i64,
-        /// What was to be added.
+        /// The amount to add.
         by: i64,
     },
-    /// The stored value is not that of a counter of this version. A retry helps once the value
-    /// was [replaced](super::super::Counter::store).
+    /// The stored value is not a counter record of this version. Retry after
+    /// [replacing](super::super::Counter::store) it.
     #[error("{counter} does not hold a number: {content}")]
     Corrupt {
         /// The counter.
         counter: Label,
-        /// The stored value, shortened.
+        /// The stored value, truncated.
         content: Label,
     },
-    /// The counter has another value than the expected one. A retry with `found` may help.
+    /// The counter does not have the expected value. A retry with `found` may succeed.
     #[error("{counter} is {found}, not {expected}")]
     Unexpected {
         /// The counter.
         counter: Label,
-        /// The value that was expected.
+        /// The expected value.
         expected: i64,
-        /// The value.
+        /// The actual value.
         found: i64,
     },
-    /// Changes by others kept getting in first. A retry may help.
+    /// The update timed out because of contention. A retry may succeed.
     #[error("{counter} was not changed within {within:?}, because others kept changing it")]
     TimedOut {
         /// The counter.
         counter: Label,
-        /// The time limit.
+        /// The timeout.
         within: Duration,
     },
-    /// The store refused the change until the time limit, or for good. Whether a retry helps
-    /// depends on the source.
+    /// The store rejected the update permanently or until the timeout. Retryability depends
+    /// on the source.
     #[error("the store refused a change of {counter}")]
     Refused {
         /// The counter.
         counter: Label,
-        /// Why.
+        /// The store error.
         source: TransactError,
     },
-    /// The counter could not be read until the time limit, or for good. Whether a retry helps
-    /// depends on the source.
+    /// Reading the counter timed out or failed permanently. Retryability depends on the
+    /// source.
     #[error("{counter} could not be read")]
     Unreadable {
         /// The counter.
         counter: Label,
-        /// Why.
+        /// The store error.
         source: ReadError,
     },
-    /// The operation may have taken effect, or may yet do so, once. A retry may do it a second
-    /// time.
+    /// The outcome is unknown: the update may have been applied, or may still be, at most
+    /// once. A retry may apply it a second time.
     #[error("it is not known whether {counter} was changed")]
     Unknown {
         /// The counter.
         counter: Label,
-        /// Why.
+        /// The store error.
         source: Unknown,
     },
 }

@@ -1,4 +1,4 @@
-//! Errors of elections.
+//! Election errors.
 
 use std::time::Duration;
 
@@ -8,54 +8,55 @@ use crate::process::ends_a_process;
 use crate::store::{ReadError, TransactError};
 use crate::types::{LossCause, SessionEnd};
 
-/// A session does not lead, or the leader is not known. A candidacy that failed is withdrawn,
-/// at once or in the background.
+/// An election operation failed. A failed candidacy is withdrawn, immediately or in the
+/// background.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ElectionError {
-    /// Nobody leads. A retry helps once somebody does.
+    /// The election has no leader. Retry after one is elected.
     #[error("{election} has no leader")]
     NoLeader {
         /// The election.
         election: Label,
     },
-    /// The session does not lead, or no longer does. No effect; campaign again.
+    /// The session is not, or is no longer, the leader. No effect; campaign again.
     #[error("the session does not lead {election}{}", why(.cause.as_ref()))]
     NotLeader {
         /// The election.
         election: Label,
-        /// Why the leadership was lost, if it was.
+        /// The cause, if the leadership was lost.
         cause: Option<LossCause>,
     },
-    /// The session is a candidate already. No effect; a retry helps once that is over.
+    /// The session is already a candidate. No effect; retry after that campaign has
+    /// finished.
     #[error("the session is already a candidate of {election}")]
     AlreadyCampaigning {
         /// The election.
         election: Label,
     },
-    /// The candidate was not elected in time. A retry may help, from the end of the queue.
+    /// The candidate was not elected in time. A retry starts at the end of the queue.
     #[error("not elected in {election} within {within:?}")]
     TimedOut {
         /// The election.
         election: Label,
-        /// The time limit.
+        /// The timeout.
         within: Duration,
     },
-    /// The session has ended. A retry needs another session.
+    /// The session has ended. Retry with a new session.
     #[error("the session ended ({end}) during {election}")]
     SessionEnded {
         /// The election.
         election: Label,
-        /// How it ended.
+        /// The reason why the session ended.
         end: SessionEnd,
     },
-    /// Somebody deleted the key of the candidate from the store. A retry may help.
+    /// The candidate's key was deleted from the store. A retry may succeed.
     #[error("the candidacy in {election} was deleted from the store")]
     Removed {
         /// The election.
         election: Label,
     },
-    /// There are too many candidates to be read. A retry helps once there are fewer.
+    /// There are too many candidates to read. Retry when there are fewer.
     #[error("{election} has more than {limit} candidates")]
     LineTooLong {
         /// The election.
@@ -63,29 +64,29 @@ pub enum ElectionError {
         /// The limit.
         limit: usize,
     },
-    /// The coordinator has reached its
-    /// [limit](super::super::CoordinatorOptions::requests_max) of requests. A retry helps once
-    /// some are over.
+    /// The coordinator has reached its request
+    /// [limit](super::super::CoordinatorOptions::requests_max). Retry after some requests
+    /// have completed.
     #[error("the coordinator has reached its limit of {limit} requests")]
     TooManyRequests {
         /// The limit.
         limit: usize,
     },
-    /// The store refused a change, or its outcome is unknown. Whether a retry helps depends on
-    /// the source.
+    /// The store rejected a write, or its outcome is unknown. Retryability depends on the
+    /// source.
     #[error("the store did not confirm a change of {election}")]
     Refused {
         /// The election.
         election: Label,
-        /// Why.
+        /// The store error.
         source: TransactError,
     },
-    /// The candidates could not be read. Whether a retry helps depends on the source.
+    /// The candidates could not be read. Retryability depends on the source.
     #[error("the candidates of {election} could not be read")]
     Unreadable {
         /// The election.
         election: Label,
-        /// Why.
+        /// The store error.
         source: ReadError,
     },
 }
@@ -99,7 +100,8 @@ impl ElectionError {
         match error {
             QueueError::TimedOut { within } => Self::TimedOut { election, within },
             QueueError::Session(end) => Self::SessionEnded { election, end },
-            // Candidates always wait, and there is one leadership.
+            // `Taken` and `Capacity` cannot occur: candidates always wait, and there is one
+            // leader.
             QueueError::Removed | QueueError::Taken { .. } | QueueError::Capacity { .. } => {
                 Self::Removed { election }
             }

@@ -1,4 +1,4 @@
-//! Errors of locks.
+//! Lock errors.
 
 use std::time::Duration;
 
@@ -9,60 +9,59 @@ use crate::process::ends_a_process;
 use crate::store::{ReadError, TransactError};
 use crate::types::{LossCause, SessionEnd};
 
-/// A lock was not acquired. Nothing is held, and the request is withdrawn, at once or in the
-/// background.
+/// A lock could not be acquired. Nothing is held, and the request is withdrawn, immediately
+/// or in the background.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LockError {
-    /// Others hold the lock or wait for it, and the request was not to wait. A retry helps
-    /// once they are gone.
+    /// A non-blocking request found other holders or waiters. Retry after they are gone.
     #[error("{lock} is locked")]
     Locked {
         /// The lock.
         lock: Label,
-        /// How many hold it or wait for it, at least.
+        /// A lower bound on the number of holders and waiters.
         ahead: u64,
     },
-    /// The lock was not granted in time. A retry may help, from the end of the queue.
+    /// The lock was not granted in time. A retry starts at the end of the queue.
     #[error("{lock} was not acquired within {within:?}")]
     TimedOut {
         /// The lock.
         lock: Label,
-        /// The time limit.
+        /// The timeout.
         within: Duration,
     },
-    /// The session holds the lock or waits for it already: locks are not re-entrant. A retry
-    /// helps once that is over.
+    /// The session already holds or is waiting for the lock, and locks are not reentrant.
+    /// Retry after that request has ended.
     #[error("the session already holds or waits for {lock} ({held})")]
     WouldDeadlock {
         /// The lock.
         lock: Label,
-        /// What it holds or waits for.
+        /// The kind of lock that the session holds or is waiting for.
         held: LockKind,
     },
-    /// The session holds a read lock and asked for the write lock: two such sessions would
-    /// deadlock. A retry helps once the session has released the read lock.
+    /// The session holds a read lock and requested the write lock; two such sessions would
+    /// deadlock. Retry after releasing the read lock.
     #[error("the session cannot upgrade its read lock of {lock}")]
     NoUpgrade {
         /// The lock.
         lock: Label,
     },
-    /// The session has ended. A retry needs another session.
+    /// The session has ended. Retry with a new session.
     #[error("the session ended ({end}) before {lock} was acquired")]
     SessionEnded {
         /// The lock.
         lock: Label,
-        /// How it ended.
+        /// The reason why the session ended.
         end: SessionEnd,
     },
-    /// Somebody deleted the key of the request from the store. A retry may help.
+    /// The request's key was deleted from the store. A retry may succeed.
     #[error("the request for {lock} was deleted from the store")]
     Removed {
         /// The lock.
         lock: Label,
     },
-    /// Others who hold the semaphore or wait for it use another capacity. A retry helps once
-    /// they are gone.
+    /// The semaphore's holders or waiters use a different capacity. Retry after they are
+    /// gone.
     #[error("others use {lock} with a capacity of {found}, not {capacity}")]
     Capacity {
         /// The lock.
@@ -72,25 +71,25 @@ pub enum LockError {
         /// The capacity that the others use.
         found: u64,
     },
-    /// No permits were asked for, or more than there are. A retry cannot help.
+    /// The number of requested permits is zero or exceeds the capacity. Not retryable.
     #[error("cannot acquire {permits} of the {capacity} permits of {lock}")]
     Permits {
         /// The lock.
         lock: Label,
-        /// How many were asked for.
+        /// The number of requested permits.
         permits: u64,
-        /// How many there are.
+        /// The capacity.
         capacity: u64,
     },
-    /// No locks were asked for at once, or too many. A retry cannot help.
+    /// The request names no locks or too many. Not retryable.
     #[error("{count} locks were asked for at once, not 1 to {count_max}")]
     Count {
-        /// How many different names were given.
+        /// The number of distinct names.
         count: usize,
         /// The limit.
         count_max: usize,
     },
-    /// The queue is too long to be read. A retry helps once it is shorter.
+    /// The queue is too long to read. Retry when it is shorter.
     #[error("more than {limit} requests are in the queue of {lock}")]
     LineTooLong {
         /// The lock.
@@ -98,28 +97,28 @@ pub enum LockError {
         /// The limit.
         limit: usize,
     },
-    /// The coordinator has reached its
-    /// [limit](super::super::CoordinatorOptions::requests_max) of requests. A retry helps once
-    /// some are over.
+    /// The coordinator has reached its request
+    /// [limit](super::super::CoordinatorOptions::requests_max). Retry after some requests
+    /// have completed.
     #[error("the coordinator has reached its limit of {limit} requests")]
     TooManyRequests {
         /// The limit.
         limit: usize,
     },
-    /// The store did not accept the request. Whether a retry helps depends on the source.
+    /// The store did not accept the request. Retryability depends on the source.
     #[error("the store did not accept the request for {lock}")]
     Refused {
         /// The lock.
         lock: Label,
-        /// Why.
+        /// The store error.
         source: TransactError,
     },
-    /// The queue could not be read. Whether a retry helps depends on the source.
+    /// The queue could not be read. Retryability depends on the source.
     #[error("the queue of {lock} could not be read")]
     Unreadable {
         /// The lock.
         lock: Label,
-        /// Why.
+        /// The store error.
         source: ReadError,
     },
 }
@@ -144,30 +143,31 @@ impl LockError {
     }
 }
 
-/// The lock, leadership or barrier was not released cleanly. It is not held any more in any
-/// case.
+/// A lock, leadership or barrier was not released cleanly. In every case, it is no longer
+/// held.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReleaseError {
-    /// It was released before. No effect; a retry answers the same.
+    /// It was already released. No effect; a retry returns the same error.
     #[error("already released")]
     NotHeld,
-    /// It was lost before, and somebody else may hold it by now. Whatever was done since it
-    /// was lost was not protected. A retry answers the same.
+    /// It had been lost and may have another holder. Work done since the loss was not
+    /// protected. A retry returns the same error.
     #[error("lost before it was released: {cause}")]
     Lost {
-        /// Why.
+        /// The cause of the loss.
         cause: LossCause,
     },
-    /// The session ended before the store confirmed the release. Others can have it at once,
-    /// or when the lease has expired. A retry answers `NotHeld`.
+    /// The session ended before the store acknowledged the release. Others can acquire it
+    /// immediately or once the lease expires. A retry returns `NotHeld`.
     #[error("the session ended ({end}) before the store confirmed the release")]
     SessionEnded {
-        /// How it ended.
+        /// The reason why the session ended.
         end: SessionEnd,
     },
-    /// The store did not confirm the release in time. It is repeated in the background, and
-    /// takes effect with the end of the session at the latest. A retry answers `NotHeld`.
+    /// The store did not acknowledge the release in time. It is retried in the background
+    /// and takes effect at the latest when the session ends. Calling again returns
+    /// `NotHeld`.
     #[error("the store did not confirm the release in time")]
     Unconfirmed(#[source] TransactError),
 }

@@ -1,4 +1,4 @@
-//! Errors of coordination, one file a family.
+//! Coordination errors, one file per kind of primitive.
 
 mod barrier;
 mod consensus;

@@ -1,4 +1,4 @@
-//! Errors of queueing, whatever the queue is for.
+//! Queueing errors, shared by locks, elections and barriers.
 
 use std::time::Duration;
 
@@ -8,19 +8,19 @@ use crate::types::SessionEnd;
 /// A request was not granted.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(in crate::coordination) enum QueueError {
-    /// It would have to wait, and was not to.
+    /// A non-blocking request would have to wait.
     #[error("taken")]
     Taken { ahead: u64 },
-    /// Its time limit passed.
+    /// The request timed out.
     #[error("not granted within {within:?}")]
     TimedOut { within: Duration },
-    /// Its session has ended.
+    /// The session has ended.
     #[error("session {0}")]
     Session(SessionEnd),
-    /// Somebody deleted its place from the store.
+    /// The queue entry was deleted from the store.
     #[error("place removed")]
     Removed,
-    /// Others use another capacity.
+    /// Other requests use a different capacity.
     #[error("there are {found} for those in line")]
     Capacity { found: u64 },
     /// The queue is too long to be read.

@@ -7,8 +7,8 @@ use crate::process::ends_a_process;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum VectorClockError {
-    /// The participant's count is at its maximum of 2⁶⁴ - 1. A retry cannot help; another
-    /// participant may go on.
+    /// The participant's count is at its maximum of 2⁶⁴ - 1. Not retryable; other
+    /// participants are unaffected.
     #[error("the count of {participant} has reached its maximum")]
     Overflow {
         /// The participant.
@@ -20,13 +20,13 @@ pub enum VectorClockError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PnCounterError {
-    /// The sum of the participant's increments, or of its decrements, would exceed 2⁶⁴ - 1. A
-    /// retry cannot help; another participant may go on.
+    /// The sum of the participant's increments, or of its decrements, would exceed 2⁶⁴ - 1.
+    /// Not retryable; other participants are unaffected.
     #[error("{participant} cannot add {by}: its total would exceed 64 bits")]
     Overflow {
         /// The participant.
         participant: Label,
-        /// What was to be added.
+        /// The amount to add.
         by: i64,
     },
 }

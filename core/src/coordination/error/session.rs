@@ -1,4 +1,4 @@
-//! Errors of sessions.
+//! Session errors.
 
 use std::time::Duration;
 
@@ -10,8 +10,7 @@ use crate::supervision::StartChildError;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SessionError {
-    /// The delay is longer than the time to live, or the time to live is zero. A retry
-    /// cannot help.
+    /// The TTL is zero or shorter than the delay. Not retryable.
     #[error("a time to live of {ttl:?} with a delay of {delay:?} is invalid")]
     Options {
         /// The time to live.
@@ -19,30 +18,31 @@ pub enum SessionError {
         /// The delay.
         delay: Duration,
     },
-    /// The coordinator does not run: not yet, no longer, or it is being restarted. A retry
-    /// helps once it runs.
+    /// The coordinator has not started, has stopped, or is restarting. Retry once it is
+    /// running.
     #[error("the coordinator is not running")]
     NotRunning,
-    /// The store granted no lease. Whether a retry helps depends on the source. After an
-    /// unknown outcome there may be a lease that nobody renews, and that expires.
+    /// Granting the lease failed. Retryability depends on the source. After an unknown
+    /// outcome, an unrenewed lease may exist until it expires.
     #[error("the store granted no lease")]
     Lease(#[from] LeaseError),
-    /// The store granted a lease, but refused the session's key. Whether a retry helps depends
-    /// on the source.
+    /// The lease was granted, but writing the session's key failed. Retryability depends on
+    /// the source.
     #[error("the store refused the key of the session")]
     Key(#[from] TransactError),
-    /// The process that renews the session did not start. Whether a retry helps depends on
-    /// the source.
+    /// The process that renews the session failed to start. Retryability depends on the
+    /// source.
     #[error("the process of the session did not start")]
     Process(#[from] StartChildError),
 }
 
-/// The store did not confirm the end of a session.
+/// The store did not acknowledge that a session was closed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CloseError {
-    /// The store did not answer before the lease expired. The session has ended, and what was
-    /// held under it is free once the store's clock says so too. A retry answers the same.
+    /// The store did not respond before the lease expired. The session has ended, and
+    /// everything held under it is freed once the lease also expires on the store's clock.
+    /// A retry returns the same error.
     #[error("the store did not confirm the end of the session")]
     Unconfirmed(#[source] LeaseError),
 }

@@ -1,5 +1,5 @@
-//! The names that a session holds or waits for, so that it is refused instead of waiting
-//! for itself.
+//! The names that a session holds or is waiting for, tracked to reject requests that would
+//! self-deadlock.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -59,7 +59,7 @@ pub(in crate::coordination) struct Claimed {
     pub(in crate::coordination) kind: LockKind,
 }
 
-/// Claimed names; dropping it gives them up.
+/// A guard for claimed names. Dropping it releases them.
 pub(in crate::coordination) struct Claim {
     claims: Arc<Claims>,
     names: Vec<Name>,

@@ -1,4 +1,4 @@
-//! The process that renews a session and ends it.
+//! The process that renews and closes a session.
 
 use std::future::Future;
 use std::pin::pin;
@@ -17,17 +17,17 @@ use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, Timestamp, timeout};
 use crate::store::{KeepAlive, LeaseError, Operation, TransactError, Transaction, Unknown, Value};
 use crate::types::SessionEnd;
 
-/// Where the process puts the session that it has opened, or why it could not.
+/// The slot in which the process stores the opened session or the error.
 pub(in crate::coordination) type Outcome = Arc<Mutex<Option<Result<Session, SessionError>>>>;
 
-/// Ends the session for everyone however the process ends.
+/// A guard that ends the session when the process exits for any reason.
 struct EndOnDrop(Arc<SessionState>);
 
 impl Drop for EndOnDrop {
     fn drop(&mut self) {
         self.0.end(SessionEnd::Orphaned);
         self.0.coordinator().sessions.remove(&self.0);
-        // Nobody revokes the lease: it expires.
+        // The lease is not revoked; it expires.
         self.0.removed.set(Ok(()));
     }
 }
@@ -55,7 +55,8 @@ pub(in crate::coordination) async fn run(
         Err(reason) => return reason,
         Ok(Err(error)) => {
             put(&outcome, Err(error));
-            // The caller gets the error from the outcome; the supervisor need not know.
+            // The caller receives the error through `outcome`; the supervisor does not need
+            // it.
             return context.ignore();
         }
         Ok(Ok(opened)) => opened,
@@ -84,7 +85,7 @@ fn put(outcome: &Outcome, result: Result<Session, SessionError>) {
     drop(before);
 }
 
-/// Gets a lease, and puts the key that all requests of the session compare.
+/// Grants a lease and writes the fence key that all requests of the session compare.
 async fn open(
     context: &Context,
     coordinator: &Arc<CoordinatorState>,
@@ -107,7 +108,7 @@ async fn open(
             // The put is idempotent.
             Err(TransactError::Unknown(_)) if attempts < 3 => {}
             Err(error) => {
-                // Nobody uses the lease; if it cannot be revoked now, it expires.
+                // The lease is unused; if revoking it fails, it expires.
                 drop(lease.close().await);
                 return Err(error.into());
             }
@@ -132,9 +133,9 @@ async fn open(
 /// How a session ended for its process.
 struct Ended {
     end: SessionEnd,
-    /// Why the process was asked to exit, if it was.
+    /// The exit reason, if the process received an exit signal.
     exit: Option<ExitReason>,
-    /// When the lease expires at the latest.
+    /// The latest time at which the lease expires.
     deadline: Timestamp,
 }
 
@@ -183,14 +184,14 @@ async fn renew(
                 linked: false,
                 ..
             }) => (SessionEnd::Closed, Some(reason)),
-            // The end of a linked process does not end the session.
+            // The exit of a linked process does not end the session.
             Err(
                 Signal::Exit { linked: true, .. }
                 | Signal::Down { .. }
                 | Signal::ChildExited { .. },
             ) => continue,
         };
-        // Must come before the renewals are dropped: they know the time of the lease.
+        // Must be read before dropping the renewals, which track the lease's deadline.
         let deadline = session.expiry();
         return Ended {
             end,
@@ -200,8 +201,8 @@ async fn renew(
     }
 }
 
-/// Revokes the lease, and with it all keys under it. Retries until the store has confirmed
-/// it or the lease has expired; a process that is asked to exit gives up earlier.
+/// Revokes the lease, deleting all its keys. Retries until the store acknowledges it or the
+/// lease expires; a process that receives an exit signal stops earlier.
 async fn revoke(
     context: &Context,
     session: &SessionState,
@@ -223,7 +224,7 @@ async fn revoke(
     };
     let exiting = async {
         if ended.exit.is_none() {
-            // The process ends as it was about to, whatever the reason.
+            // The process is already exiting, so the signal's reason is ignored.
             drop(context.exit_requested().await);
         }
         runtime.sleep(session.delay()).await;

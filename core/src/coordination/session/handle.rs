@@ -19,29 +19,30 @@ impl Drop for CloseOnDrop {
     }
 }
 
-/// A session of a coordinator: a lease of the store that is renewed in the background.
-/// Locks, leaderships and barriers are held under a session. Cheap to clone.
+/// A coordinator session: a store lease that is renewed in the background. Locks,
+/// leaderships and barriers are held under a session. Cheap to clone.
 ///
-/// Locks exclude sessions from each other, not tasks that share one. When a session ends,
-/// everything held under it is lost: its holders learn that first, and only then is the
-/// next in line let in. The session is closed when the last handle is dropped, guards
-/// included.
+/// Locks provide mutual exclusion between sessions, not between tasks that share one. When
+/// a session ends, everything held under it is lost; holders are notified before the next
+/// waiter is granted. The session is closed when its last handle, including guards, is
+/// dropped.
 ///
 /// # Lost sessions
 ///
-/// Holders learn first when a session is closed, or is not renewed in time, as long as the
-/// clocks of holder and store run at nearly the same pace.
+/// If a session is closed or not renewed in time, its holders are notified first, provided
+/// that clock drift between holder and store is small.
 ///
-/// They may not if somebody ends the session in the store, by revoking its lease
-/// ([`Store::revoke`], `etcdctl lease revoke`): the next in line is then let in at once. If
-/// that one uses the same [`Coordinator`](crate::coordination::Coordinator), the old holder
-/// still learns first. If it is on another node, the old holder learns when the store
-/// notifies its coordinator, after about one round trip, or else at the next renewal, after
-/// a third of the time to live. Until then both believe that they hold the lock, and only
-/// the [`FencingToken`](crate::coordination::FencingToken) tells them apart.
+/// This is not guaranteed if the session's lease is revoked in the store
+/// ([`Store::revoke`], `etcdctl lease revoke`), because the next waiter is then granted
+/// immediately. If that waiter uses the same
+/// [`Coordinator`](crate::coordination::Coordinator), the old holder is still notified
+/// first. If it is on another node, the old holder is notified when the store notifies its
+/// coordinator, after about one round trip, or else at the next renewal, after a third of
+/// the TTL. Until then both consider themselves the holder, and only the
+/// [`FencingToken`](crate::coordination::FencingToken) distinguishes them.
 ///
-/// Deleting only the key of one lock, leadership or barrier takes that one from its holder.
-/// On another node, only the guard's `lost` notices that.
+/// Deleting the key of a single lock, leadership or barrier revokes only that one. On
+/// another node, only the guard's `lost` method detects this.
 pub struct Session<R: Runtime = AnyRuntime>(Arc<CloseOnDrop>, PhantomData<fn() -> R>);
 
 impl<R: Runtime> Clone for Session<R> {
@@ -61,7 +62,7 @@ impl<R: Runtime> Session<R> {
         &self.0.0
     }
 
-    /// The same session, for code that does not name the type of the runtime.
+    /// Returns the same session with the runtime type erased.
     #[must_use]
     pub fn erased(&self) -> Session {
         self.cast()
@@ -71,34 +72,34 @@ impl<R: Runtime> Session<R> {
         Session(self.0.clone(), PhantomData)
     }
 
-    /// The lease of the session, which identifies it in the store.
+    /// Returns the session's lease ID, which identifies it in the store.
     #[must_use]
     pub fn id(&self) -> LeaseId {
         self.state().id()
     }
 
-    /// The store that holds the session.
+    /// Returns the store that holds the session.
     #[must_use]
     pub fn store(&self) -> &Store {
         self.state().store()
     }
 
-    /// Until when the session is valid without another renewal, by the clock of this node;
-    /// `None` if it has ended.
+    /// Returns the time on this node's clock until which the session is valid without
+    /// another renewal, or `None` if it has ended.
     #[must_use]
     pub fn until(&self) -> Option<Timestamp> {
         self.state().check().ok()?;
         self.state().until()
     }
 
-    /// Whether the session is valid now. Time in which the machine slept
-    /// [counts](crate::runtime::Clock::now).
+    /// Returns `true` if the session is currently valid. Time during which the machine was
+    /// suspended [counts](crate::runtime::Clock::now).
     #[must_use]
     pub fn is_alive(&self) -> bool {
         self.state().check().is_ok()
     }
 
-    /// Why the session ended, if it has.
+    /// Returns the reason why the session ended, if it has.
     #[must_use]
     pub fn end(&self) -> Option<SessionEnd> {
         self.state().check().err()
@@ -108,18 +109,19 @@ impl<R: Runtime> Session<R> {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses nothing.
+    /// This method is cancel safe.
     pub async fn ended(&self) -> SessionEnd {
         self.state().wait_for_end().await
     }
 
-    /// Ends the session at once, with everything that is held under it, and waits until
-    /// the store has confirmed that. Further calls wait for the same. The wait lasts at
-    /// most until the lease has expired.
+    /// Ends the session and everything held under it immediately, then waits for the
+    /// store's acknowledgement, at most until the lease expires. Further calls wait for the
+    /// same acknowledgement.
     ///
     /// # Errors
     ///
-    /// See [`CloseError`]; the session has ended in any case.
+    /// Returns [`CloseError`] if the store does not acknowledge in time. The session has
+    /// ended regardless.
     ///
     /// # Cancel safety
     ///
@@ -128,8 +130,8 @@ impl<R: Runtime> Session<R> {
         self.state().close().await
     }
 
-    /// Ends the session without telling the store: what is held under it is lost, and
-    /// stays locked for others until the lease expires.
+    /// Ends the session without revoking its lease. Everything held under it is lost, but
+    /// remains unavailable to others until the lease expires.
     pub fn orphan(&self) {
         self.state().close_request.set(CloseRequest::Orphan);
     }

@@ -1,4 +1,4 @@
-//! One thing that is held under a session.
+//! A lock, leadership or barrier held under a session.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -21,12 +21,12 @@ pub(in crate::coordination) enum HoldEnd {
     Lost(LossCause),
 }
 
-/// One thing that is held. It ends once.
+/// A held lock, leadership or barrier. It ends only once.
 pub(in crate::coordination) struct Hold {
     /// The attempt of the session that acquired it.
     attempt: u64,
     resource: Mutex<Arc<Resource>>,
-    /// The names that the session cannot ask for again until this has ended.
+    /// The names that the session cannot request again until this hold ends.
     claim: Mutex<Option<Claim>>,
     token: FencingToken,
     since: Timestamp,
@@ -53,13 +53,13 @@ impl Hold {
         }
     }
 
-    /// The session holds it from here on.
+    /// Starts the hold's tracing span.
     pub(super) fn begin(&self, session: LeaseId) {
         let span = spans::hold(&self.resource().name(), session, self.token);
         self.replace_span(span);
     }
 
-    /// Unique among the holds of the session.
+    /// Returns a key that is unique among the session's holds.
     pub(super) const fn key(&self) -> u64 {
         self.attempt
     }
@@ -68,7 +68,7 @@ impl Hold {
         self.token
     }
 
-    /// For how long it has been held.
+    /// Returns the time since the grant.
     pub(in crate::coordination) fn held(&self, now: Timestamp) -> Duration {
         now.since(self.since)
     }
@@ -89,12 +89,12 @@ impl Hold {
         }
     }
 
-    /// Changes what later events of this hold are about.
+    /// Sets the resource that later events of this hold refer to.
     pub(in crate::coordination) fn set_resource(&self, resource: Resource) {
         *self.lock_resource() = Arc::new(resource);
     }
 
-    /// Gives up the claimed names before anybody learns of the end.
+    /// Ends the hold, releasing the claimed names before notifying any waiter.
     pub(super) fn end(&self, end: HoldEnd) {
         let claim = self.lock_claim().take();
         drop(claim);
@@ -106,7 +106,7 @@ impl Hold {
         let mut known = self.span.lock().unwrap_or_else(PoisonError::into_inner);
         let before = std::mem::replace(&mut *known, span);
         drop(known);
-        // Whoever listens is told without the lock.
+        // Close the span outside the lock, because that calls the subscriber.
         drop(before);
     }
 

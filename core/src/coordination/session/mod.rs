@@ -1,15 +1,15 @@
-//! Sessions: leases in the store that the coordinator renews. Whatever is held is held
-//! under one.
+//! Sessions: store leases that the coordinator renews. Every lock, leadership and barrier
+//! is held under one.
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
 //! | `options.rs` | time to live and delay |
-//! | `handle.rs` | [`Session`], the handle of users |
-//! | `state.rs` | the state behind it: end, holds, fencing of late requests |
-//! | `hold.rs` | one thing that is held under a session |
+//! | `handle.rs` | [`Session`], the public handle |
+//! | `state.rs` | the shared state: termination, holds, fencing of delayed requests |
+//! | `hold.rs` | a lock, leadership or barrier held under a session |
 //! | `claims.rs` | the names that a session holds or waits for |
 //! | `driver.rs` | the process that renews and ends a session |
-//! | `revoked.rs` | watching the store for sessions that were ended there |
+//! | `revoked.rs` | detection of sessions revoked in the store |
 
 mod claims;
 mod driver;

@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
-/// How long a session lasts without a renewal.
+/// Options that determine how long a session lasts without renewal.
 ///
-/// The holder relies on the session for `ttl` after it sent a renewal that was answered, by
-/// its own clock. The store keeps the lease for `ttl + delay` after that, by the clock of
-/// its leader. So the next holder is let in at least `delay` after the last one had to give
-/// up (Consul's lock delay), and two can hold at once only if their clocks differ in pace by
-/// more than `delay / ttl`.
+/// The holder relies on the session for `ttl` after sending an acknowledged renewal,
+/// measured by its own clock. The store keeps the lease for `ttl + delay` after that
+/// renewal, measured by its leader's clock. The next holder is therefore granted at least
+/// `delay` after the previous one's session ended (like Consul's lock delay), and two
+/// holders can overlap only if their clock rates differ by more than `delay / ttl`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SessionOptions {
-    /// For how long the holder relies on the session after a renewal.
+    /// The time for which the holder relies on the session after a renewal.
     pub ttl: Duration,
-    /// How much longer the store keeps the lease. At most `ttl`.
+    /// The additional time for which the store keeps the lease. At most `ttl`.
     pub delay: Duration,
 }
 
@@ -28,14 +28,15 @@ impl Default for SessionOptions {
 }
 
 impl SessionOptions {
-    /// This time to live, and a tenth of it as delay.
+    /// Creates options with the given TTL and a delay of one tenth of it.
     #[must_use]
     pub fn ttl(ttl: Duration) -> Self {
         let delay = ttl / 10;
         Self { ttl, delay }
     }
 
-    /// How much longer the store keeps the lease. At most the time to live.
+    /// Sets the additional time for which the store keeps the lease. Must not exceed the
+    /// TTL.
     #[must_use]
     pub const fn delay(mut self, delay: Duration) -> Self {
         self.delay = delay;

@@ -1,4 +1,4 @@
-//! Watching the store for sessions that were ended there.
+//! Detection of sessions revoked in the store.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -34,12 +34,12 @@ impl Sessions {
     }
 }
 
-/// The pause after an error of the watch.
+/// The delay before restarting a failed watch.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Ends each session of a coordinator whose key was deleted from the store, by revoking
-/// its lease or directly. The next renewal would notice it too, only later, so errors of
-/// the store need no report here.
+/// Ends each of a coordinator's sessions whose key is deleted from the store, directly or
+/// by lease revocation. Store errors are not reported here, because the next renewal is a
+/// slower fallback.
 pub(in crate::coordination) async fn watch_sessions(coordinator: &CoordinatorState) -> Infallible {
     let range = KeyRange::prefix(format!("{}/session/", coordinator.root));
     loop {

@@ -28,16 +28,16 @@ use crate::store::{
 };
 use crate::types::{LossCause, SessionEnd};
 
-/// How a user wants a session to end.
+/// The requested way to end a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CloseRequest {
-    /// At once.
+    /// Revoke the lease immediately.
     Close,
-    /// When its lease expires.
+    /// Let the lease expire.
     Orphan,
 }
 
-/// What the handles of a recipe and name share, for as long as one of them has it.
+/// Weak references to values shared by the handles with the same recipe and name.
 type SharedValues = BTreeMap<(&'static str, Label), Weak<dyn Any + Send + Sync>>;
 
 /// One session.
@@ -45,10 +45,10 @@ pub(in crate::coordination) struct SessionState {
     coordinator: Arc<CoordinatorState>,
     lease: LeaseHandle,
     delay: Duration,
-    /// The key whose revision every request of the session compares. Putting it again
-    /// makes all requests that were sent before fail.
+    /// The key whose revision every request of the session compares. Rewriting it makes all
+    /// earlier requests fail.
     fence: Key,
-    /// The value of that key: who opened the session.
+    /// The value of that key, which identifies the session's owner.
     owner: Value,
     fence_revision: AtomicU64,
     attempts: AtomicU64,
@@ -109,22 +109,22 @@ impl SessionState {
         &self.claims
     }
 
-    /// The keys of a recipe under a name.
+    /// Returns the keyspace of a recipe and name.
     pub(in crate::coordination) fn keyspace(&self, recipe: &str, name: &Label) -> Keyspace {
         Keyspace::new(&self.coordinator.root, recipe, name)
     }
 
-    /// A number that is unique among the attempts of this session.
+    /// Returns a number that is unique among this session's attempts.
     pub(in crate::coordination) fn next_attempt(&self) -> u64 {
         self.attempts.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// A number that is unique among the observers of the coordinator.
+    /// Returns a number that is unique among the coordinator's observers.
     pub(in crate::coordination) fn next_observer(&self) -> u64 {
         self.coordinator.observers.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// Until when the holder relies on the session, by its own clock.
+    /// Returns the time, on the holder's clock, until which it relies on the session.
     pub(super) fn until(&self) -> Option<Timestamp> {
         match self.lease.state() {
             LeaseState::Valid { until } => Some(until - self.delay),
@@ -132,7 +132,8 @@ impl SessionState {
         }
     }
 
-    /// When the lease expires at the latest. To be asked while it is renewed.
+    /// Returns the latest time at which the lease expires. Call while it is still being
+    /// renewed.
     pub(super) fn expiry(&self) -> Timestamp {
         match self.lease.state() {
             LeaseState::Valid { until } => until,
@@ -140,17 +141,17 @@ impl SessionState {
         }
     }
 
-    /// How long before its lease expires the session ends.
+    /// Returns how long before its lease's expiry the session ends.
     pub(super) const fn delay(&self) -> Duration {
         self.delay
     }
 
-    /// Whether the session can be relied on now. Ends it if its time has passed.
+    /// Checks that the session is still valid, and ends it if its deadline has passed.
     pub(in crate::coordination) fn check(&self) -> Result<(), SessionEnd> {
         if self.ended.get().is_none() {
             match (self.until(), self.lease.state()) {
                 (Some(until), _) if self.runtime().now() < until => return Ok(()),
-                // Its process is about to find the same.
+                // The session's process is about to detect the same.
                 (_, LeaseState::Ended(end)) => self.end(end.into()),
                 (_, LeaseState::Valid { .. }) => self.end(SessionEnd::Lapsed),
             }
@@ -158,12 +159,12 @@ impl SessionState {
         Err(self.ended.get().unwrap_or(SessionEnd::Lapsed))
     }
 
-    /// Ends the session if its time has passed.
+    /// Ends the session if its deadline has passed.
     pub(in crate::coordination) fn end_if_due(&self) {
         self.check().unwrap_or(());
     }
 
-    /// Why the session ended, if it has.
+    /// Returns the latch that is set when the session ends.
     pub(in crate::coordination) const fn ended(&self) -> &Latch<SessionEnd> {
         &self.ended
     }
@@ -173,7 +174,7 @@ impl SessionState {
         Box::pin(self.ended.wait())
     }
 
-    /// Ends the session, and waits until the store has confirmed it.
+    /// Ends the session and waits for the store's acknowledgement.
     pub(super) fn close(&self) -> BoxFuture<'_, Result<(), CloseError>> {
         Box::pin(async {
             self.close_request.set(CloseRequest::Close);
@@ -182,21 +183,22 @@ impl SessionState {
         })
     }
 
-    /// The store says that the lease is gone. Answers how the session ended, which may
-    /// have been earlier and for another reason.
+    /// Records that the lease no longer exists in the store. Returns the reason why the
+    /// session ended, which may be an earlier one.
     pub(in crate::coordination) fn gone(&self) -> SessionEnd {
         self.end(SessionEnd::Gone);
         self.check().err().unwrap_or(SessionEnd::Gone)
     }
 
-    /// Ends the session, once. What was held is lost before anybody learns of the end.
+    /// Ends the session, unless it has already ended. Its holds are reported as lost before
+    /// any task is notified.
     pub(in crate::coordination) fn end(&self, end: SessionEnd) {
         let holds = {
             let mut holds = self.holds();
             if self.ended.get().is_some() {
                 return;
             }
-            // Nothing can be held from here on: `hold` checks under the same lock.
+            // No hold can be added from here on: `hold` checks under the same lock.
             let held = std::mem::take(&mut *holds);
             self.announce_ending(&held, end);
             self.ended.set(end);
@@ -218,7 +220,7 @@ impl SessionState {
         self.announce(SessionEvent::Ended { session, end });
     }
 
-    /// Adds a hold, unless the session has ended. `granted` is announced first.
+    /// Adds a hold, unless the session has ended. Emits the `granted` events first.
     pub(in crate::coordination) fn hold(
         &self,
         hold: Hold,
@@ -236,7 +238,7 @@ impl SessionState {
         Ok(hold)
     }
 
-    /// Ends one hold, once. If it had ended before, the error says how.
+    /// Ends one hold. If it has already ended, returns that earlier end as the error.
     pub(in crate::coordination) fn end_hold(
         &self,
         hold: &Arc<Hold>,
@@ -245,7 +247,7 @@ impl SessionState {
         let mut holds = self.holds();
         if holds.remove(&hold.key()).is_none() {
             drop(holds);
-            // Whoever removed it may not have set its end yet.
+            // The task that removed the hold may not have set its end yet.
             let ended = hold.ended.get();
             let session = self.ended.get().unwrap_or(SessionEnd::Lapsed);
             return Err(ended.unwrap_or(HoldEnd::Lost(LossCause::Session(session))));
@@ -267,7 +269,7 @@ impl SessionState {
         self.holds.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Shares a value among the handles of a recipe and name, in place of an earlier one.
+    /// Shares a value among the handles of a recipe and name, replacing any earlier one.
     pub(in crate::coordination) fn share<T>(
         &self,
         recipe: &'static str,
@@ -282,7 +284,7 @@ impl SessionState {
         shared.insert((recipe, name.clone()), value);
     }
 
-    /// The value that was shared last, if somebody still has it.
+    /// Returns the last shared value, if it is still referenced.
     pub(in crate::coordination) fn shared<T>(
         &self,
         recipe: &'static str,
@@ -301,7 +303,7 @@ impl SessionState {
         self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The output of `work`, unless the session ends first.
+    /// Returns the output of `work`, or an error if the session ends first.
     pub(in crate::coordination) async fn unless_ended<F: Future>(
         &self,
         work: F,
@@ -317,13 +319,14 @@ impl SessionState {
         .await
     }
 
-    /// The comparison that every request of the session makes.
+    /// Returns the fence comparison that every request of the session includes.
     pub(in crate::coordination) fn fence(&self) -> Compare {
         let revision = Revision(self.fence_revision.load(Ordering::Acquire));
         Compare::mod_revision(&self.fence, revision)
     }
 
-    /// A comparison that succeeds if a key was last changed before the fence was raised.
+    /// Returns a comparison that succeeds if a key was last changed before the fence was
+    /// raised.
     pub(in crate::coordination) fn unchanged_since_fence(&self, key: &Key) -> Compare {
         let revision = Revision(self.fence_revision.load(Ordering::Acquire));
         Compare::new(
@@ -333,18 +336,18 @@ impl SessionState {
         )
     }
 
-    /// The key that it compares.
+    /// Returns the fence key.
     pub(in crate::coordination) const fn fence_key(&self) -> &Key {
         &self.fence
     }
 
-    /// The key was read at this revision, which requests compare from here on.
+    /// Records the observed revision of the fence key, which later requests compare.
     pub(in crate::coordination) fn fence_found(&self, revision: Revision) {
         self.fence_revision.fetch_max(revision.0, Ordering::AcqRel);
     }
 
-    /// Makes sure that no request which this session sent before can still take effect.
-    /// Never completes if the session has ended.
+    /// Ensures that no earlier request of this session can still take effect. Never
+    /// completes if the session has ended.
     pub(in crate::coordination) async fn fence_late_requests(&self) {
         let mut patience = Patience::new();
         let raise = Operation::put_leased(&self.fence, &self.owner, self.id());
