@@ -1,10 +1,10 @@
-//! A test of a store of one's own: a number that three nodes keep a copy of. Clients read and
-//! write on every node while messages are lost and links are cut, and a checker looks whether
-//! their answers can be explained by one number.
+//! Tests a custom store: a register replicated on three nodes. Clients read and write on
+//! every node while messages are lost and links are cut, and the history is checked for
+//! linearizability.
 //!
-//! `cargo run -p steadfast-sim --example own_store` passes. With `-- --flawed`, readers do not
-//! write back what they have read: the test fails, and the report says which answers
-//! contradict each other.
+//! `cargo run -p steadfast-sim --example own_store` passes. With `-- --flawed`, readers
+//! skip the write-back of the value that they read. The test then fails, and the report
+//! shows the conflicting operations.
 
 use std::time::Duration;
 
@@ -17,10 +17,10 @@ use steadfast_sim::{Client, Clients, TestError, test};
 const COPIES: Port = Port(1);
 const LIMIT: Duration = Duration::from_millis(100);
 
-/// The number, and who wrote it when: the later one wins.
+/// A timestamp, the writer and the value. The greatest tuple wins.
 type Copy = (u64, u16, i64);
 
-/// Every node keeps a copy: it takes what is later, and answers with what it has.
+/// Runs a replica: it keeps the newest copy that it has received and responds with it.
 async fn keep(context: Context) -> Result<(), TestError> {
     let mut requests = Responder::open(context.runtime(), COPIES, 64)?;
     let mut kept: Copy = (0, 0, 0);
@@ -52,8 +52,8 @@ impl Store {
         })
     }
 
-    /// Shows a copy to two of three nodes, each client to others first. The latest that one of
-    /// them has.
+    /// Sends a copy to a majority of the three nodes and returns the newest copy in their
+    /// responses. Each client starts at a different node.
     async fn ask(&self, copy: Copy) -> Result<Copy, TestError> {
         let mut answers = Vec::new();
         for step in 0..3 {

@@ -1,20 +1,20 @@
-//! What is wrong with one node at present, all episodes together.
+//! The combined effect of all active episodes on one node.
 
 use super::kind::{Delay, Fault};
 
-/// What is wrong with one node. The lists name the episodes that contribute.
+/// The active faults of one node. Each list holds the contributing episodes.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Condition {
     pub(crate) crash: Vec<u32>,
     pub(crate) pause: Vec<u32>,
     pub(crate) slow: Vec<u32>,
-    /// How many times slower, in thousandths; the product of all.
+    /// The product of all slowdown factors, in thousandths.
     pub(crate) slow_factor: u64,
     pub(crate) drift: Vec<u32>,
-    /// Parts per million of simulated time; all drifts added.
+    /// The clock rate with all drifts added, in parts per million of simulated time.
     pub(crate) rate: u64,
     pub(crate) offset: Vec<u32>,
-    /// All offsets added.
+    /// The sum of all clock offsets.
     pub(crate) offset_ms: i64,
     pub(crate) torn_tail: Vec<u32>,
     pub(crate) disk_error: Vec<DiskErrors>,
@@ -23,20 +23,20 @@ pub(crate) struct Condition {
     pub(crate) disk_delay: Vec<DiskDelay>,
 }
 
-/// A disk that fails sometimes.
+/// An active fault that makes disk operations fail at random.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct DiskErrors {
     pub(crate) episode: u32,
-    /// The episode's part in the keys of its decisions.
+    /// The episode's contribution to the keys of its decisions.
     pub(crate) key: u64,
     pub(crate) probability: f64,
 }
 
-/// A disk that takes longer.
+/// An active fault that delays disk operations.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct DiskDelay {
     pub(crate) episode: u32,
-    /// The episode's part in the keys of its decisions.
+    /// The episode's contribution to the keys of its decisions.
     pub(crate) key: u64,
     pub(crate) delay: Delay,
 }
@@ -46,7 +46,7 @@ impl Condition {
     const RATE_MIN: i64 = 1_000;
     const RATE_MAX: i64 = 1_000_000_000;
 
-    /// Adds a fault that holds on the way from the node to its disk.
+    /// Adds a fault that targets the node's disk.
     pub(crate) fn add_to_disk(&mut self, episode: u32, key: u64, fault: &Fault) {
         match *fault {
             Fault::Hold => self.disk_stall.push(episode),
@@ -55,7 +55,7 @@ impl Condition {
                 key,
                 delay,
             }),
-            // No plan has them there.
+            // Plan validation rejects these faults on a disk.
             Fault::Drop { .. }
             | Fault::Duplicate { .. }
             | Fault::Reorder { .. }
@@ -71,7 +71,7 @@ impl Condition {
         }
     }
 
-    /// Adds a fault that holds on the node.
+    /// Adds a fault that targets the node.
     pub(crate) fn add(&mut self, episode: u32, key: u64, fault: &Fault) {
         match *fault {
             Fault::Crash { .. } => self.crash.push(episode),

@@ -1,4 +1,4 @@
-//! Faults with a target, a start and an end.
+//! Episodes: faults with a target, a start and a duration.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -9,39 +9,40 @@ use steadfast::runtime::NodeId;
 
 use super::kind::Fault;
 
-/// One fault that holds for a while. A run reports of each episode whether it was
-/// armed, has fired, was effective (changed something), and was healed.
+/// A fault interval: one fault that is active for some time. For each episode, a run
+/// reports whether it was armed, fired, was effective (changed something) and was healed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Episode {
-    /// What goes wrong.
+    /// The fault to inject.
     pub fault: Fault,
-    /// Where.
+    /// The nodes or links that it affects.
     pub target: Target,
-    /// When it begins.
+    /// The time or event at which it starts.
     pub start: Start,
-    /// How long it holds; `None` is until the healing before the liveness phase.
+    /// The duration. `None` means until the healing at the start of the liveness phase.
     pub duration: Option<Duration>,
 }
 
-/// Where an episode applies. A node fault on links applies to their senders.
+/// The nodes or links that an episode affects. A node fault that targets links affects
+/// their senders.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Target {
     /// Every node and every link.
     All,
-    /// One node; for message faults, every link from and to it (isolation).
+    /// One node. For message faults, every link to and from it (isolation).
     Node(NodeId),
-    /// Whoever leads a replicated store when the episode begins, as a node. Without a
-    /// leader it does not begin.
+    /// The node that leads a replicated store when the episode starts. If there is no
+    /// leader, the episode does not start.
     Leader,
-    /// One link, one way.
+    /// One directed link.
     Link {
         /// The sender.
         from: NodeId,
         /// The receiver.
         to: NodeId,
     },
-    /// Every link between two groups, both ways: a two-way partition.
+    /// Every link between two groups, in both directions: a two-way partition.
     Between {
         /// One side.
         left: Vec<NodeId>,
@@ -58,15 +59,15 @@ pub enum Target {
 }
 
 impl Target {
-    /// Where a link leads that ends at the disk of its sender. No node has this number.
+    /// The pseudo-node that represents a disk as the destination of a link. No real node
+    /// has this id.
     pub const DISK: NodeId = NodeId(0);
 
-    /// In the place of a node: whoever leads a replicated store when the episode begins.
-    /// Without a leader it does not begin.
+    /// A placeholder for the node that leads a replicated store when the episode starts. If
+    /// there is no leader, the episode does not start.
     pub const LEADER: NodeId = NodeId(u32::MAX);
 
-    /// In the place of a node: the one whose event begins the episode; see
-    /// [`Start::On`].
+    /// A placeholder for the node whose event starts the episode; see [`Start::On`].
     ///
     /// ```
     /// use steadfast_sim::fault::Target;
@@ -77,14 +78,16 @@ impl Target {
     /// ```
     pub const EVENT_NODE: NodeId = NodeId(u32::MAX - 1);
 
-    /// In the place of a node: another node than the one whose event begins the episode. It
-    /// is the one that the event names, such as the receiver of a message, or else any.
+    /// A placeholder for a peer of the node whose event starts the episode: the node that
+    /// the event refers to, such as the receiver of a message, or otherwise any other node.
     pub const EVENT_PEER: NodeId = NodeId(u32::MAX - 2);
 
-    /// The disk of a node, as the link from the node to it. [`Fault::Hold`] stalls it: no
-    /// operation is answered until the episode ends. [`Fault::Delay`] makes it slow: each
-    /// operation takes longer. No other fault holds on it; those that make a disk fail
-    /// are put on its node.
+    /// Returns the target for a node's disk, represented as the link from the node to the
+    /// disk.
+    ///
+    /// [`Fault::Hold`] stalls the disk: no operation completes until the episode ends.
+    /// [`Fault::Delay`] adds latency to each operation. No other fault is valid on this
+    /// target; faults that make a disk fail target its node.
     ///
     /// ```
     /// use std::time::Duration;
@@ -107,13 +110,13 @@ impl Target {
         }
     }
 
-    /// Whether it is a disk.
+    /// Returns whether the target is a disk.
     pub(crate) const fn is_disk(&self) -> bool {
         matches!(self, Self::Link { to: Self::DISK, .. })
     }
 
-    /// The same with real nodes in the places of [`LEADER`](Self::LEADER) and the like;
-    /// `None` if there is none for one of them.
+    /// Replaces placeholders such as [`LEADER`](Self::LEADER) with real nodes. Returns
+    /// `None` if one of them cannot be resolved.
     pub(crate) fn resolve(&self, places: Places) -> Option<Self> {
         let node = |node: NodeId| match node {
             Self::LEADER => places.leader,
@@ -141,7 +144,8 @@ impl Target {
         })
     }
 
-    /// Whether it has a node that is known only once an event has happened.
+    /// Returns whether the target has a placeholder that is resolved from a triggering
+    /// event.
     pub(crate) fn needs_event(&self) -> bool {
         let needs = |node: &NodeId| [Self::EVENT_NODE, Self::EVENT_PEER].contains(node);
         match self {
@@ -153,7 +157,7 @@ impl Target {
         }
     }
 
-    /// The nodes that are named.
+    /// Returns the nodes that the target names explicitly, excluding placeholders.
     #[must_use]
     pub fn nodes(&self) -> Vec<NodeId> {
         let mut nodes = match self {
@@ -168,7 +172,7 @@ impl Target {
         nodes
     }
 
-    /// Whether a node fault applies to `node`.
+    /// Returns whether a node fault on this target applies to `node`.
     #[must_use]
     pub fn covers_node(&self, node: NodeId) -> bool {
         match self {
@@ -181,7 +185,8 @@ impl Target {
         }
     }
 
-    /// Whether a message fault applies to messages from `sender` to `receiver`.
+    /// Returns whether a message fault on this target applies to messages from `sender` to
+    /// `receiver`.
     #[must_use]
     pub fn covers_link(&self, sender: NodeId, receiver: NodeId) -> bool {
         match self {
@@ -198,7 +203,7 @@ impl Target {
     }
 }
 
-/// Who is meant by a node that a target does not name by its number.
+/// The nodes that the placeholders of a target resolve to.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Places {
     pub(crate) leader: Option<NodeId>,
@@ -213,7 +218,7 @@ const fn is_placeholder(node: NodeId) -> bool {
     )
 }
 
-/// A node of a target, for people.
+/// Returns a human-readable name for a node or placeholder.
 pub(crate) fn node_words(node: NodeId) -> String {
     match node {
         Target::LEADER => "the leader".to_owned(),
@@ -224,7 +229,7 @@ pub(crate) fn node_words(node: NodeId) -> String {
 }
 
 impl Episode {
-    /// A fault that holds from one time to another, measured from the start of the run.
+    /// Creates an episode that is active during `time`, measured from the start of the run.
     ///
     /// ```
     /// use std::time::Duration;
@@ -246,39 +251,38 @@ impl Episode {
         }
     }
 
-    /// Whether it is one of messages, and not of nodes or their disks.
+    /// Returns whether the episode affects messages rather than nodes or disks.
     pub(crate) const fn is_on_links(&self) -> bool {
         self.fault.is_on_links() && !self.target.is_disk()
     }
 }
 
-/// When an episode begins.
+/// The start condition of an episode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Start {
     /// At a time since the start of the run.
     At(Duration),
-    /// When something has happened for the `count`th time, from 1.
+    /// At the `count`th occurrence of an event.
     On {
-        /// What.
+        /// The event.
         event: Trigger,
-        /// How many times.
+        /// The occurrence to wait for, starting at 1.
         count: u32,
     },
 }
 
-/// What can begin an episode. Any other event of a trace can, too: see
-/// [`Trigger::event`].
+/// An event that starts an episode. For any other trace event, use [`Trigger::event`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Trigger {
     /// A supervisor scheduled a restart.
     Restart,
     /// The child with this id was started.
     ChildStarted(Label),
-    /// A supervisor began to stop.
+    /// A supervisor began stopping.
     SupervisorStopping,
     /// A process exited abnormally.
     AbnormalExit,
-    /// A node started, its first start included.
+    /// A node started, including its first start.
     NodeStarted(NodeId),
     /// A message was sent on this link.
     MessageSent {
@@ -287,16 +291,15 @@ pub enum Trigger {
         /// The receiver.
         to: NodeId,
     },
-    /// A node began to lead a replicated store.
+    /// A node became the leader of a replicated store.
     Led,
-    /// Whoever leads a replicated store has entries on its own disk: nothing of them is
-    /// decided yet.
+    /// The leader of a replicated store persisted entries, none of which is committed yet.
     LeaderStored,
-    /// Another node has entries on its disk: they may be decided, and whoever leads does not
-    /// know it yet.
+    /// A follower persisted entries. They may be committed without the leader knowing yet.
     FollowerStored,
-    /// Whoever leads has applied entries: they are decided, and may not be answered yet.
+    /// The leader applied entries. They are committed, but responses may not have been sent
+    /// yet.
     LeaderApplied,
-    /// The workload wrote a note that begins with this text.
+    /// The workload recorded a note that starts with this text.
     Note(Label),
 }

@@ -1,4 +1,4 @@
-//! What an event is about, for triggers: a name, and another node.
+//! Extracts the subject name and the peer node of an event, for triggers.
 
 use steadfast::event::{
     BarrierEvent as B, BootEvent, ConsensusEvent as A, CoordinationEvent, CounterEvent as C,
@@ -10,8 +10,8 @@ use steadfast::runtime::NodeId;
 use crate::trace::subject::subject;
 use crate::trace::{DiskEvent, NetEvent, RunEvent, TaskEvent, TraceEvent};
 
-/// The name of what an event is about, if it has one: of a file, a child, a service, a
-/// registered process, a lock and the like, or the text of a note.
+/// Returns the name of an event's subject, if it has one: a file, child, service,
+/// registered process, lock or similar, or the text of a note.
 pub(super) fn name(event: &TraceEvent) -> Option<&str> {
     match event {
         TraceEvent::Core(event) => name_in_core(event),
@@ -121,7 +121,7 @@ fn name_in_coordination(event: &CoordinationEvent) -> Option<&str> {
     })
 }
 
-/// The other node that an event of `node` names, if it names one.
+/// Returns the other node that an event of `node` refers to, if any.
 pub(super) fn peer(node: NodeId, event: &TraceEvent) -> Option<NodeId> {
     let named = match event {
         TraceEvent::Net(

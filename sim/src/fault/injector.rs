@@ -1,4 +1,4 @@
-//! Which episodes hold at present, and what became of each.
+//! Tracks the state of each episode and the set of active faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,21 +15,22 @@ use crate::plan::Plan;
 use crate::run_report::EpisodeReport;
 use crate::trace::{EventKind, Kind, KindSet, TraceEvent};
 
-/// One episode and what became of it so far.
+/// An episode and its state.
 struct Course {
     episode: Episode,
-    /// Names the episode in the keys of its decisions: a hash of the kind of fault, of
-    /// the target, and of how many like it come before it. So it stays the same when
-    /// others are taken away, or when its own start, length or strength is changed.
+    /// Identifies the episode in the keys of its decisions: a hash of the fault kind, the
+    /// target, and the number of earlier episodes with the same kind and target. It is
+    /// therefore stable when other episodes are removed, or when its own start, duration or
+    /// strength changes.
     key: u64,
-    /// The event that begins it, if it is one.
+    /// The event that starts the episode, if any.
     first: Option<Awaited>,
-    /// The event that ends it, if there is one.
+    /// The event that ends the episode, if any.
     last: Option<Awaited>,
     armed: bool,
-    /// How often its trigger was seen.
+    /// The number of times that its trigger has occurred.
     seen: u32,
-    /// The nodes of the event that began it.
+    /// The nodes of the event that started it.
     places: Places,
     fired: Option<u64>,
     active: bool,
@@ -37,7 +38,7 @@ struct Course {
     healed: bool,
 }
 
-/// A message fault that holds on a link.
+/// An active message fault on a link.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LinkFault {
     pub(crate) episode: u32,
@@ -45,25 +46,25 @@ pub(crate) struct LinkFault {
     pub(crate) fault: Fault,
 }
 
-/// What an event does to an episode.
+/// The effect of an event on an episode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Change {
     Begins(u32),
     Ends(u32),
 }
 
-/// Which episodes hold. Pure: it says what is, others make it so.
+/// The state of all episodes. It has no side effects; callers apply the faults.
 pub(crate) struct Injector {
     courses: Vec<Course>,
-    /// The kinds of events that any episode waits for.
+    /// The event kinds that any episode is waiting for.
     awaited: KindSet,
-    /// Nodes that are healed: faults neither hold on them nor on links between them.
+    /// The healed nodes. No faults apply to them or to the links between them.
     healed: BTreeSet<NodeId>,
-    /// No episode begins or ends any more by itself.
+    /// Whether times and triggers have stopped starting and ending episodes.
     frozen: bool,
-    /// Counts changes of what holds on links.
+    /// A counter of changes to the active link faults.
     generation: u64,
-    /// Who began to lead a replicated store last.
+    /// The node that most recently became the leader of a replicated store.
     leader: Option<NodeId>,
     nodes: u32,
 }
@@ -77,7 +78,7 @@ impl Injector {
             let before = alike.entry(said.bits()).or_default();
             let key = said.with(*before).bits();
             *before += 1;
-            // A plan that is run has no names that do not exist.
+            // The plan has been validated, so all event names exist.
             let (first, last) = Awaited::of(&episode.start).unwrap_or_default();
             Course {
                 first,
@@ -104,7 +105,7 @@ impl Injector {
         }
     }
 
-    /// Arms all episodes. Answers those that begin at a time, with that time.
+    /// Arms all episodes and returns each one with its start time, if it has one.
     pub(crate) fn arm(&mut self) -> Vec<(u32, Option<Duration>)> {
         let mut starts = Vec::new();
         for (index, course) in (0..).zip(&mut self.courses) {
@@ -118,12 +119,13 @@ impl Injector {
         starts
     }
 
-    /// Whether an event about a message may make an episode begin or end.
+    /// Returns whether a network event could start or end an episode.
     pub(crate) fn awaits_messages(&self) -> bool {
         self.awaited.meets(KindSet::MESSAGES)
     }
 
-    /// Looks which kinds of events are waited for, so that all others cost nothing.
+    /// Recomputes the set of awaited event kinds, so that all other events are skipped
+    /// cheaply.
     fn await_events(&mut self) {
         let awaited = self.courses.iter().filter_map(Course::awaited);
         self.awaited = match self.frozen {
@@ -132,7 +134,7 @@ impl Injector {
         };
     }
 
-    /// What becomes of episodes because of this event.
+    /// Returns the episode starts and ends that this event triggers.
     pub(crate) fn triggered(&mut self, node: Option<NodeId>, event: &TraceEvent) -> Vec<Change> {
         let kind = EventKind::of(event);
         if kind == EventKind(Kind::StoreLed) {
@@ -173,7 +175,7 @@ impl Injector {
         changes
     }
 
-    /// An episode begins. `None` if it may not any more.
+    /// Starts an episode and returns it, or returns `None` if it cannot start.
     pub(crate) fn begin(&mut self, now: u64, index: u32) -> Option<Episode> {
         let frozen = self.frozen;
         let course = self.courses.get_mut(index as usize)?;
@@ -191,7 +193,7 @@ impl Injector {
         Some(course.episode.clone())
     }
 
-    /// An episode ends by itself. `None` if it does not hold, or may not end any more.
+    /// Ends an episode, or returns `None` if it is not active or the injector is frozen.
     pub(crate) fn end(&mut self, now: u64, index: u32) -> Option<(Episode, Duration)> {
         if self.frozen {
             return None;
@@ -199,9 +201,8 @@ impl Injector {
         self.finish(now, index)
     }
 
-    /// From here on episodes neither begin nor end by themselves, and the nodes of
-    /// the core are healed. Answers the episodes that held on the core alone: they
-    /// are over.
+    /// Freezes the injector and heals the quorum `core`. Returns the episodes that affected
+    /// only the quorum, which have now ended.
     pub(crate) fn heal_core(&mut self, now: u64, core: &[NodeId]) -> Vec<(u32, Duration)> {
         self.freeze();
         self.healed = core.iter().copied().collect();
@@ -219,7 +220,7 @@ impl Injector {
         self.finish_all(now, over)
     }
 
-    /// Heals what is left, except crashes: what is down stays down.
+    /// Heals all remaining episodes except crashes, so crashed nodes stay down.
     pub(crate) fn heal_rest(&mut self, now: u64) -> Vec<(u32, Duration)> {
         self.freeze();
         let left = (0..)
@@ -231,12 +232,12 @@ impl Injector {
         self.finish_all(now, left)
     }
 
-    /// The nodes that are healed, ascending; empty before the healing.
+    /// Returns the healed nodes in ascending order. Empty before the healing.
     pub(crate) fn core(&self) -> Vec<NodeId> {
         self.healed.iter().copied().collect()
     }
 
-    /// Notes that an episode changed something; answers whether it is the first time.
+    /// Marks an episode as effective, and returns whether it was not already marked.
     pub(crate) fn mark_effective(&mut self, index: u32) -> bool {
         match self.courses.get_mut(index as usize) {
             Some(course) => !std::mem::replace(&mut course.effective, true),
@@ -244,7 +245,7 @@ impl Injector {
         }
     }
 
-    /// What is wrong with a node at present.
+    /// Returns the active faults of a node.
     pub(crate) fn condition(&self, node: NodeId) -> Condition {
         let mut condition = Condition::default();
         if self.healed.contains(&node) {
@@ -264,9 +265,9 @@ impl Injector {
         condition
     }
 
-    /// The message faults that hold on a link at present.
+    /// Returns the active message faults on a link.
     pub(crate) fn on_link(&self, from: NodeId, to: NodeId) -> Vec<LinkFault> {
-        // The workload's host, whose number follows the last node's, heals with the core.
+        // The workload's host, whose id follows the last node's, is healed with the quorum.
         let is_healed = |node: NodeId| self.healed.contains(&node) || node.0 > self.nodes;
         if !self.healed.is_empty() && is_healed(from) && is_healed(to) {
             return Vec::new();
@@ -285,7 +286,8 @@ impl Injector {
             .collect()
     }
 
-    /// Changes whenever [`on_link`](Self::on_link) may answer something else.
+    /// Returns a counter that changes whenever the result of [`on_link`](Self::on_link) may
+    /// change.
     pub(crate) const fn generation(&self) -> u64 {
         self.generation
     }
@@ -328,7 +330,7 @@ impl Injector {
 }
 
 impl Course {
-    /// Whether the event that begins it has happened as often as it must.
+    /// Returns whether the start trigger has occurred the required number of times.
     const fn has_its_event(&self) -> bool {
         match self.episode.start {
             Start::At(_) => true,
@@ -336,7 +338,7 @@ impl Course {
         }
     }
 
-    /// The event that it waits for at present.
+    /// Returns the event that the episode is currently waiting for.
     const fn awaited(&self) -> Option<&Awaited> {
         if !self.armed {
             None
@@ -347,7 +349,7 @@ impl Course {
         }
     }
 
-    /// Another node, decided by the seed.
+    /// Returns a node other than `node`, chosen by the seed.
     fn any_other(&self, node: NodeId, nodes: u32) -> Option<NodeId> {
         let others = u64::from(nodes).saturating_sub(1);
         let chosen = Key::new(self.key, "peer").below(others) as u32 + 1;
@@ -355,11 +357,11 @@ impl Course {
     }
 }
 
-/// Whether the episode also holds on nodes or links that its target does not name.
+/// Returns whether the episode also affects nodes or links that its target does not name.
 fn reaches_outside(episode: &Episode) -> bool {
     match episode.target {
         Target::All => true,
-        // Isolation holds on the links to every other node.
+        // Isolation affects the links to every other node.
         Target::Node(_) => episode.fault.is_on_links(),
         Target::Leader | Target::Link { .. } | Target::Between { .. } | Target::OneWay { .. } => {
             false

@@ -1,4 +1,4 @@
-//! The closed vocabulary of faults.
+//! The supported faults.
 
 use std::time::Duration;
 
@@ -6,102 +6,101 @@ use serde::{Deserialize, Serialize};
 
 use super::episode::Target;
 
-/// How long messages, or the operations of a disk, take while a [`Fault::Delay`] holds, on
-/// top of the healthy delay.
+/// The distribution of the latency that [`Fault::Delay`] adds to messages or disk
+/// operations.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub enum Delay {
-    /// Evenly between two bounds.
+    /// Uniform between two bounds.
     Uniform {
-        /// The shortest.
+        /// The minimum delay.
         min: Duration,
-        /// The longest.
+        /// The maximum delay.
         max: Duration,
     },
-    /// Exponential with this mean, cut off at ten times the mean.
+    /// Exponential, capped at ten times the mean.
     Exponential {
         /// The mean.
         mean: Duration,
     },
-    /// Mostly fast, sometimes slow.
+    /// Usually fast, occasionally slow.
     Bimodal {
         /// The usual delay.
         fast: Duration,
         /// The rare delay.
         slow: Duration,
-        /// How often a message is slow, from 0 to 1.
+        /// The probability of the slow delay, from 0 to 1.
         slow_probability: f64,
     },
 }
 
-/// One thing that can go wrong. Faults on messages apply to the links of the
-/// episode's target, faults of a node or a disk to its nodes. [`Hold`](Self::Hold) and
-/// [`Delay`](Self::Delay) can also be put on a disk: see [`Target::disk`].
+/// A fault that can be injected. Message faults apply to the links of the episode's target;
+/// node and disk faults apply to its nodes. [`Hold`](Self::Hold) and [`Delay`](Self::Delay)
+/// can also target a disk; see [`Target::disk`].
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub enum Fault {
-    /// Messages are lost with this probability.
+    /// Messages are dropped at random.
     Drop {
-        /// From 0 to 1.
+        /// The probability per message, from 0 to 1.
         probability: f64,
     },
-    /// Messages take longer.
+    /// Messages are delayed.
     Delay(Delay),
-    /// Messages arrive twice with this probability, the copy later than the original.
+    /// Messages are duplicated at random. The duplicate arrives after the original.
     Duplicate {
-        /// From 0 to 1.
+        /// The probability per message, from 0 to 1.
         probability: f64,
     },
-    /// Messages are put behind up to `window` of later traffic with this probability.
+    /// Messages are delayed at random by up to `window`, so that later ones overtake them.
     Reorder {
-        /// From 0 to 1.
+        /// The probability per message, from 0 to 1.
         probability: f64,
-        /// The longest time a message is put back.
+        /// The maximum additional delay.
         window: Duration,
     },
-    /// Messages are held, and all released, in order, when the episode ends.
+    /// Messages are held until the episode ends, and then released in order.
     Hold,
-    /// The links of the target carry nothing. What is in flight when the link is cut
-    /// is lost if `in_flight`.
+    /// The target's links drop all messages.
     Cut {
-        /// Whether messages under way are lost too.
+        /// Whether messages already in flight are dropped too.
         in_flight: bool,
     },
-    /// The node dies with everything in memory and everything not synced; it starts
-    /// again, as the next incarnation, when the episode ends.
+    /// The node crashes, losing its memory and all unsynced data. It restarts as the next
+    /// incarnation when the episode ends.
     Crash {
-        /// Whether its disk is lost as well.
+        /// Whether the whole disk is erased as well.
         wipe_disk: bool,
     },
-    /// The node stands still and goes on when the episode ends.
+    /// The node is paused, and resumes when the episode ends.
     Pause,
-    /// The node is slow: its timers fire late and its messages leave late.
+    /// The node is slow: its timers fire late and its outgoing messages are delayed.
     Slow {
-        /// How many times slower, at least 1.
+        /// The slowdown factor, at least 1.
         factor: f64,
     },
-    /// The node's wall clock jumps by this many milliseconds, and back at the end.
+    /// The node's wall clock jumps by an offset, and jumps back when the episode ends.
     ClockOffset {
-        /// Milliseconds; negative is into the past.
+        /// The offset in milliseconds. A negative offset moves the clock back.
         offset_ms: i64,
     },
-    /// The node's clocks run faster or slower by this many parts per million.
+    /// The node's clocks run faster or slower.
     ClockDrift {
-        /// Parts per million, above -1,000,000.
+        /// The drift in parts per million, from -900,000 to 900,000.
         rate_ppm: i64,
     },
-    /// When the node crashes, the part of a file that was not synced survives in
-    /// part: a torn tail. Without this fault it is lost entirely.
+    /// If the node crashes, a prefix of each file's unsynced data survives (a torn tail).
+    /// Without this fault, all unsynced data is lost.
     TornTail,
-    /// Disk operations of the node fail with this probability.
+    /// The node's disk operations fail at random.
     DiskError {
-        /// From 0 to 1.
+        /// The probability per operation, from 0 to 1.
         probability: f64,
     },
-    /// The node's disk takes no more data.
+    /// The node's disk is full.
     DiskFull,
 }
 
 impl Fault {
-    /// One word for tables and traces.
+    /// Returns a one-word name for tables and traces.
     #[must_use]
     pub const fn word(&self) -> &'static str {
         match self {
@@ -125,8 +124,8 @@ impl Fault {
         }
     }
 
-    /// One word for tables and traces, for the fault on a target: a message that is held
-    /// and a disk that is stalled are not the same.
+    /// Returns a one-word name for the fault on a target, which distinguishes, for example,
+    /// held messages from a stalled disk.
     #[must_use]
     pub const fn word_on(&self, target: &Target) -> &'static str {
         if !target.is_disk() {
@@ -138,7 +137,7 @@ impl Fault {
         }
     }
 
-    /// Whether the fault is one of messages, and not of nodes.
+    /// Returns whether the fault affects messages rather than nodes.
     pub(crate) const fn is_on_links(&self) -> bool {
         match self {
             Self::Drop { .. }
@@ -158,7 +157,7 @@ impl Fault {
         }
     }
 
-    /// What is out of range, if anything: the field, its value, its range.
+    /// Checks the parameters. The error holds the field, its value and its allowed range.
     pub(crate) fn validate(&self) -> Result<(), (&'static str, String, &'static str)> {
         let unit = |what, value: f64| {
             if (0.0..=1.0).contains(&value) {

@@ -1,4 +1,4 @@
-//! What can go wrong, as data.
+//! Fault injection: faults, their targets and triggers, and random fault generation.
 
 mod condition;
 mod episode;

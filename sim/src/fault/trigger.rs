@@ -1,4 +1,4 @@
-//! What an episode waits for, and whether an event is it.
+//! Matching of trace events against episode triggers.
 
 use steadfast::Label;
 use steadfast::event::{Event, ProcessEvent};
@@ -8,16 +8,18 @@ use super::episode::{Start, Trigger};
 use super::event_subject::name;
 use crate::trace::{Kind, KindSet, NetEvent, TraceEvent};
 
-/// What a trigger on an event begins with where others have the text of a note.
+/// The prefix that distinguishes an event trigger from the text of a note trigger.
 const MARK: &str = "@event ";
 
-/// What stands between the event that begins an episode and the one that ends it.
+/// The separator between the start event and the end event.
 const UNTIL: &str = " until ";
 
 impl Trigger {
-    /// Any event of a trace, by the [name](crate::trace::EventKind) of its kind, such as
-    /// `store.led`. A name that ends with a dot stands for all that begin so: `store.`.
-    /// After a space it may have the beginning of the name of what the event is about:
+    /// Creates a trigger for any trace event, given the [name](crate::trace::EventKind) of
+    /// its kind, such as `store.led`.
+    ///
+    /// A name that ends with a dot matches all kinds with that prefix: `store.`. It may be
+    /// followed by a space and a prefix of the name of the event's subject:
     /// `disk.replace store/snapshot`, `child.started worker`.
     ///
     /// ```
@@ -40,8 +42,8 @@ impl Trigger {
         Self::Note(format!("{MARK}{event}").into())
     }
 
-    /// As [`event`](Self::event), with another event that ends the episode, wherever it
-    /// happens; the duration of the episode still holds.
+    /// Creates a trigger like [`event`](Self::event), with a second event that ends the
+    /// episode when it occurs on any node. The episode's duration still applies.
     ///
     /// ```
     /// use steadfast_sim::fault::Trigger;
@@ -56,7 +58,7 @@ impl Trigger {
         Self::Note(format!("{MARK}{first}{UNTIL}{last}").into())
     }
 
-    /// The words of a trigger that was made by [`event`](Self::event) or
+    /// Returns the event specification of a trigger created by [`event`](Self::event) or
     /// [`between`](Self::between).
     pub(crate) fn event_words(&self) -> Option<&str> {
         match self {
@@ -76,38 +78,38 @@ impl Trigger {
 }
 
 impl Start {
-    /// Whether the events that it names exist; else the first name that does not.
+    /// Checks that all event names exist. The error holds the first unknown name.
     pub(crate) fn check_events(&self) -> Result<(), String> {
         Awaited::of(self).map(drop)
     }
 }
 
-/// An event that is waited for.
+/// A pattern for an awaited event.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Awaited {
     pub(super) kinds: KindSet,
     only: Only,
 }
 
-/// Which events of the kind.
+/// A filter on the events of a kind.
 #[derive(Debug, Clone, PartialEq)]
 enum Only {
     Any,
-    /// Those about what has this name.
+    /// Events whose subject has this name.
     Named(Label),
-    /// Those about something whose name begins so.
+    /// Events whose subject's name has this prefix.
     About(Label),
-    /// Those of this node.
+    /// Events of this node.
     Of(NodeId),
-    /// Those of whoever leads a store, or of all others.
+    /// Events of the store's leader (`true`) or of all other nodes (`false`).
     OfLeader(bool),
     Abnormal,
     OnLink(NodeId, NodeId),
 }
 
 impl Awaited {
-    /// The events that begin and end an episode; those that have a name which does not
-    /// exist are answered by it.
+    /// Returns the patterns of the events that start and end an episode. The error holds an
+    /// unknown event name.
     pub(super) fn of(start: &Start) -> Result<(Option<Self>, Option<Self>), String> {
         let Start::On { event, .. } = start else {
             return Ok((None, None));
@@ -148,8 +150,8 @@ impl Awaited {
         Ok(Self { kinds, only })
     }
 
-    /// Whether an event of the kind is what is waited for; `leads` says whether its node
-    /// leads a store.
+    /// Returns whether an event of a matching kind passes the filter. `leads` is whether
+    /// its node is the leader of a store.
     pub(super) fn is(&self, node: Option<NodeId>, leads: bool, event: &TraceEvent) -> bool {
         match &self.only {
             Only::Any => true,

@@ -1,4 +1,4 @@
-//! Forked children. The only file of the workspace with unsafe code.
+//! Forked child processes. This is the only file in the workspace with unsafe code.
 
 use std::cell::Cell;
 use std::fs;
@@ -14,67 +14,68 @@ use nix::unistd::{ForkResult, Pid};
 
 use super::stopwatch::Stopwatch;
 
-/// A process could not be forked.
+/// An error from forking a process.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ForkError {
-    /// The process has more than one thread: a child would have only one of them,
-    /// and whatever locks the others held. No effect; a retry helps once they ended.
+    /// The process has more than one thread, so a child could inherit locks held by the
+    /// others. Nothing was forked; retry after the other threads have exited.
     #[error("the process has {threads} threads, and only a process with one may fork")]
     Threads {
-        /// How many.
+        /// The number of threads.
         threads: usize,
     },
-    /// The threads could not be counted (`/proc` is missing). No effect.
+    /// The threads could not be counted because `/proc` is unavailable. Nothing was forked.
     #[error("the threads of the process cannot be counted in /proc/self/task")]
     Uncounted(#[source] io::Error),
-    /// The operating system refused. No effect; a retry may help.
+    /// The `fork` system call failed. A retry may succeed.
     #[error("fork failed")]
     Refused(#[source] Errno),
-    /// No thread to fork from. No effect; a retry may help.
+    /// The thread to fork from could not be spawned. A retry may succeed.
     #[error("no thread to fork from")]
     NoThread(#[source] io::Error),
 }
 
-/// A forked child. Dropping it does not end it: see [`Child::wait`].
+/// A forked child. Dropping the handle does not terminate it; see [`Child::wait`].
 #[derive(Debug)]
 pub(crate) struct Child(Pid);
 
-/// How a child ended.
+/// The exit status of a child.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ChildEnd {
-    /// By itself, with this code.
+    /// It exited with this code.
     Exited(i32),
-    /// By this signal.
+    /// It was terminated by this signal.
     Signalled(Signal),
 }
 
 impl Child {
-    /// Ends the child at once.
+    /// Kills the child.
     pub(crate) fn kill(&self) {
         match kill(self.0, Signal::SIGKILL) {
-            // Until it is waited for, a child that has ended is still there to be killed;
-            // one of another user it cannot be. So there is nothing to report.
+            // This cannot fail: an exited child exists until it is reaped, and it belongs
+            // to the same user.
             Ok(()) | Err(_) => {}
         }
     }
 
-    /// Ends the child and waits until it is gone.
+    /// Kills and reaps the child.
     pub(crate) fn end(self) {
         self.kill();
         match self.wait() {
-            // How it ended tells nothing, for it was ended.
+            // The status is irrelevant, because the child was killed.
             Ok(ChildEnd::Exited(_) | ChildEnd::Signalled(_)) | Err(_) => {}
         }
     }
 
-    /// Waits for the end of the child.
+    /// Waits for the child to exit.
     pub(crate) fn wait(self) -> Result<ChildEnd, Errno> {
         loop {
             match waitpid(self.0, None) {
                 Ok(WaitStatus::Exited(_, code)) => return Ok(ChildEnd::Exited(code)),
                 Ok(WaitStatus::Signaled(_, signal, _)) => return Ok(ChildEnd::Signalled(signal)),
-                // Stopped and continued children go on; an interrupted wait is repeated.
+                // Keep waiting if the child was stopped or continued, or the wait was
+                // interrupted.
                 Ok(_) | Err(Errno::EINTR) => {}
                 Err(error) => return Err(error),
             }
@@ -82,8 +83,8 @@ impl Child {
     }
 }
 
-/// Runs `body` in a child of this process, which must have a single thread, or be called
-/// on its lone one. The child has that thread only.
+/// Runs `body` in a forked child. The process must be single-threaded, or the caller must
+/// be its lone thread. The child has only the calling thread.
 pub(crate) fn fork(body: impl FnOnce()) -> Result<Child, ForkError> {
     let place = PLACE.get();
     let body = || {
@@ -104,7 +105,7 @@ pub(crate) fn fork(body: impl FnOnce()) -> Result<Child, ForkError> {
     }
 }
 
-/// Refuses if this process has more than one thread.
+/// Fails if this process has more than one thread.
 fn single_thread() -> Result<(), ForkError> {
     match thread_count().map_err(ForkError::Uncounted)? {
         1 => Ok(()),
@@ -112,9 +113,8 @@ fn single_thread() -> Result<(), ForkError> {
     }
 }
 
-/// Runs `body` in a child of this process, in which the main thread does nothing but
-/// wait for the calling thread: the situation of the only test of a process. The
-/// child has one thread.
+/// Runs `body` in a forked child of a process whose main thread only waits for the calling
+/// thread, as when a harness runs a single test. The child is single-threaded.
 pub(crate) fn fork_beside_waiting_main(body: impl FnOnce()) -> Result<Child, ForkError> {
     let main = nix::unistd::getpid();
     let since = Stopwatch::start();
@@ -124,7 +124,7 @@ pub(crate) fn fork_beside_waiting_main(body: impl FnOnce()) -> Result<Child, For
         if threads == 2 && nix::unistd::gettid() != main && waits {
             return fork_now(body);
         }
-        // The main thread may still be on its way to sleep.
+        // The main thread may not have blocked yet.
         if threads != 2 || since.elapsed() > SETTLE_MAX {
             return Err(ForkError::Threads { threads });
         }
@@ -132,14 +132,15 @@ pub(crate) fn fork_beside_waiting_main(body: impl FnOnce()) -> Result<Child, For
     }
 }
 
-/// Whether the calling thread is a lone one, and what is known of the main thread.
+/// Whether the calling thread is a lone thread (see `on_lone_thread`), and the state of the
+/// main thread.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Place {
-    /// It is not.
+    /// Not a lone thread.
     Anywhere,
-    /// It is; whether the main thread waits already was not looked at.
+    /// A lone thread; the main thread is not yet known to be blocked.
     Lone,
-    /// It is, and the main thread waits for its end.
+    /// A lone thread; the main thread is blocked until it exits.
     Settled,
 }
 
@@ -147,10 +148,12 @@ thread_local! {
     static PLACE: Cell<Place> = const { Cell::new(Place::Anywhere) };
 }
 
-/// Runs `work` on a lone thread: the main thread, which must be the caller and the only
-/// thread, does nothing but wait for its end. A child that is forked there begins with
-/// the fresh thread-local state that a thread of its own would have, and spares making
-/// that thread, as long as `work` itself touches no such state that a run could tell.
+/// Runs `work` on a *lone thread*, for which the main thread only waits. The caller must be
+/// the main thread and the only thread.
+///
+/// A child forked from the lone thread starts with fresh thread-local state without having
+/// to spawn a thread, provided that `work` touches no thread-local state that a run can
+/// observe.
 pub(crate) fn on_lone_thread(
     stack_bytes: usize,
     work: impl FnOnce() + Send,
@@ -169,46 +172,46 @@ pub(crate) fn on_lone_thread(
     })
 }
 
-/// The name of a thread that runs.
+/// The name of a thread that executes a run.
 pub(super) const RUN_THREAD: &str = "run";
 
-/// Whether the calling thread is a lone one.
+/// Returns whether the calling thread is a lone thread.
 pub(super) fn is_lone() -> bool {
     PLACE.get() != Place::Anywhere
 }
 
-/// How many threads this process has.
+/// Returns the number of threads in this process.
 pub(crate) fn thread_count() -> io::Result<usize> {
     Ok(fs::read_dir("/proc/self/task")?.count())
 }
 
-/// How long a main thread that has started its only test may take to fall asleep.
+/// The maximum time for the main thread to block after starting its only test.
 const SETTLE_MAX: Duration = Duration::from_secs(10);
 
-/// Whether this thread of the process waits for something.
+/// Returns whether this thread of the process is sleeping.
 fn is_asleep(thread: Pid) -> io::Result<bool> {
     let status = fs::read_to_string(format!("/proc/self/task/{thread}/stat"))?;
-    // The state follows the name, which is in parentheses and may hold any character.
+    // The state follows the name, which is in parentheses and may contain any character.
     let state = status.rsplit_once(") ").map(|(_, rest)| rest);
     Ok(state.is_some_and(|state| state.starts_with('S')))
 }
 
-/// Forks. The child ends with the calling thread, without running exit handlers and
-/// without flushing buffers that it has in common with its parent.
+/// Forks and runs `body` in the child. The child then exits without running exit handlers
+/// or flushing the buffers that it inherited from its parent.
 fn fork_now(body: impl FnOnce()) -> Result<Child, ForkError> {
     let parent = nix::unistd::getpid();
-    // SAFETY: a child has only the calling thread, so it must not need what another
-    // thread was holding. Either there is no other thread; or the other one is the
-    // main thread, asleep until the calling thread ends or answers: it holds at most
-    // the inner lock of what it waits on, which the child does not touch, and the
-    // allocator is made usable in a child by the C library.
+    // SAFETY: the child has only the calling thread, so it must not need a lock that
+    // another thread held. Either there is no other thread, or the other one is the main
+    // thread, which sleeps until the calling thread exits or sends its result. The main
+    // thread holds at most the internal lock of the primitive that it waits on, which the
+    // child does not touch, and the C library makes the allocator usable in the child.
     #[expect(unsafe_code, reason = "forks a process in which no lock is held")]
     let forked = unsafe { nix::unistd::fork() }.map_err(ForkError::Refused)?;
     match forked {
         ForkResult::Parent { child } => Ok(Child(child)),
         ForkResult::Child => {
             end_with_parent(parent);
-            // Unwinding further would run the parent's code twice.
+            // Unwinding further would run the parent's code in the child.
             let code = match catch_unwind(AssertUnwindSafe(body)) {
                 Ok(()) => 0,
                 Err(_) => EXIT_PANICKED,
@@ -218,11 +221,11 @@ fn fork_now(body: impl FnOnce()) -> Result<Child, ForkError> {
     }
 }
 
-/// The exit code of a child whose body panicked: the one of a Rust program.
+/// The exit code of a child whose body panicked, as for any Rust program.
 const EXIT_PANICKED: i32 = 101;
 
-/// Ends the process without exit handlers and without flushing buffers, which are
-/// copies of its parent's.
+/// Exits the process without running exit handlers or flushing buffers, which are copies of
+/// the parent's.
 pub(super) fn exit_now(code: i32) -> ! {
     // SAFETY: `_exit` has no preconditions.
     #[expect(
@@ -234,16 +237,16 @@ pub(super) fn exit_now(code: i32) -> ! {
     }
 }
 
-/// Sees to it that this child does not outlive its parent.
+/// Ensures that this child does not outlive its parent.
 #[cfg(target_os = "linux")]
 fn end_with_parent(parent: Pid) {
     let asked = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
-    // The parent may have ended before it was asked for.
+    // The parent may have exited before the death signal was set.
     if asked.is_err() || nix::unistd::getppid() != parent {
         exit_now(EXIT_PANICKED);
     }
 }
 
-/// Elsewhere threads cannot be counted, so that nothing is forked.
+/// On other platforms, threads cannot be counted, so nothing is forked.
 #[cfg(not(target_os = "linux"))]
 fn end_with_parent(_parent: Pid) {}

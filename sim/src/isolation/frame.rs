@@ -9,25 +9,25 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use super::stopwatch::Stopwatch;
 
-/// The longest message.
+/// The maximum message size, in bytes.
 pub(crate) const FRAME_MAX: usize = 256 * 1024 * 1024;
 
-/// A message could not be read.
+/// An error from reading a message.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FrameError {
     /// The writer closed the pipe before the end of a message.
     #[error("the other end closed the pipe")]
     Closed,
-    /// No whole message within the limit.
+    /// No complete message arrived before the timeout.
     #[error("no answer within the limit")]
     TimedOut,
-    /// The message is longer than any may be.
+    /// The message exceeds the maximum size.
     #[error("the message has {bytes} bytes, more than {}", FRAME_MAX)]
     TooLong {
-        /// Its length.
+        /// The size of the message.
         bytes: u64,
     },
-    /// The operating system failed.
+    /// An I/O error occurred.
     #[error("the pipe failed")]
     Io(#[from] io::Error),
 }
@@ -44,10 +44,10 @@ pub(crate) fn write_frame(pipe: &mut impl Write, payload: &[u8]) -> io::Result<(
     pipe.flush()
 }
 
-/// A message up to this length is written in one call, so that its reader is woken once.
+/// Messages up to this size are written in one call, so that the reader is woken only once.
 const JOINED_MAX: usize = 64 * 1024;
 
-/// Reads one message; waits at most `limit`, or as long as it takes.
+/// Reads one message, with an optional timeout.
 pub(crate) fn read_frame(
     pipe: &mut (impl Read + AsFd),
     limit: Option<Duration>,
@@ -65,7 +65,7 @@ pub(crate) fn read_frame(
     }
 }
 
-/// Puts messages together from what a pipe has ready.
+/// Reassembles messages from partial reads.
 #[derive(Debug, Default)]
 pub(crate) struct FrameReader {
     prefix: [u8; 8],
@@ -74,7 +74,7 @@ pub(crate) struct FrameReader {
 }
 
 impl FrameReader {
-    /// Reads once. Answers the message that this completed, if it did.
+    /// Performs one read and returns the message that it completed, if any.
     pub(crate) fn read(&mut self, pipe: &mut impl Read) -> Result<Option<Vec<u8>>, FrameError> {
         let room = match &mut self.payload {
             None => &mut self.prefix[self.filled..],
@@ -105,8 +105,8 @@ impl FrameReader {
     }
 }
 
-/// Waits until one of the pipes can be read or is closed. Answers for each whether
-/// it is so; for none after `limit`.
+/// Waits until one of the pipes is readable or closed, and returns the readiness of each.
+/// All are `false` on timeout.
 pub(crate) fn wait_readable(
     pipes: &[BorrowedFd<'_>],
     limit: Option<Duration>,
@@ -120,8 +120,8 @@ pub(crate) fn wait_readable(
         let left = limit.map(|limit| since.left(limit));
         let timeout = match left {
             None => PollTimeout::NONE,
-            // Rounded up, so that the last millisecond is not spun away; what does
-            // not fit is waited for in more than one turn.
+            // Round up to avoid spinning during the last millisecond. A timeout that is too
+            // long for `poll` takes several iterations.
             Some(left) => {
                 PollTimeout::try_from(left.as_micros().div_ceil(1_000)).unwrap_or(PollTimeout::MAX)
             }

@@ -1,4 +1,4 @@
-//! A closure in a process of its own, on a fresh thread, under a watchdog.
+//! Runs a closure in its own process, on a fresh thread, under a watchdog.
 
 use std::any::Any;
 use std::io;
@@ -13,65 +13,66 @@ use super::child::{ChildEnd, ForkError, RUN_THREAD, exit_now, fork, is_lone, thr
 use super::frame::{FRAME_MAX, FrameError, read_frame, write_frame};
 use super::panic_message::PanicMessage;
 
-/// The stack of the thread that a run has for itself.
+/// The stack size of a run's thread.
 pub(crate) const STACK_BYTES: usize = 8 * 1024 * 1024;
 
-/// How an isolated closure ended.
+/// The result of an isolated closure.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Ending<T> {
     /// It returned.
     Returned(T),
-    /// It panicked, with this text.
+    /// It panicked with this message.
     Panicked(String),
-    /// It was killed at the wall-clock limit.
+    /// It was killed at the wall-clock timeout.
     TimedOut,
-    /// It was ended by a signal.
+    /// It was terminated by a signal.
     Signalled {
-        /// Which; `SIGABRT` for an abort.
+        /// The name of the signal, such as `SIGABRT` for an abort.
         signal: String,
-        /// The last panics before that, if there were any.
+        /// The messages of the last panics before the signal, if any.
         last_panics: String,
     },
-    /// It ended its process with this code.
+    /// It exited the process with this code.
     Exited(i32),
 }
 
-/// A closure could not be isolated, or its answer did not come back. Whatever it
-/// did, it did in a process that is gone; see the variants for retries.
+/// An error from isolating a closure or receiving its result. If the closure ran, its
+/// process has exited. Each variant states whether a retry may succeed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum IsolationError {
-    /// No process for it; it did not run. See [`ForkError`].
+    /// No process could be forked, so the closure did not run. See [`ForkError`].
     #[error(transparent)]
     Fork(#[from] ForkError),
-    /// The operating system failed; it may have run. A retry may help.
+    /// An I/O error occurred, and the closure may have run. A retry may succeed.
     #[error("the pipe to an isolated run failed")]
     Pipe(#[source] io::Error),
-    /// No thread for it; it did not run. A retry may help.
+    /// No thread could be spawned, so the closure did not run. A retry may succeed.
     #[error("no thread for an isolated run: {reason}")]
     Thread {
-        /// What the operating system says.
+        /// The operating system's error message.
         reason: String,
     },
-    /// It ran, and its answer is longer than is sent back. A retry cannot help;
-    /// capture less.
+    /// The closure ran, but its result is too large to send back. Retrying cannot succeed;
+    /// capture less data.
     #[error(
         "the answer of an isolated run has {bytes} bytes, more than {}",
         FRAME_MAX
     )]
     AnswerTooLong {
-        /// Its length.
+        /// The size of the result.
         bytes: u64,
     },
-    /// It ran, and its answer cannot be written or read as bytes. A retry cannot help.
+    /// The closure ran, but its result cannot be encoded or decoded. Retrying cannot
+    /// succeed.
     #[error("the answer of an isolated run cannot be encoded: {reason}")]
     Encoding {
-        /// What the codec says.
+        /// The codec's error message.
         reason: String,
     },
 }
 
-/// What a child sends back.
+/// The message that a child sends back.
 #[derive(Serialize, Deserialize)]
 enum Answer<T> {
     Returned(T),
@@ -79,7 +80,7 @@ enum Answer<T> {
     Unsent(Unsent),
 }
 
-/// Why a child cannot send its answer.
+/// The reason why a child cannot send its result.
 #[derive(Serialize, Deserialize)]
 enum Unsent {
     Thread(String),
@@ -87,20 +88,21 @@ enum Unsent {
     Encoding(String),
 }
 
-/// Whether this process can fork: whether it has a single thread.
+/// Returns whether this process is single-threaded, and can therefore fork.
 #[must_use]
 pub fn is_single_threaded() -> bool {
-    // Where threads cannot be counted there is no isolation by fork.
+    // Isolation by fork is unavailable if threads cannot be counted.
     thread_count().is_ok_and(|threads| threads == 1)
 }
 
-/// Runs `work` in a forked child, on a thread with fresh state, and sends its answer
-/// back; kills it after `limit` of wall-clock time. The calling process must have one
-/// thread.
+/// Runs `work` in a forked child, on a thread with fresh state, and returns its result. The
+/// child is killed after `limit` of wall-clock time. The calling process must be
+/// single-threaded.
 ///
 /// # Errors
 ///
-/// See [`IsolationError`]. A panic, a crash or a hang of `work` is no error but an
+/// Returns an [`IsolationError`] if the child cannot be started or its result cannot be
+/// received. A panic, crash or hang of `work` is not an error, and is reported as an
 /// [`Ending`].
 pub fn isolate<T, F>(limit: Duration, work: F) -> Result<Ending<T>, IsolationError>
 where
@@ -110,8 +112,8 @@ where
     let (mut reader, mut writer) = io::pipe().map_err(IsolationError::Pipe)?;
     let panic_message = PanicMessage::new().map_err(IsolationError::Pipe)?;
     let shared = panic_message.clone();
-    // The closure owns the writing end, so the parent's copy is closed with it.
-    // If the parent has given up reading, it sees a child end without an answer.
+    // The closure owns the write end, so dropping it closes the parent's copy. If the write
+    // fails, the parent sees the child exit without a result.
     let lone = is_lone();
     let child = fork(move || {
         shared.listen();
@@ -144,9 +146,10 @@ where
     }
 }
 
-/// Runs `work` in a forked child while `watch` looks on from another thread of it, which can
-/// ask whether the work has ended. The child ends with what `watch` answers, whether the work
-/// has ended or not; `None` if that is not within `limit`. Otherwise as [`isolate`].
+/// Runs `work` in a forked child while `watch` observes it from another thread. `watch` is
+/// passed a function that returns whether `work` has finished. The child exits as soon as
+/// `watch` returns, even if `work` is still running. Returns the result of `watch`, or
+/// `None` if it takes longer than `limit`. Otherwise behaves like [`isolate`].
 pub(crate) fn isolate_watched<T, F, W>(
     limit: Duration,
     work: F,
@@ -171,7 +174,7 @@ where
                     &encode_answer(Ok(Ending::Returned(answer))),
                 ));
             }
-            // The thread may never end.
+            // Exit without joining, because the thread may never finish.
             exit_now(0);
         });
     })?;
@@ -189,12 +192,12 @@ where
     }
 }
 
-/// Runs `work` on a fresh thread of this process: fresh thread-local state, but
-/// whatever is kept for the whole process is as earlier runs left it.
+/// Runs `work` on a fresh thread of this process. Thread-local state is fresh, but
+/// process-wide state is shared with earlier runs.
 ///
 /// # Errors
 ///
-/// [`IsolationError::Thread`] if no thread could be started.
+/// Returns [`IsolationError::Thread`] if the thread cannot be spawned.
 pub fn on_fresh_thread<T, F>(work: F) -> Result<Ending<T>, IsolationError>
 where
     T: Send,
@@ -215,7 +218,7 @@ where
     })
 }
 
-/// Runs `work` right here: the thread has fresh state, and ends with its process.
+/// Runs `work` on the current thread, which has fresh state and exits with its process.
 fn on_this_thread<T>(work: impl FnOnce() -> T) -> Ending<T> {
     match catch_unwind(AssertUnwindSafe(work)) {
         Ok(value) => Ending::Returned(value),
@@ -223,7 +226,7 @@ fn on_this_thread<T>(work: impl FnOnce() -> T) -> Ending<T> {
     }
 }
 
-/// What a child sends back, as bytes.
+/// Encodes the message that a child sends back.
 pub(super) fn encode_answer<T: Serialize>(ending: Result<Ending<T>, IsolationError>) -> Vec<u8> {
     let answer = match ending {
         Ok(Ending::Returned(value)) => Answer::Returned(value),
@@ -245,7 +248,7 @@ fn encode_unsent(unsent: Unsent) -> Vec<u8> {
         .expect("memory can be written to, and a short text has an encoding")
 }
 
-/// What a child has sent back.
+/// Decodes the message that a child sent back.
 pub(super) fn decode_answer<T: DeserializeOwned>(
     bytes: &[u8],
 ) -> Result<Ending<T>, IsolationError> {

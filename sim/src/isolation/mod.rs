@@ -1,17 +1,17 @@
-//! Each run in an operating-system process of its own.
+//! Isolation of each run in its own operating-system process.
 //!
-//! A process holds more than a simulator can seed: counters that a dependency keeps
-//! for the whole process, thread-local generators, keys of hash maps. So a run
-//! happens in a forked child of a parent that has done nothing but fork, on a thread
-//! with fresh state: one that the child makes, or, in a sweep, the copy of one from
-//! which its worker forks all children. It finds the same memory whether it is the first run or the
-//! thousandth, alone or in a batch, and three more things come with it: a hung run
-//! is killed at a wall-clock limit, a crash ends only its own run, and what a run
-//! leaks is given back at its end.
+//! A process has state that a simulator cannot seed: process-wide counters in dependencies,
+//! thread-local random generators and hash map keys. Each run therefore executes in a
+//! forked child of a parent that has done nothing but fork, on a thread with fresh state.
+//! The child spawns that thread or, in a sweep, inherits a copy of the one from which its
+//! worker forks all children.
 //!
-//! What stays different between two runs of one executable is what the code under
-//! test asks the kernel for past the interposed functions (a raw `getrandom` system
-//! call) and the addresses of its memory.
+//! A run thus starts from the same memory whether it is the first or the thousandth, alone
+//! or in a batch. In addition, a hung run is killed at a wall-clock timeout, a crash
+//! affects only its own run, and leaked memory is reclaimed when the run ends.
+//!
+//! Two things can still differ between runs of one executable: the results of system calls
+//! that bypass the interposed functions, such as a raw `getrandom`, and memory addresses.
 
 mod child;
 mod frame;

@@ -1,7 +1,7 @@
-//! What a process that was aborted had panicked with.
+//! Recovers the panic messages of an aborted process.
 //!
-//! A panic inside a destructor aborts the process, and an aborted process cannot send
-//! an answer. So each panic is also written into memory that the parent has too.
+//! A panic in a destructor aborts the process, which then cannot send its result. Each
+//! panic message is therefore also written to memory shared with the parent.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -10,21 +10,21 @@ use std::os::unix::fs::FileExt;
 use std::process;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-/// How many panics are kept: the first of two that meet is the interesting one, and
-/// the runtime adds one of its own.
+/// The number of panics kept. In a double panic the first is the relevant one, and the Rust
+/// runtime adds a third.
 const PANICS_MAX: usize = 3;
 
-/// The longest text of one panic, in characters.
+/// The maximum length of one panic message, in characters.
 const CHARS_MAX: usize = 300;
 
-/// The longest that is read back, in bytes.
+/// The maximum number of bytes read back.
 const BYTES_MAX: usize = PANICS_MAX * (4 * CHARS_MAX + 2) + 8;
 
-/// The memory of this process that its parent reads.
+/// The buffer of this process that its parent reads.
 static SHARED: OnceLock<Shared> = OnceLock::new();
 
-/// The memory in common with the children of this process, one after the other. It
-/// names its process: a forked worker has children of its own.
+/// The buffer shared with successive children of this process. It is tagged with the
+/// process id, because a forked worker has children of its own.
 static COMMON: Mutex<Option<(u32, Arc<File>)>> = Mutex::new(None);
 
 struct Shared {
@@ -32,12 +32,12 @@ struct Shared {
     panics: Mutex<VecDeque<String>>,
 }
 
-/// Memory in common with a child.
+/// A buffer shared with a child.
 #[derive(Clone)]
 pub(super) struct PanicMessage(Arc<File>);
 
 impl PanicMessage {
-    /// Empty memory. It is the same for every child of this process, which has one
+    /// Returns an empty buffer. It is reused for every child of this process, which has one
     /// child at a time.
     pub(super) fn new() -> io::Result<Self> {
         let mut common = COMMON.lock().unwrap_or_else(PoisonError::into_inner);
@@ -53,22 +53,22 @@ impl PanicMessage {
         Ok(Self(file))
     }
 
-    /// In the child: takes the panics of this process from here on.
+    /// Starts recording this process's panics. Called in the child.
     pub(super) fn listen(self) {
         let shared = Shared {
             file: self.0,
             panics: Mutex::default(),
         };
-        // A child listens once; were it not so, the first memory would do.
+        // A child calls this only once; otherwise the first buffer is kept.
         drop(SHARED.set(shared));
     }
 
-    /// In the parent: the last panics of the child, the oldest first.
+    /// Returns the child's last panic messages, oldest first. Called in the parent.
     pub(super) fn read(&self) -> io::Result<String> {
         let mut bytes = vec![0; BYTES_MAX];
         let count = self.0.read_at(&mut bytes, 0)?;
         let text = &bytes[..count];
-        // A shorter text may have been written over a longer one.
+        // A shorter message may have overwritten a longer one.
         let end = text.iter().position(|byte| *byte == 0).unwrap_or(count);
         Ok(String::from_utf8_lossy(&text[..end]).into_owned())
     }
@@ -80,13 +80,13 @@ fn create() -> io::Result<File> {
     Ok(memfd_create(c"last words", MFdFlags::MFD_CLOEXEC)?.into())
 }
 
-/// Elsewhere nothing is forked.
+/// Nothing is forked on other platforms.
 #[cfg(not(target_os = "linux"))]
 fn create() -> io::Result<File> {
     File::open("/dev/null")
 }
 
-/// Takes one panic, in the words of the hook that saw it.
+/// Records a panic message, as formatted by the panic hook.
 pub(crate) fn keep_panic_message(panic: &str) {
     let Some(shared) = SHARED.get() else {
         return;
@@ -98,6 +98,6 @@ pub(crate) fn keep_panic_message(panic: &str) {
     panics.push_back(panic.chars().take(CHARS_MAX).collect());
     let mut text: String = panics.make_contiguous().join("; ");
     text.push('\0');
-    // Nothing can be told of a failure here but less of a crash.
+    // A failed write only makes the crash report less detailed.
     drop(shared.file.write_all_at(text.as_bytes(), 0));
 }

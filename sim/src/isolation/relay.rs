@@ -1,16 +1,15 @@
-//! A closure of a test in a process with one thread.
+//! Runs a closure from a test in a single-threaded process.
 //!
-//! The test harness runs every test on a thread of its own, and a process with
-//! several threads cannot fork. So the calling test is executed once more, alone, in
-//! an inner process of the same test executable. When the inner process comes to the
-//! same call, its main thread only waits, and a fork leaves everything but the
-//! calling thread behind. The closure runs there, and its answer is handed up. Calls
-//! that the test made before are not run again: the outer test tells how they were
-//! answered.
+//! The test harness runs every test on its own thread, and a multi-threaded process cannot
+//! fork safely. The calling test is therefore re-executed alone, in an *inner process* of
+//! the same test executable. When the inner process reaches the same call, its main thread
+//! is only waiting, so it can fork the calling thread. The closure runs in that fork, and
+//! its result is sent to the outer process. The test's earlier calls are not run again: the
+//! outer process supplies their results.
 //!
-//! That is right only if the test does the same each time. One whose cases are drawn at
-//! random, as proptest does it, comes to another call in another process. Its closures
-//! run where they are, which is then all that can be had.
+//! This is correct only if the test behaves the same on every execution. A test that
+//! generates random cases, as proptest does, reaches a different call in another process.
+//! Its closures run in the calling process instead, which is the only option.
 
 use std::backtrace::Backtrace;
 use std::cell::{Cell, RefCell};
@@ -35,37 +34,38 @@ use super::isolate::{
 };
 use super::stopwatch::Stopwatch;
 
-/// Marks an inner process. Its value is the number of the call that it answers.
+/// The environment variable that marks an inner process. Its value is the number of the
+/// call to execute.
 const INNER_CALL: &str = "STEADFAST_INNER_CALL";
 
-/// How the message begins by which an inner process says what its next call asks for.
-/// No answer begins so. It is told how that call was answered, or, by an empty message,
-/// to answer it itself.
+/// The first byte of the message in which an inner process identifies its next call. No
+/// result starts with this byte. The response is the stored result of that call, or an
+/// empty message if the inner process is to execute it.
 const QUESTION: u8 = u8::MAX;
 
-/// Libraries that draw the cases of a test, as they show in the names of functions.
+/// Libraries that generate random test cases, as they appear in backtraces.
 const CASE_DRAWERS: [&str; 4] = ["proptest::", "quickcheck::", "bolero", "arbtest::"];
 
-/// How much of what an inner process prints is kept.
+/// The maximum number of bytes kept of an inner process's output.
 const OUTPUT_MAX: usize = 64 * 1024;
 
-/// How long an inner process may go on after its answer.
+/// The maximum time to wait for an inner process's output after its result.
 const EXIT_MAX: Duration = Duration::from_secs(5);
 
 thread_local! {
-    /// The calls of this thread, which is one test. The inner process of the next call
-    /// makes the same calls up to it.
+    /// The calls made by this thread, which runs one test. The inner process of the next
+    /// call repeats them.
     static CALLS: RefCell<Vec<Call>> = const { RefCell::new(Vec::new()) };
 
-    /// What the next inner process finds in its environment besides.
+    /// Additional environment variables for the next inner process.
     static ENVIRONMENT: Cell<&'static [(&'static str, &'static str)]> = const { Cell::new(&[]) };
 
-    /// Whether the test of this thread does something else each time, if that is known.
+    /// Whether this thread's test differs between executions, if known.
     static VARIES: Cell<Option<bool>> = const { Cell::new(None) };
 }
 
-/// What most machines have otherwise: code that finds it and does something else depends on
-/// its environment.
+/// Environment variables with values that differ from those of most machines. Code that
+/// behaves differently under them depends on its environment.
 pub const OTHER_ENVIRONMENT: &[(&str, &str)] = &[
     ("HOME", "/nonexistent"),
     ("HOSTNAME", "elsewhere"),
@@ -74,8 +74,7 @@ pub const OTHER_ENVIRONMENT: &[(&str, &str)] = &[
     ("USER", "somebody"),
 ];
 
-/// Calls [`relay`] within `call` with these variables, which the inner process finds in place
-/// of those of this one.
+/// Runs `call` such that the inner processes of [`relay`] get these environment variables.
 pub(crate) fn with_environment<T>(
     variables: &'static [(&'static str, &'static str)],
     call: impl FnOnce() -> T,
@@ -86,61 +85,61 @@ pub(crate) fn with_environment<T>(
     answer
 }
 
-/// One call of a test.
+/// One relayed call of a test.
 struct Call {
-    /// The digest of what it asks for.
+    /// The digest of the call's input.
     asked: u128,
-    /// What an inner process answered, if one did.
+    /// The result from an inner process, if there was one.
     answer: Option<Vec<u8>>,
 }
 
-/// How a run is kept apart from the others.
+/// The isolation mode of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Separation {
-    /// In a forked process: the caller has one thread.
+    /// A forked process. The caller is single-threaded.
     Process,
-    /// On a fresh thread, because there is no process with one thread to be had.
+    /// A fresh thread, used when no single-threaded process is available.
     Thread,
 }
 
-/// An inner process did not answer.
+/// An error from running a closure in an inner process.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RelayError {
-    /// The operating system failed. A retry may help.
+    /// An I/O error occurred. A retry may succeed.
     #[error("the inner process of a test could not be run")]
     Io(#[from] io::Error),
-    /// It could not fork. See [`ForkError`].
+    /// The inner process could not fork. See [`ForkError`].
     #[error(transparent)]
     Fork(#[from] ForkError),
-    /// It ended before it had answered. A retry does the same.
+    /// The inner process exited without sending a result. A retry fails the same way.
     #[error(
         "the inner process of the test ended without an answer ({status}); it printed:\n{output}"
     )]
     Ended {
-        /// How.
+        /// The exit status.
         status: ExitStatus,
-        /// The last of what it printed.
+        /// The end of its output.
         output: String,
     },
-    /// Its answer could not be sent or read. A retry cannot help.
+    /// The result could not be sent or decoded. Retrying cannot succeed.
     #[error(transparent)]
     Answer(#[from] IsolationError),
 }
 
-/// Runs `work` in a process with one thread if there is a way, else right here, and
-/// tells it which.
+/// Runs `work` in a single-threaded process if possible, and otherwise on the current
+/// thread. `work` is passed the isolation mode that is available to it.
 ///
-/// In a test, what comes before the call happens once more in another process, and must
-/// come to the same `work` there.
+/// In a test, the code before this call executes again in another process, and must arrive
+/// at the same `work`.
 ///
 /// # Errors
 ///
-/// See [`RelayError`].
+/// Returns a [`RelayError`] if the inner process cannot be run or does not return a result.
 ///
 /// # Panics
 ///
-/// If `work` does, with its text.
+/// Panics with the same message if `work` panics.
 pub fn relay<T, F>(work: F) -> Result<T, RelayError>
 where
     T: Serialize + DeserializeOwned + Send,
@@ -149,8 +148,8 @@ where
     relay_asked(0, work)
 }
 
-/// As [`relay`], for `work` that does what data says, of which `asked` is a digest: if the
-/// test comes to something else in another process, `work` runs right here.
+/// Like [`relay`], for `work` whose input has the digest `asked`. If the re-executed test
+/// arrives at a different digest, `work` runs on the current thread.
 pub(crate) fn relay_asked<T, F>(asked: u128, work: F) -> Result<T, RelayError>
 where
     T: Serialize + DeserializeOwned + Send,
@@ -197,8 +196,8 @@ where
     }
 }
 
-/// Whether the test of this thread does something else each time, as far as that is known.
-/// Who draws its cases stands among the callers.
+/// Returns whether this thread's test is known to differ between executions. Case
+/// generators are detected in the backtrace.
 fn varies() -> bool {
     VARIES.get().unwrap_or_else(|| {
         let callers = Backtrace::force_capture().to_string();
@@ -216,14 +215,14 @@ fn inner_call() -> Option<usize> {
     env::var(INNER_CALL).ok()?.parse().ok()
 }
 
-/// The name of the test that the calling thread runs.
+/// Returns the name of the test that the calling thread runs.
 pub(crate) fn test_name() -> Option<String> {
     let thread = thread::current();
     let name = thread.name()?;
     (name != "main").then(|| name.to_owned())
 }
 
-/// In the inner process: runs `work` in a fork, and answers its encoded answer.
+/// Runs `work` in a fork of the inner process and returns its encoded result.
 fn beside_waiting_main<T, F>(work: F) -> Result<Vec<u8>, RelayError>
 where
     T: Serialize + Send,
@@ -235,7 +234,7 @@ where
             Ok(value) => Ending::Returned(value),
             Err(payload) => Ending::Panicked(panic_text(&*payload)),
         };
-        // If the parent has given up reading, it sees this child end without an answer.
+        // If the write fails, the parent sees this child exit without a result.
         drop(write_frame(&mut writer, &encode_answer(Ok(ending))));
     })?;
     let frame = read_frame(&mut reader, None);
@@ -249,20 +248,19 @@ where
     }
 }
 
-/// In the inner process: the outer one, which gave its end of a socket as standard
-/// input.
+/// Returns the inner process's socket to the outer process, which is its standard input.
 fn outer() -> io::Result<UnixStream> {
     Ok(io::stdin().as_fd().try_clone_to_owned()?.into())
 }
 
-/// In the inner process: gives the answer to the outer one, and ends.
+/// Sends the result to the outer process and exits the inner one.
 fn hand_up(frame: &[u8]) -> Result<Infallible, RelayError> {
     write_frame(&mut outer()?, frame)?;
     process::exit(0)
 }
 
-/// In the inner process: what the outer one was answered at the same call, or `None` if
-/// the call is to be answered here.
+/// Requests the outer process's result for the same call. Returns `None` if the inner
+/// process must execute the call itself.
 fn ask_outer(asked: u128) -> Result<Option<Vec<u8>>, RelayError> {
     let mut outer = outer()?;
     write_frame(&mut outer, &question(asked))?;
@@ -277,17 +275,17 @@ fn question(asked: u128) -> Vec<u8> {
     [&[QUESTION], &asked.to_le_bytes()[..]].concat()
 }
 
-/// What came of an inner process.
+/// The outcome of an inner process.
 enum Inner {
-    /// The answer to the call.
+    /// The result of the call.
     Answered(Vec<u8>),
-    /// The executable knows no test of that name and has done nothing.
+    /// The executable has no test of that name and did nothing.
     KnowsNoTest,
-    /// The test has come to another call than this time.
+    /// The re-executed test reached a different call.
     AskedForElse,
 }
 
-/// In the outer process: executes the test again.
+/// Re-executes the test in an inner process.
 fn execute_inner(test: &str, call: usize) -> Result<Inner, RelayError> {
     let (mut answers, theirs) = UnixStream::pair()?;
     let (mut printed, output) = io::pipe()?;
@@ -322,9 +320,9 @@ fn execute_inner(test: &str, call: usize) -> Result<Inner, RelayError> {
     }
 }
 
-/// Reads the answer while taking what is printed, so that neither pipe fills up, and
-/// tells how earlier calls were answered. Answers `None` if the inner process ends
-/// without an answer.
+/// Waits for the inner process's result, while draining its output so that neither pipe
+/// fills up, and supplying the results of earlier calls. Returns `None` if it exits without
+/// a result.
 fn await_answer(
     answers: &mut UnixStream,
     printed: &mut PipeReader,
@@ -371,7 +369,7 @@ fn await_answer(
     }
 }
 
-/// Prints what the inner process printed, so that the harness shows it with the test.
+/// Prints the inner process's output, so that the harness shows it with the test.
 #[expect(
     clippy::print_stdout,
     reason = "the output of a test belongs where the harness captures it"
@@ -382,12 +380,12 @@ fn relay_output(text: &str) {
     }
 }
 
-/// The last bytes of an output.
+/// The last bytes of a process's output.
 #[derive(Debug, Default)]
 struct Tail(VecDeque<u8>);
 
 impl Tail {
-    /// Reads once; answers whether there may be more.
+    /// Performs one read and returns whether there may be more.
     fn take_from(&mut self, pipe: &mut PipeReader) -> io::Result<bool> {
         let mut buffer = [0; 4_096];
         let count = match pipe.read(&mut buffer) {
@@ -400,7 +398,7 @@ impl Tail {
         Ok(count > 0)
     }
 
-    /// Reads to the end, as long as a process that is exiting may take.
+    /// Reads until EOF, for at most `EXIT_MAX`.
     fn drain(&mut self, pipe: &mut PipeReader) -> io::Result<()> {
         let since = Stopwatch::start();
         while wait_readable(&[pipe.as_fd()], Some(since.left(EXIT_MAX)))?[0] {
@@ -411,7 +409,7 @@ impl Tail {
         Ok(())
     }
 
-    /// The text without what the harness of the inner process says on its own.
+    /// Returns the output without the preamble of the inner process's harness.
     fn into_text(self, test: &str) -> String {
         let bytes: Vec<u8> = self.0.into();
         let text = String::from_utf8_lossy(&bytes).into_owned();

@@ -1,4 +1,4 @@
-//! The machine's clock, for limits and figures that no run can see.
+//! The real clock, for timeouts and statistics that runs cannot observe.
 
 #![expect(
     clippy::disallowed_types,
@@ -8,25 +8,25 @@
 
 use std::time::{Duration, Instant};
 
-/// Wall-clock time since its start. Never used where a simulation runs: there the
-/// simulator answers with simulated time.
+/// Measures elapsed wall-clock time. It must not be used inside a simulation, where the
+/// clock returns simulated time.
 #[derive(Debug, Clone, Copy)]
 pub struct Stopwatch(Instant);
 
 impl Stopwatch {
-    /// Starts now.
+    /// Starts a stopwatch.
     #[must_use]
     pub fn start() -> Self {
         Self(Instant::now())
     }
 
-    /// Time since the start.
+    /// Returns the time since the start.
     #[must_use]
     pub fn elapsed(self) -> Duration {
         self.0.elapsed()
     }
 
-    /// What is left of `limit`; zero once it has passed.
+    /// Returns the time remaining until `limit`, or zero if it has passed.
     #[must_use]
     pub fn left(self, limit: Duration) -> Duration {
         limit.saturating_sub(self.elapsed())

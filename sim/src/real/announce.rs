@@ -1,4 +1,4 @@
-//! What a node's process tells the one that plays the plan.
+//! Reports from a node process to the controller.
 
 use std::fs::File;
 use std::io;
@@ -11,8 +11,8 @@ use crate::check::{Checker, Findings};
 use crate::isolation::write_frame;
 use crate::trace::Record;
 
-/// The standard output, of which every byte is part of a report. What was written is not lost
-/// when the process is killed.
+/// Writes reports to standard output, which carries nothing else. Written reports are not
+/// lost if the process is killed.
 pub(super) struct Announcer {
     output: Mutex<File>,
     start: u64,
@@ -31,12 +31,13 @@ impl Announcer {
         self.write(|_| report.clone());
     }
 
-    /// Tells that the process is alive. Whatever it tells later is later.
+    /// Sends a heartbeat. All later reports have later timestamps.
     pub(super) fn tell_time(&self) {
         self.write(|time| Report::Alive { time });
     }
 
-    /// Writes what is made of the present time: under the lock, so that times are in order.
+    /// Writes a report stamped with the current time. The time is read under the lock, so
+    /// timestamps are ordered.
     fn write(&self, report: impl FnOnce(u64) -> Report) {
         let mut output = self.output.lock().unwrap_or_else(PoisonError::into_inner);
         let report = report(machine_time().saturating_sub(self.start));
@@ -44,13 +45,13 @@ impl Announcer {
             .map_err(io::Error::other)
             .and_then(|frame| write_frame(&mut *output, &frame));
         if written.is_err() {
-            // Nobody is there any more for whom this node plays.
+            // The controller has exited.
             std::process::exit(1);
         }
     }
 }
 
-/// Hands every record on, in the place of the checkers, which are in the other process.
+/// A checker that forwards every record to the controller, where the real checkers run.
 pub(super) struct Forwarding(pub(super) Arc<Announcer>);
 
 impl Checker for Forwarding {

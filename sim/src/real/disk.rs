@@ -1,4 +1,4 @@
-//! Files of a node that is a process of the operating system.
+//! Disk faults and tracing for a node that runs as an operating-system process.
 
 use std::time::Duration;
 
@@ -11,14 +11,15 @@ use crate::keyed::Key;
 use crate::runtime::{SimRuntime, delay_time};
 use crate::trace::{DiskEvent, TraceEvent};
 
-/// How often a disk is looked at that does not answer.
+/// The polling interval while the disk is stalled.
 const LOOK: Duration = Duration::from_millis(10);
 
-/// What the operating system says of a file that may not grow, which stands for a full disk.
+/// The operating system's message for exceeding the file size limit, which emulates a full
+/// disk.
 const TOO_LARGE: &str = "File too large";
 
-/// Does one operation as the disk is at present, and tells what came of it. `len` is how many
-/// bytes were read or written.
+/// Performs an operation under the active disk faults and records its result. `len` returns
+/// the number of bytes read or written.
 pub(crate) async fn tell<T>(
     runtime: &SimRuntime,
     real: &RealNode,
@@ -55,13 +56,13 @@ pub(crate) async fn tell<T>(
     answer
 }
 
-/// Whether the next operation fails.
+/// Returns whether the next operation fails.
 fn fails(real: &RealNode) -> bool {
     let errors = real.disk().errors;
     errors > 0.0 && Key::new(machine_time(), "disk error").chance(errors)
 }
 
-/// Waits as long as the disk keeps an answer back.
+/// Waits for the active disk delays and stalls.
 async fn wait(real: &RealNode) {
     let delays = real.disk().delays.clone();
     let delays = delays.into_iter();
@@ -79,7 +80,7 @@ async fn wait(real: &RealNode) {
     }
 }
 
-/// The error of a full disk, where that is what the error stands for.
+/// Maps a file size limit error to a full-disk error while that fault is active.
 fn full(real: &RealNode, error: StorageError, name: Option<&FileName>) -> StorageError {
     match (error, name) {
         (

@@ -1,4 +1,4 @@
-//! What faults do to processes, paths and disks.
+//! Applies faults to processes, network paths and disks.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -16,7 +16,8 @@ use crate::plan::Plan;
 use crate::runtime::nanoseconds;
 use crate::trace::{FaultEvent, NodeEvent, RunEvent, TraceEvent};
 
-/// Takes the episodes out of a plan that the operating system cannot have, and names them.
+/// Removes the episodes that cannot be injected into real processes, and returns the names
+/// of their faults.
 pub(super) fn leave_out(plan: &mut Plan, loses_packets: bool) -> Vec<String> {
     let can_be = |episode: &Episode| match episode.fault {
         Fault::Cut { .. }
@@ -27,8 +28,8 @@ pub(super) fn leave_out(plan: &mut Plan, loses_packets: bool) -> Vec<String> {
         | Fault::DiskError { .. }
         | Fault::DiskFull => true,
         Fault::Drop { .. } => loses_packets,
-        // TCP hides what becomes of single packets, all processes have one clock, and a process
-        // that is killed loses nothing that it has written.
+        // TCP masks duplication and reordering, all processes share one clock, and a killed
+        // process loses no written data.
         Fault::Duplicate { .. }
         | Fault::Reorder { .. }
         | Fault::Slow { .. }
@@ -102,7 +103,7 @@ impl Play<'_> {
         }
     }
 
-    /// An episode begins or ends.
+    /// Starts or ends an episode.
     pub(super) fn change(&mut self, due: Due) {
         self.count_packets();
         let now = self.now();
@@ -132,7 +133,7 @@ impl Play<'_> {
         self.update();
     }
 
-    /// Ends all faults, and starts whatever is down.
+    /// Heals all faults and restarts the nodes that are down.
     pub(super) fn heal(&mut self) {
         self.count_packets();
         let (now, core) = (self.now(), self.plan.topology.ids().collect::<Vec<_>>());
@@ -172,7 +173,7 @@ impl Play<'_> {
         }
     }
 
-    /// The process of a node that was killed is gone.
+    /// Handles the exit of a killed node process.
     pub(super) fn crashed(&mut self, node: NodeId, wiped: bool) {
         if wiped {
             self.wipe(node);
@@ -192,7 +193,7 @@ impl Play<'_> {
     }
 
     fn wipe(&self, node: NodeId) {
-        // There may be nothing yet.
+        // The directory may not exist yet.
         drop(fs::remove_dir_all(self.nodes.files(node)));
     }
 
@@ -204,14 +205,14 @@ impl Play<'_> {
     }
 
     fn resume(&mut self, node: NodeId) {
-        // Told first: whatever the node does comes later.
+        // Record the event first, so that it precedes the node's next events.
         self.record(Some(node), TraceEvent::Node(NodeEvent::Resumed));
         if let Some(process) = &self.nodes.get(node).process {
             process.signal(Signal::SIGCONT);
         }
     }
 
-    /// Brings every node and path from the condition it is in to the one that holds now.
+    /// Transitions every node and path to the condition given by the active episodes.
     fn update(&mut self) {
         for node in self.plan.topology.ids() {
             let next = self.injector.condition(node);
@@ -247,11 +248,11 @@ impl Play<'_> {
         self.update_paths();
     }
 
-    /// Tells the paths what is wrong with them, and which nodes listen.
+    /// Updates each path with its active faults and whether its destination is listening.
     pub(super) fn update_paths(&mut self) {
         let (nodes, injector) = (&self.nodes, &self.injector);
         let set = self.proxy.set(|from, to| {
-            // A node listens before it tells that it has started.
+            // A node listens before it reports that it has started.
             let end = nodes.states.get(&to);
             let leads_on = end.is_some_and(|end| end.is_up() && end.has_started);
             PathCondition::new(leads_on, &injector.on_link(from, to))
@@ -259,7 +260,8 @@ impl Play<'_> {
         self.trouble = self.trouble.take().or(set.err());
     }
 
-    /// Sees which faults have had packets lost, before the faults change.
+    /// Credits dropped packets to the active faults. Must be called before the faults
+    /// change.
     fn count_packets(&mut self) {
         if let Err(error) = self.proxy.count_packets() {
             self.trouble = Some(error);
@@ -267,7 +269,7 @@ impl Play<'_> {
         self.look_at_paths();
     }
 
-    /// Takes note of the faults that have changed something on a path.
+    /// Marks the faults that have affected a path as effective.
     pub(super) fn look_at_paths(&mut self) {
         for (from, to) in self.proxy.take_struck() {
             for fault in self.injector.on_link(from, to) {
@@ -276,7 +278,7 @@ impl Play<'_> {
         }
     }
 
-    /// A fault has changed something on the disk of a node.
+    /// Marks a node's disk faults of this kind as effective.
     pub(super) fn disk_struck(&mut self, node: NodeId, fault: DiskFault) {
         let condition = &self.nodes.get(node).condition;
         let episodes: Vec<u32> = match fault {

@@ -1,4 +1,4 @@
-//! What clients asked and were told in a run, and what its processes took.
+//! Client operation counts and resource usage of a run.
 
 use std::time::Duration;
 
@@ -7,19 +7,19 @@ use serde::Serialize;
 use crate::history::{Kind, event_of_note, history_of};
 use crate::trace::{RunEvent, TraceEvent};
 
-/// Operations that clients recorded in histories.
+/// Counts of the operations that clients recorded in histories.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct Operations {
-    /// How many were asked for.
+    /// The number of operations invoked.
     pub attempted: u64,
-    /// How many were done.
+    /// The number of operations that succeeded.
     pub acknowledged: u64,
-    /// How many were certainly not done.
+    /// The number of operations that definitely failed.
     pub refused: u64,
 }
 
 impl Operations {
-    /// How many nobody knows of: the answer did not come.
+    /// Returns the number of indeterminate operations, which received no response.
     #[must_use]
     pub const fn unknown(&self) -> u64 {
         self.attempted
@@ -40,29 +40,30 @@ impl Operations {
     }
 }
 
-/// What a process takes at a moment, or the most that any took.
+/// The resource usage of a process: a sample or a peak.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub struct Resources {
-    /// Memory in bytes.
+    /// The resident memory, in bytes.
     pub memory: u64,
-    /// Open files and sockets.
+    /// The number of open files and sockets.
     pub descriptors: u64,
 }
 
-/// What a run came to, besides its trace.
+/// The statistics of a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Figures {
-    /// What clients asked and were told.
+    /// The client operation counts.
     pub operations: Operations,
-    /// The most that any process took in each quarter of the run.
+    /// The peak usage of any process in each quarter of the run.
     pub resources: [Resources; 4],
-    /// How many processes were started.
+    /// The number of processes started.
     pub processes: u64,
-    /// How many of them were there when the run was over.
+    /// The number of processes that still existed after the run.
     pub left: u64,
-    /// How long the run took.
+    /// The duration of the run.
     pub time: Duration,
-    /// Faults of the plan that processes of an operating system cannot have, by name.
+    /// The names of the plan's faults that were omitted because real processes do not
+    /// support them.
     pub left_out: Vec<String>,
 }
 

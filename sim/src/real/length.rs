@@ -1,4 +1,4 @@
-//! The plan of a run that is longer than its scenario's, or has more nodes.
+//! Extends a scenario's plan to a longer duration or more nodes.
 
 use std::time::Duration;
 
@@ -10,55 +10,56 @@ use crate::keyed::Key;
 use crate::plan::Plan;
 use crate::scenario::Scenario;
 
-/// How long a run is, and how many nodes it has, where that differs from its scenario's plan.
+/// Overrides for the duration and node count of a scenario's plan.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Length {
-    /// How long faults and workload go on.
+    /// The duration of the faults and workload.
     pub time: Option<Duration>,
-    /// How many nodes there are.
+    /// The number of nodes.
     pub nodes: Option<u32>,
 }
 
-/// A scenario cannot be played in this length, or not on processes at all. Nothing was
-/// started.
+/// An error for a scenario that cannot run with these overrides, or on real processes at
+/// all. Nothing was started.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LengthError {
-    /// It needs what only a simulation has.
+    /// The scenario only runs in simulation.
     #[error("{scenario} cannot be played on operating-system processes: {reason}")]
     SimulatedOnly {
-        /// The scenario.
+        /// The name of the scenario.
         scenario: &'static str,
-        /// What it needs.
+        /// The reason why it needs the simulator.
         reason: &'static str,
     },
-    /// The number of its nodes is fixed.
+    /// The scenario has a fixed number of nodes.
     #[error("{scenario} has {nodes} nodes, and no other number of them")]
     FixedNodes {
-        /// The scenario.
+        /// The name of the scenario.
         scenario: &'static str,
-        /// How many it has.
+        /// Its number of nodes.
         nodes: u32,
     },
     /// There are too few or too many nodes.
     #[error("{scenario} needs {min} to {NODES_MAX} nodes, not {nodes}")]
     Nodes {
-        /// The scenario.
+        /// The name of the scenario.
         scenario: &'static str,
-        /// The fewest that it needs.
+        /// The minimum number of nodes.
         min: u32,
-        /// How many were asked for.
+        /// The requested number of nodes.
         nodes: u32,
     },
 }
 
 impl Length {
-    /// The plan of a seed. A long one is made of those of the seeds that follow, one after the
-    /// other, each on nodes that are chosen anew.
+    /// Generates the plan for a seed. A longer plan concatenates the plans of consecutive
+    /// seeds, each mapped to a new random choice of nodes.
     ///
     /// # Errors
     ///
-    /// See [`LengthError`].
+    /// Returns a [`LengthError`] if the scenario only runs in simulation or does not
+    /// support the number of nodes.
     pub fn plan(&self, scenario: &dyn Scenario, seed: u64) -> Result<Plan, LengthError> {
         let name = scenario.name();
         if let Some(reason) = scenario.simulated_only() {
@@ -103,7 +104,7 @@ fn lengthen(plan: &mut Plan, scenario: &dyn Scenario, nodes: u32, time: Duration
         let length = drawn.limits.safety.max(Duration::from_secs(1));
         let chosen = chosen(Key::new(seed, "nodes").with(u64::from(part)), nodes);
         let node = |node: NodeId| {
-            // Others than the nodes of the plan stand for something.
+            // Ids outside the plan are placeholders, and stay unchanged.
             let place = (node.0 as usize).checked_sub(1);
             place
                 .and_then(|place| chosen.get(place))
@@ -127,7 +128,7 @@ fn lengthen(plan: &mut Plan, scenario: &dyn Scenario, nodes: u32, time: Duration
     plan.limits.records_max = plan.limits.records_max.saturating_mul(parts);
 }
 
-/// An episode as a part of a longer plan.
+/// Moves an episode into its part of a longer plan.
 fn moved(
     mut episode: Episode,
     (begin, length): (Duration, Duration),
@@ -137,7 +138,8 @@ fn moved(
     episode.target = renamed(episode.target, node);
     match &mut episode.start {
         Start::At(at) => {
-            // What would last until the end of its own run does so here.
+            // An episode that would last until the end of its run lasts until the end of
+            // its part.
             let left = length.saturating_sub(*at);
             let lasts = episode.duration.unwrap_or(left);
             let is_down = matches!(episode.fault, Fault::Crash { .. } | Fault::Pause);
@@ -173,7 +175,7 @@ fn renamed(target: Target, node: &impl Fn(NodeId) -> NodeId) -> Target {
     }
 }
 
-/// All nodes, in an order that the key decides.
+/// Returns all nodes, shuffled by the key.
 fn chosen(key: Key, nodes: u32) -> Vec<NodeId> {
     let mut all: Vec<_> = (1..=nodes).map(NodeId).collect();
     all.sort_by_key(|node| key.with(u64::from(node.0)).bits());

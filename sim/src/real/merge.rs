@@ -1,8 +1,8 @@
-//! Events of several processes in the order of time.
+//! Merges the events of several processes in time order.
 //!
-//! Each process tells its events in the order in which they happened, stamped by a clock that
-//! all share. What one process does because of another's message is stamped later than the
-//! sending, so that the order of time respects causes.
+//! Each process reports its events in order, stamped by a clock that all processes share.
+//! An event caused by a message is stamped later than the send, so time order respects
+//! causality.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,7 +10,7 @@ use steadfast::runtime::NodeId;
 
 use crate::trace::TraceEvent;
 
-/// One event, as it goes into the trace.
+/// A timestamped event for the trace.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Event {
     pub(super) time: u64,
@@ -21,29 +21,29 @@ pub(super) struct Event {
 #[derive(Debug, Default)]
 struct Source {
     waiting: VecDeque<Event>,
-    /// Nothing older than this is still to come.
+    /// The watermark: no older event will arrive from this source.
     heard: u64,
 }
 
-/// Holds events back until none that is older can come.
+/// Buffers events until no older event can arrive.
 #[derive(Debug, Default)]
 pub(super) struct Merge {
-    /// By node; the playing process has none.
+    /// The sources by node. `None` is the controller.
     sources: BTreeMap<Option<NodeId>, Source>,
     waiting: usize,
 }
 
 impl Merge {
-    /// How many events may wait for a process that stands still.
+    /// The maximum number of events buffered while waiting for a paused process.
     pub(super) const WAITING_MAX: usize = 2_000_000;
 
-    /// A source tells from now on.
+    /// Activates a source at `time`.
     pub(super) fn begin(&mut self, source: Option<NodeId>, time: u64) {
         let source = self.sources.entry(source).or_default();
         source.heard = time;
     }
 
-    /// A source has told something.
+    /// Adds an event from a source.
     pub(super) fn take(&mut self, source: Option<NodeId>, mut event: Event) {
         let source = self.sources.entry(source).or_default();
         let last = source.waiting.back().map_or(0, |last| last.time);
@@ -53,18 +53,18 @@ impl Merge {
         self.waiting += 1;
     }
 
-    /// A source tells nothing that is older than this.
+    /// Advances a source's watermark to `time`.
     pub(super) fn hear(&mut self, source: Option<NodeId>, time: u64) {
         let source = self.sources.entry(source).or_default();
         source.heard = source.heard.max(time);
     }
 
-    /// A source tells nothing more, until it [begins](Self::begin) anew.
+    /// Deactivates a source until it [begins](Self::begin) again.
     pub(super) fn end(&mut self, source: Option<NodeId>) {
         self.sources.entry(source).or_default().heard = u64::MAX;
     }
 
-    /// The next event in the order of time, if it is known.
+    /// Returns the next event in time order, if it can be determined.
     pub(super) fn next(&mut self) -> Option<Event> {
         let heads = self.sources.iter();
         let heads = heads.filter_map(|(source, it)| Some((it.waiting.front()?.time, *source)));
@@ -77,7 +77,7 @@ impl Merge {
         self.sources.get_mut(&first)?.waiting.pop_front()
     }
 
-    /// Whether too many events wait.
+    /// Returns whether too many events are buffered.
     pub(super) const fn is_full(&self) -> bool {
         self.waiting > Self::WAITING_MAX
     }

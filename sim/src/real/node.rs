@@ -36,24 +36,24 @@ use crate::scenario::{BoxFuture, Scenario};
 use crate::trace::{NodeEvent, TraceEvent};
 use crate::world::World;
 
-/// How many threads run the tasks of a node, besides the one for its system tasks.
+/// The number of worker threads of a node, in addition to the one for its system tasks.
 const THREADS: usize = 2;
 
-/// How often a node says that it is alive.
+/// The heartbeat interval.
 const ALIVE: Duration = Duration::from_millis(50);
 
-/// How many orders wait at most.
+/// The capacity of the command queue.
 const ORDERS_MAX: usize = 64;
 
-/// Plays one node of a plan, as the process that [plays](super::play) it asks on the standard
-/// input, until that one ends. `find` knows the scenarios by their names.
+/// Runs one node of a plan, following the commands that the [controller](super::play) sends
+/// on standard input, until the controller exits. `find` looks up a scenario by name.
 ///
 /// # Errors
 ///
-/// [`RealError`] if the node could not begin. Whatever happens later is told to the other
-/// process, and this one ends without returning.
+/// Returns a [`RealError`] if the node cannot start. Later failures are reported to the
+/// controller, and the process exits without returning.
 pub fn run_node(find: impl FnOnce(&str) -> Option<Arc<dyn Scenario>>) -> Result<(), RealError> {
-    // Not through the buffer of the standard library, in which the next frame would be lost.
+    // Bypass the standard library's buffer, which would swallow the next frame.
     let mut input = File::from(io::stdin().as_fd().try_clone_to_owned()?);
     let begin = read_frame(&mut input, None).map_err(io::Error::other)?;
     let begin: Begin = postcard::from_bytes(&begin).map_err(io::Error::other)?;
@@ -73,30 +73,30 @@ pub fn run_node(find: impl FnOnce(&str) -> Option<Arc<dyn Scenario>>) -> Result<
         .name("orders".to_owned())
         .spawn(move || listen(&mut input, &sender))?;
     let live = async {
-        // Without this a write to a full disk would end the process.
+        // Without a handler, a write to a full disk would terminate the process.
         let _too_large = signal(SignalKind::from_raw(nix::libc::SIGXFSZ))?;
         let node = LiveNode::start(&begin, scenario, announcer).await?;
         node.run(begin.plan, orders).await;
         io::Result::Ok(())
     };
     executor.block_on(live)?;
-    // Threads that wait for the disk or for orders are not waited for.
+    // Exit without joining the threads that are blocked on the disk or on commands.
     std::process::exit(0);
 }
 
-/// Sees to it that this process does not outlive the one that plays the plan.
+/// Ensures that this process does not outlive the controller.
 fn end_with_parent(parent: i32) {
     #[cfg(target_os = "linux")]
     let asked = nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL).is_ok();
     #[cfg(not(target_os = "linux"))]
     let asked = true;
-    // It may have ended before this was asked for.
+    // The controller may have exited before the death signal was set.
     if !asked || nix::unistd::getppid().as_raw() != parent {
         std::process::exit(1);
     }
 }
 
-/// Hands orders on until there is nobody any more who gives them.
+/// Forwards commands until the controller closes the pipe, then exits.
 fn listen(input: &mut File, orders: &mpsc::Sender<Order>) {
     while let Ok(frame) = read_frame(input, None) {
         let order = postcard::from_bytes(&frame);
@@ -107,7 +107,7 @@ fn listen(input: &mut File, orders: &mpsc::Sender<Order>) {
     std::process::exit(1);
 }
 
-/// A node that has begun.
+/// A running node.
 struct LiveNode {
     scenario: Arc<dyn Scenario>,
     announcer: Arc<Announcer>,
@@ -143,7 +143,7 @@ impl LiveNode {
         })
     }
 
-    /// Goes through the phases as it is told.
+    /// Runs the phases as commanded by the controller.
     async fn run(self, plan: Plan, mut orders: mpsc::Receiver<Order>) {
         let mut phase = self.boot_and_drive(Arc::new(plan));
         loop {
@@ -163,7 +163,7 @@ impl LiveNode {
         }
     }
 
-    /// Does something, and says again and again that the node is alive.
+    /// Awaits `work` while sending heartbeats.
     async fn alive_during<T>(&self, work: impl Future<Output = T>) -> T {
         let mut work = pin!(work);
         let mut next = Box::pin(sleep_until(Instant::now()));
@@ -177,7 +177,7 @@ impl LiveNode {
         .await
     }
 
-    /// Says that the node is alive, and whether its run is over.
+    /// Sends a heartbeat, or the outcome if the node's run has ended.
     fn look(&self) {
         let ending = {
             let mut state = self.world.shared.lock();
@@ -240,7 +240,7 @@ impl LiveNode {
         })
     }
 
-    /// Stops all processes of the node. Nothing is told after that.
+    /// Stops all processes of the node. No events are reported afterwards.
     async fn stop(&self, limit: Duration) {
         let (instance, shared) = (&self.world.instance, &self.world.shared);
         let (node, incarnation) = (Some(instance.node), instance.incarnation);
@@ -257,7 +257,7 @@ impl LiveNode {
         shared.lock().journal.close();
     }
 
-    /// Starts a part of the scenario that belongs to no process of the node.
+    /// Spawns a part of the scenario that does not belong to any process of the node.
     #[expect(
         clippy::disallowed_methods,
         reason = "what the scenario does from outside is not below any supervisor"
@@ -303,21 +303,22 @@ impl Hosted {
         }
     }
 
-    /// Tells of a panic; the process is about to be ended.
+    /// Reports a panic and waits for the controller to kill the process.
     async fn panicked(&self, outcome: Outcome) -> Result<(), String> {
         self.announcer.tell(&Report::Ended(outcome));
         std::future::pending().await
     }
 }
 
-/// Lets no file grow while the disk is full.
+/// Emulates a full disk with a file size limit of zero.
 fn limit_files(disk: &DiskCondition) {
     let limited = getrlimit(Resource::RLIMIT_FSIZE).and_then(|(_, hard)| {
         let soft = if disk.full { 0 } else { hard };
         setrlimit(Resource::RLIMIT_FSIZE, soft, hard)
     });
     match limited {
-        // A process may always lower the one and raise it to the other.
+        // This cannot fail: a process may set its soft limit to any value up to the hard
+        // limit.
         Ok(()) | Err(_) => {}
     }
 }

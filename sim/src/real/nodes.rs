@@ -1,4 +1,4 @@
-//! The nodes of a run, as the process that plays it sees them.
+//! The controller's view of the nodes of a run.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,38 +14,38 @@ use super::process::{Process, Told};
 use super::protocol::{Begin, Order};
 use crate::fault::Condition;
 
-/// Why a process is about to end.
+/// The reason why a process is about to exit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Leaving {
     /// It was killed.
     Killed {
-        /// Whether its files go, too.
+        /// Whether its files are deleted too.
         wiped: bool,
     },
-    /// It was asked to stop.
+    /// It was commanded to stop.
     Stopping,
 }
 
-/// One node.
+/// The state of one node.
 #[derive(Default)]
 pub(super) struct NodeState {
     pub(super) process: Option<Process>,
-    /// The last one that was started; 0 before the first.
+    /// The most recently started incarnation, or 0 before the first start.
     pub(super) incarnation: u32,
     pub(super) leaving: Option<Leaving>,
-    /// Whether it is to start again once its process is gone.
+    /// Whether to restart the node once its process has exited.
     pub(super) starts_again: bool,
-    /// Whether the incarnation has told that it began.
+    /// Whether the incarnation has reported its start.
     pub(super) has_started: bool,
     pub(super) is_booted: bool,
     pub(super) is_driven: bool,
     pub(super) is_settled: bool,
-    /// What is wrong with it.
+    /// The active faults.
     pub(super) condition: Condition,
 }
 
 impl NodeState {
-    /// Whether its process runs and is not about to end.
+    /// Returns whether the process is running and not about to exit.
     pub(super) const fn is_up(&self) -> bool {
         self.process.is_some() && self.leaving.is_none()
     }
@@ -54,15 +54,15 @@ impl NodeState {
 /// All nodes, their processes and their files.
 pub(super) struct Nodes {
     pub(super) states: BTreeMap<NodeId, NodeState>,
-    /// How this program is started as a node.
+    /// The arguments that start this program as a node.
     arguments: Vec<String>,
     folder: Folder,
     told: SyncSender<Told>,
-    /// The processes that were started.
+    /// The ids of all processes started so far.
     started: Vec<u32>,
 }
 
-/// A folder that goes with its owner.
+/// A temporary directory that is removed on drop.
 struct Folder(PathBuf);
 
 impl Folder {
@@ -76,7 +76,7 @@ impl Folder {
 
 impl Drop for Folder {
     fn drop(&mut self) {
-        // What cannot be removed lies among other temporary files.
+        // Anything that cannot be removed is left in the temporary directory.
         drop(fs::remove_dir_all(&self.0));
     }
 }
@@ -99,12 +99,12 @@ impl Nodes {
         })
     }
 
-    /// Where a node has its files.
+    /// Returns the storage directory of a node.
     pub(super) fn files(&self, node: NodeId) -> PathBuf {
         self.folder.0.join(node.to_string())
     }
 
-    /// Where all nodes have what is no part of them.
+    /// Returns the directory shared by all nodes.
     pub(super) fn shared(&self) -> PathBuf {
         self.folder.0.join("shared")
     }
@@ -113,7 +113,7 @@ impl Nodes {
         self.states.entry(node).or_default()
     }
 
-    /// The number of a node's next incarnation.
+    /// Returns a node's next incarnation.
     pub(super) fn next(&mut self, node: NodeId) -> Incarnation {
         Incarnation(self.get(node).incarnation + 1)
     }
@@ -134,7 +134,8 @@ impl Nodes {
         Ok(())
     }
 
-    /// The process of a node has closed its output. Answers how it ended, with its last words.
+    /// Reaps a node process that has closed its output. Returns its exit status and the end
+    /// of its log.
     pub(super) fn gone(&mut self, node: NodeId) -> io::Result<Option<(ExitStatus, String)>> {
         let Some(mut process) = self.get(node).process.take() else {
             return Ok(None);
@@ -143,7 +144,7 @@ impl Nodes {
         Ok(Some((status, process.last_words())))
     }
 
-    /// Tells something to all nodes that are up and of which something holds.
+    /// Sends a command to all running nodes that satisfy `holds`.
     pub(super) fn order(&mut self, order: &Order, holds: impl Fn(&NodeState) -> bool) {
         let up = self.states.values_mut();
         let up = up.filter(|state| state.is_up() && holds(state));
@@ -152,7 +153,7 @@ impl Nodes {
         }
     }
 
-    /// Whether something holds of all nodes that are up.
+    /// Returns whether all running nodes satisfy `holds`.
     pub(super) fn all(&self, holds: impl Fn(&NodeState) -> bool) -> bool {
         let mut up = self.states.values().filter(|state| state.is_up());
         up.all(holds)
@@ -166,18 +167,18 @@ impl Nodes {
         processes.filter_map(Process::sample).collect()
     }
 
-    /// How many processes were started, and how many of them are still there.
+    /// Returns the number of processes started, and the number that still exist.
     pub(super) fn count(&self) -> (u64, u64) {
         let left = self.started.iter().filter(|id| is_own_child(**id));
         (self.started.len() as u64, left.count() as u64)
     }
 }
 
-/// Whether a number still belongs to a process that this one has started.
+/// Returns whether a process id still belongs to a child of this process.
 fn is_own_child(id: u32) -> bool {
     let stat = fs::read_to_string(Path::new("/proc").join(id.to_string()).join("stat"));
     let stat = stat.unwrap_or_default();
-    // After the name, which may hold anything: the state and the parent.
+    // The state and the parent id follow the name, which may contain any character.
     let parent = stat
         .rsplit_once(") ")
         .and_then(|(_, rest)| rest.split(' ').nth(1));

@@ -1,7 +1,7 @@
-//! Packets that are lost on their way, by the packet filter of Linux.
+//! Packet loss, injected with the Linux packet filter.
 //!
-//! It is used only in a network that has no device but the loopback, so that nothing but the
-//! run can be reached by it.
+//! The filter is only used in a network whose only device is the loopback, so it cannot
+//! affect anything but the run.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,20 +11,21 @@ use std::process::{Command, Stdio};
 
 use steadfast::runtime::NodeId;
 
-/// Gives this process, and all that it starts from here on, a network of its own. In it
-/// [`play`](super::play) has faults act on packets: those of a cut link vanish, and its
-/// connections wait, as TCP does; and links can lose some of their packets.
+/// Moves this process, and the children that it starts afterwards, into a new network
+/// namespace. There, [`play`](super::play) injects faults at the packet level: a cut link
+/// drops all packets, so that its TCP connections stall, and links can drop a fraction of
+/// their packets.
 ///
 /// # Errors
 ///
-/// The process has several threads already, or the system has no `ip` or
-/// `nft`, or allows no namespaces.
+/// Returns an error if the process is already multi-threaded, `ip` or `nft` is missing, or
+/// namespaces are not permitted.
 pub fn enter_network_namespace() -> io::Result<()> {
     #[cfg(target_os = "linux")]
     {
         use nix::sched::{CloneFlags, unshare};
         let (user, group) = (nix::unistd::geteuid(), nix::unistd::getegid());
-        // In a user namespace of its own no rights are needed for the other one.
+        // Inside a new user namespace, creating a network namespace needs no privileges.
         unshare(CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNET)?;
         fs::write("/proc/self/setgroups", "deny")?;
         fs::write("/proc/self/uid_map", format!("0 {user} 1"))?;
@@ -36,30 +37,32 @@ pub fn enter_network_namespace() -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
-/// What is wrong with the packets of one direction between two nodes.
+/// The packet loss in one direction between two nodes.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Loss {
     pub(super) ends: (NodeId, NodeId),
-    /// Where the sender connects to.
+    /// The address that the sender connects to.
     pub(super) entrance: SocketAddr,
-    /// Where the receiver connects to: answers on its connections come from there.
+    /// The address that the receiver connects to, which is the source of replies on its
+    /// connections.
     pub(super) back: SocketAddr,
-    /// How many of the packets are lost.
+    /// The probability of dropping a packet.
     pub(super) probability: f64,
 }
 
-/// The packet filter of a network that no other has.
+/// The packet filter of a private network namespace.
 pub(super) struct PacketFilter {
     losses: Vec<Loss>,
-    /// Whose packets were lost since this was asked last.
+    /// The links that have dropped packets since the last query.
     struck: BTreeSet<(NodeId, NodeId)>,
 }
 
 impl PacketFilter {
-    /// `None` where the network is shared with others, or nothing filters packets.
+    /// Opens the filter, or returns `None` if the network is shared or no packet filter is
+    /// available.
     pub(super) fn open() -> Option<Self> {
         let devices = fs::read_to_string("/proc/self/net/dev").ok()?;
-        // Two lines of headings, then one a device.
+        // Two header lines, then one line per device.
         let mut devices = devices.lines().skip(2);
         let is_own = devices.next()?.trim_start().starts_with("lo:") && devices.next().is_none();
         let filter = Self {
@@ -69,8 +72,8 @@ impl PacketFilter {
         (is_own && filter.write().is_ok()).then_some(filter)
     }
 
-    /// Has these packets lost from here on, and no others. What was lost before and not
-    /// [counted](Self::count) is forgotten.
+    /// Replaces the loss rules. Drops that have not been [counted](Self::count) are
+    /// discarded.
     pub(super) fn set(&mut self, losses: Vec<Loss>) -> io::Result<()> {
         if losses == self.losses {
             return Ok(());
@@ -79,7 +82,7 @@ impl PacketFilter {
         self.write()
     }
 
-    /// Looks whose packets were lost.
+    /// Reads the counters and records which links have dropped packets.
     pub(super) fn count(&mut self) -> io::Result<()> {
         if self.losses.is_empty() {
             return Ok(());
@@ -98,10 +101,10 @@ impl PacketFilter {
     }
 
     fn write(&self) -> io::Result<()> {
-        // All in one transaction; the first line is for the second one.
+        // One transaction. The `add` ensures that the `delete` succeeds.
         let mut rules = format!("add table inet {TABLE}\ndelete table inet {TABLE}\n");
         rules += &format!("table inet {TABLE} {{\nchain losses {{\n");
-        // The sender of a packet that is lost here does not learn of it.
+        // Drop on input, so that the sender gets no error.
         rules += "type filter hook input priority 0; policy accept;\n";
         for loss in &self.losses {
             let Loss {
@@ -126,17 +129,17 @@ impl PacketFilter {
 
 const TABLE: &str = "steadfast";
 
-/// Into how many parts packets are divided, some of which are lost.
+/// The resolution of the loss probability.
 const PARTS: f64 = 10_000.0;
 
-/// Which nodes a line of the listing is about.
+/// Parses the sender and receiver from a line of the rule listing.
 fn ends_of(line: &str) -> Option<(NodeId, NodeId)> {
     let (_, comment) = line.split_once("comment \"")?;
     let (from, to) = comment.trim_end().trim_end_matches('"').split_once(' ')?;
     Some((NodeId(from.parse().ok()?), NodeId(to.parse().ok()?)))
 }
 
-/// Runs a program and answers what it wrote.
+/// Runs a command and returns its standard output.
 fn run(command: &mut Command, input: &str) -> io::Result<String> {
     let name = command.get_program().to_string_lossy().into_owned();
     let named = |error: io::Error| io::Error::new(error.kind(), format!("{name}: {error}"));

@@ -1,4 +1,4 @@
-//! One way from a node to another, and what is wrong with it.
+//! A directed network path between two nodes, and its faults.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -12,22 +12,22 @@ use crate::fault::{Delay, Fault, LinkFault};
 use crate::keyed::Key;
 use crate::runtime::delay_time;
 
-/// What holds on a path at present.
+/// The current state of a path.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct PathCondition {
-    /// Whether the node at its end listens.
+    /// Whether the destination node is listening.
     pub(super) leads_on: bool,
-    /// Nothing passes, and what is under way is lost.
+    /// Whether traffic is blocked and data in flight is lost.
     pub(super) cut: bool,
-    /// Nothing passes, and everything arrives later.
+    /// Whether traffic is blocked and delivered later.
     pub(super) held: bool,
     pub(super) delays: Vec<Delay>,
-    /// How many of the packets are lost, where that can be.
+    /// The packet loss probability, where packet loss is supported.
     pub(super) loss: f64,
 }
 
 impl PathCondition {
-    /// With these faults.
+    /// Creates the condition for these faults.
     pub(super) fn new(leads_on: bool, faults: &[LinkFault]) -> Self {
         let mut condition = Self {
             leads_on,
@@ -59,13 +59,13 @@ impl PathCondition {
     }
 }
 
-/// The way from one node to another.
+/// A directed path from one node to another.
 pub(super) struct Path {
-    /// Where it begins.
+    /// The proxy address that the sender connects to.
     pub(super) entrance: SocketAddr,
-    /// Where the other node listens.
+    /// The address on which the destination node listens.
     pub(super) end: SocketAddr,
-    /// How long it takes when nothing is wrong: from, and up to.
+    /// The fault-free delay.
     healthy: Delay,
     key: Key,
     pieces: AtomicU64,
@@ -106,7 +106,7 @@ impl Path {
         self.changed.notify_waiters();
     }
 
-    /// Whether a fault has changed something since this was asked last.
+    /// Returns whether a fault has affected the path since the last call.
     pub(super) fn take_struck(&self) -> bool {
         self.struck.swap(false, Ordering::Relaxed)
     }
@@ -119,7 +119,7 @@ impl Path {
         blocked
     }
 
-    /// How long the next piece takes.
+    /// Samples the delay of the next chunk.
     pub(super) fn delay(&self) -> Duration {
         let piece = self.pieces.fetch_add(1, Ordering::Relaxed);
         let faults = self.lock().delays.clone();
@@ -132,13 +132,13 @@ impl Path {
         Duration::from_nanos(delays.fold(0, u64::saturating_add))
     }
 
-    /// Waits until the node at the end listens, or does not.
+    /// Waits until the destination's listening state equals `wanted`.
     pub(super) async fn until_it_leads_on(&self, wanted: bool) {
         self.until(|condition| condition.leads_on == wanted).await;
     }
 
-    /// Waits until something can pass. Answers whether what waited is still there: a cut takes
-    /// it away.
+    /// Waits until the path is not blocked. Returns `false` if it was cut in the meantime,
+    /// which discards the waiting data.
     pub(super) async fn until_open(&self) -> bool {
         let mut was_cut = false;
         if self.is_blocked() {
@@ -153,7 +153,7 @@ impl Path {
 
     async fn until(&self, mut holds: impl FnMut(&PathCondition) -> bool) {
         loop {
-            // Made before the look, so that no change is missed.
+            // Create the future before checking, so that no change is missed.
             let changed = self.changed.notified();
             if holds(&self.lock()) {
                 return;

@@ -1,4 +1,4 @@
-//! Leads a run on processes of the operating system through its phases.
+//! The controller: drives a run on operating-system processes through its phases.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -25,64 +25,67 @@ use crate::scenario::Scenario;
 use crate::sweep::PlannedRun;
 use crate::trace::{Capture, NodeEvent, Phase, RunEvent, TaskEvent, TraceEvent};
 
-/// How long the processes may take to begin.
+/// The maximum time for the processes to boot.
 const BOOT_MAX: Duration = Duration::from_secs(60);
 
-/// How much longer than in a simulation things may take: others use the machine, too.
+/// The factor by which simulated timeouts are extended, because the machine is shared.
 const PATIENCE: u32 = 4;
 
-/// How much longer than the safety phase a workload that must end may take.
+/// The grace period after the safety phase for a workload that must complete.
 const LAST_STEPS_MAX: Duration = Duration::from_secs(20);
 
-/// How often the run is looked at when nothing is told.
+/// The polling interval while no reports arrive.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// How often it is looked at what the processes take.
+/// The interval between resource usage samples.
 const SAMPLE: Duration = Duration::from_secs(1);
 
-/// How many reports wait at most.
+/// The capacity of the report queue.
 const TOLD_MAX: usize = 4_096;
 
-/// How many records of a run are kept; the checkers see all.
+/// The number of records kept of a run. The checkers see all records.
 const RECORDS_KEPT: usize = 400_000;
 
-/// How many lines about what led to a failure a report has.
+/// The maximum number of explanation lines in a report.
 const TAIL_MAX: usize = 30;
 
-/// A run could not be played. What was started is ended.
+/// An error that prevented a run on real processes. All started processes have been
+/// terminated.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RealError {
-    /// The operating system refused something. A retry may help.
+    /// An operating-system call failed. A retry may succeed.
     #[error("the operating system refuses what a run on processes needs")]
     System(#[from] io::Error),
-    /// The plan cannot be run.
+    /// The plan is invalid.
     #[error(transparent)]
     Plan(#[from] PlanError),
-    /// A node was asked to play a scenario that its program does not have.
+    /// The node's executable does not have the requested scenario.
     #[error("no scenario is called {name:?}")]
     UnknownScenario {
-        /// The name.
+        /// The name of the scenario.
         name: String,
     },
 }
 
-/// What came of a run on processes.
+/// The result of a run on real processes.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Played {
-    /// The plan as it was played, and the run as the checkers saw it.
+    /// The plan as executed, and the run as the checkers saw it.
     pub planned: PlannedRun,
-    /// What clients asked, and what the processes took.
+    /// The client operation counts and resource usage.
     pub figures: Figures,
 }
 
-/// Plays a plan on processes of the operating system, in real time. Each is this program with
-/// these arguments, which must lead to [`run_node`](super::run_node). `None` if `stop` was set
-/// meanwhile. Faults that the operating system cannot have are left out.
+/// Runs a plan on operating-system processes, in real time. Each node is the current
+/// executable started with `arguments`, which must lead to [`run_node`](super::run_node).
+/// Faults that real processes do not support are omitted. Returns `None` if `stop` was set
+/// during the run.
 ///
 /// # Errors
 ///
-/// See [`RealError`]. Whatever goes wrong in a node is no error but an [`Outcome`].
+/// Returns a [`RealError`] if the plan is invalid or an operating-system call fails. A
+/// failure inside a node is not an error, and is reported as an [`Outcome`].
 pub fn play(
     scenario: &dyn Scenario,
     mut plan: Plan,
@@ -124,27 +127,27 @@ pub fn play(
     Ok((ended != Err(Over::Interrupted)).then(|| play.finish()))
 }
 
-/// The run is over before its end.
+/// The reason why a run ended early.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Over {
-    /// The journal says how, or the trouble does.
+    /// The cause is in the journal or in `trouble`.
     Ended,
-    /// Somebody wants it to end.
+    /// The stop flag was set.
     Interrupted,
 }
 
-/// A change that is due at a time.
+/// A scheduled episode start or end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Due {
     Begin(u32),
     End(u32),
 }
 
-/// A run that goes on. What faults do is in `faults.rs`.
+/// A run in progress. Fault injection is in `faults.rs`.
 pub(super) struct Play<'a> {
     scenario: &'a dyn Scenario,
     pub(super) plan: Plan,
-    /// When it began.
+    /// The machine time at the start of the run.
     pub(super) start: u64,
     pub(super) nodes: Nodes,
     told: Receiver<Told>,
@@ -157,13 +160,13 @@ pub(super) struct Play<'a> {
     tasks: u64,
     next_sample: u64,
     phase: Phase,
-    /// What the operating system refused.
+    /// The operating-system error that ends the run, if any.
     pub(super) trouble: Option<io::Error>,
     stop: &'a AtomicBool,
 }
 
 impl Play<'_> {
-    /// Since the start of the run, in nanoseconds.
+    /// Returns the time since the start of the run, in nanoseconds.
     pub(super) fn now(&self) -> u64 {
         machine_time().saturating_sub(self.start)
     }
@@ -227,7 +230,7 @@ impl Play<'_> {
         self.record(None, TraceEvent::Run(RunEvent::PhaseStarted { phase }));
     }
 
-    /// Waits until something holds, for a time at most; answers whether it does.
+    /// Waits until `holds` is true or `limit` has elapsed, and returns whether it held.
     fn wait(&mut self, limit: Duration, holds: impl Fn(&Self) -> bool) -> Result<bool, Over> {
         let deadline = self.now().saturating_add(nanoseconds(limit));
         loop {
@@ -241,7 +244,7 @@ impl Play<'_> {
         }
     }
 
-    /// Does what is due, and takes what is told.
+    /// Applies the due episode changes and processes incoming reports.
     fn turn(&mut self) -> Result<(), Over> {
         if self.stop.load(Ordering::Relaxed) {
             return Err(Over::Interrupted);
@@ -278,20 +281,20 @@ impl Play<'_> {
         Ok(())
     }
 
-    /// Hands on the events whose order is known.
+    /// Records the events whose order is determined.
     fn flush(&mut self) {
         while let Some(Event { time, node, event }) = self.merge.next() {
             self.journal.record(time, node, event);
         }
     }
 
-    /// Ends the run, after all that is known to have happened before.
+    /// Ends the run after recording all events received so far.
     fn end(&mut self, outcome: Outcome) {
         self.flush_all();
         self.journal.end(outcome);
     }
 
-    /// Hands on all events, though older ones may still come.
+    /// Records all buffered events, even though older ones may still arrive.
     fn flush_all(&mut self) {
         for node in self.plan.topology.ids() {
             self.merge.end(Some(node));
@@ -314,14 +317,14 @@ impl Play<'_> {
         Over::Ended
     }
 
-    /// Records an event that this process has caused.
+    /// Records an event caused by the controller.
     pub(super) fn record(&mut self, node: Option<NodeId>, event: TraceEvent) {
         let time = self.now();
         self.trigger(node, &event);
         self.merge.take(None, Event { time, node, event });
     }
 
-    /// Lets the faults begin and end that wait for an event.
+    /// Schedules the episode starts and ends that an event triggers.
     pub(super) fn trigger(&mut self, node: Option<NodeId>, event: &TraceEvent) {
         let now = self.now();
         for change in self.injector.triggered(node, event) {
@@ -385,7 +388,7 @@ impl Play<'_> {
         }
     }
 
-    /// A node tells from now on.
+    /// Starts expecting events from a node.
     pub(super) fn begin_source(&mut self, node: NodeId, now: u64) {
         self.merge.begin(Some(node), now);
     }
@@ -398,7 +401,7 @@ impl Play<'_> {
         }
     }
 
-    /// The process of a node has ended.
+    /// Handles the exit of a node process.
     fn gone(&mut self, node: NodeId) {
         self.merge.end(Some(node));
         let ended = self.nodes.gone(node);
@@ -428,7 +431,7 @@ impl Play<'_> {
         }
     }
 
-    /// Ends what is left, and writes the report.
+    /// Kills the remaining processes and builds the report.
     fn finish(mut self) -> Played {
         for state in self.nodes.states.values_mut() {
             state.process = None;

@@ -1,4 +1,4 @@
-//! The process of one incarnation of a node, as the one that plays the plan has it.
+//! The controller's handle to the process of one node incarnation.
 
 use std::fs::{self, File};
 use std::io;
@@ -17,15 +17,15 @@ use super::protocol::{Begin, Order, Report};
 use crate::build::Build;
 use crate::isolation::{read_frame, write_frame};
 
-/// What comes from the processes of nodes.
+/// A message from a node process.
 pub(super) struct Told {
     pub(super) node: NodeId,
     pub(super) incarnation: Incarnation,
-    /// `None` once the process is gone.
+    /// The report, or `None` once the process has exited.
     pub(super) report: Option<Report>,
 }
 
-/// A running process. Dropping it ends it.
+/// A running process. Dropping the handle kills it.
 pub(super) struct Process {
     child: std::process::Child,
     orders: ChildStdin,
@@ -33,7 +33,7 @@ pub(super) struct Process {
 }
 
 impl Process {
-    /// Starts this program once more, as a node.
+    /// Starts the current executable as a node.
     pub(super) fn start(
         arguments: &[String],
         begin: &Begin,
@@ -47,7 +47,8 @@ impl Process {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(File::create(&log)?)
-            // Whoever interrupts this process does not mean its nodes.
+            // Use a separate process group, so that interrupting the controller does not
+            // signal the nodes.
             .process_group(0)
             .spawn()?;
         let pipes = (child.stdin.take(), child.stdout.take());
@@ -72,7 +73,8 @@ impl Process {
         write_frame(&mut self.orders, &frame)
     }
 
-    /// Tells it something. One that is gone is noticed by its output.
+    /// Sends a command. Errors are ignored, because an exit is detected on the process's
+    /// output.
     pub(super) fn order(&mut self, order: &Order) {
         drop(self.send(order));
     }
@@ -81,17 +83,17 @@ impl Process {
     pub(super) fn signal(&self, signal: Signal) {
         let process = i32::try_from(self.child.id()).map(Pid::from_raw);
         match process.map(|process| kill(process, signal)) {
-            // Until it is waited for, the number belongs to it.
+            // The process id stays valid until the process is reaped.
             Ok(Ok(()) | Err(_)) | Err(_) => {}
         }
     }
 
-    /// Waits until it has ended, which it is about to.
+    /// Waits for the process, which is about to exit.
     pub(super) fn wait(&mut self) -> io::Result<ExitStatus> {
         self.child.wait()
     }
 
-    /// The last lines that it wrote for people.
+    /// Returns the last lines of the process's standard error.
     pub(super) fn last_words(&self) -> String {
         const LINES: usize = 8;
         let text = fs::read(&self.log).unwrap_or_default();
@@ -100,7 +102,7 @@ impl Process {
         lines[lines.len().saturating_sub(LINES)..].join("\n")
     }
 
-    /// What it takes at present.
+    /// Samples the current resource usage.
     pub(super) fn sample(&self) -> Option<Resources> {
         const PAGE: u64 = 4_096;
         let folder = PathBuf::from(format!("/proc/{}", self.child.id()));
@@ -120,12 +122,12 @@ fn count(folder: &Path) -> Option<u64> {
 impl Drop for Process {
     fn drop(&mut self) {
         self.signal(Signal::SIGKILL);
-        // A process that was killed ends.
+        // A killed process always exits.
         drop(self.child.wait());
     }
 }
 
-/// Reads what a process tells until it is gone.
+/// Forwards a process's reports until it exits.
 fn hand_on(
     mut output: ChildStdout,
     node: NodeId,

@@ -1,5 +1,5 @@
-//! What the process that plays a plan and those of its nodes tell each other, as frames over
-//! the standard input and output of a node.
+//! The messages between the controller and the node processes, sent as frames over a node's
+//! standard input and output.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -13,79 +13,79 @@ use crate::outcome::Outcome;
 use crate::plan::{Operation, Plan};
 use crate::trace::TraceEvent;
 
-/// The first thing that a node is told.
+/// The first message to a node.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Begin {
-    /// The process that plays the plan.
+    /// The process id of the controller.
     pub(super) parent: i32,
     pub(super) plan: Plan,
-    /// What the workload has yet to do on this node.
+    /// The remaining operations of the workload on this node.
     pub(super) operations: Vec<Operation>,
     pub(super) node: NodeId,
     pub(super) incarnation: Incarnation,
-    /// When the run began, as the machine's clock says.
+    /// The machine time at the start of the run.
     pub(super) start: u64,
-    /// For the files of the node.
+    /// The node's storage directory.
     pub(super) folder: PathBuf,
-    /// For what all nodes share that is outside of them.
+    /// The directory shared by all nodes.
     pub(super) shared: PathBuf,
-    /// Where the node listens.
+    /// The address on which the node listens.
     pub(super) address: SocketAddr,
-    /// Where the paths to the others begin.
+    /// The proxy address for each peer.
     pub(super) peers: Vec<(NodeId, SocketAddr)>,
     pub(super) disk: DiskCondition,
 }
 
-/// What is wrong with the disk of a node.
+/// The active faults of a node's disk.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct DiskCondition {
     pub(super) full: bool,
     pub(super) stalled: bool,
-    /// How often operations fail, from 0 to 1.
+    /// The probability that an operation fails, from 0 to 1.
     pub(super) errors: f64,
     pub(super) delays: Vec<Delay>,
 }
 
-/// What a node is told later.
+/// A command from the controller to a running node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) enum Order {
-    /// The disk is like this from now on.
+    /// Replaces the active disk faults.
     Disk(DiskCondition),
-    /// Everything is healed: wait until the node has converged.
+    /// Waits for the node to converge, now that all faults are healed.
     Settle,
-    /// Stop in an orderly way, and end.
+    /// Stops gracefully and exits.
     Stop {
-        /// How long that may take.
+        /// The timeout of the graceful stop.
         limit: Duration,
     },
 }
 
-/// What a node tells.
+/// A message from a node to the controller.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) enum Report {
-    /// Something happened.
+    /// A trace event.
     Event {
-        /// Since the start of the run, in nanoseconds.
+        /// The time since the start of the run, in nanoseconds.
         time: u64,
-        /// Whether it happened on the node, and not in the workload.
+        /// Whether the event belongs to the node rather than the workload.
         on_node: bool,
         event: Box<TraceEvent>,
     },
-    /// Nothing that happened before this time is still to come.
+    /// A heartbeat: all events before this time have been reported.
     Alive { time: u64 },
-    /// The process tree is there.
+    /// The process tree has started.
     Booted,
-    /// The workload has ended.
+    /// The workload has completed.
     Driven(Result<(), String>),
     /// The node has converged.
     Settled(Result<(), String>),
-    /// A fault of the disk has struck.
+    /// A disk fault has affected an operation.
     DiskStruck(DiskFault),
-    /// The run is over.
+    /// The run has ended.
     Ended(Outcome),
 }
 
-/// Which kind of fault has struck a disk.
+/// The kind of fault that affected a disk operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum DiskFault {
     Full,

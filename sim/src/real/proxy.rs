@@ -1,8 +1,8 @@
-//! Carries the connections between nodes, over addresses of this machine only.
+//! A TCP proxy for the connections between nodes, using only loopback addresses.
 //!
-//! Each two nodes have a path in each direction, which begins at a listener of this process.
-//! A connection that is made while its path is blocked leads nowhere, as if its first packet
-//! were lost.
+//! Each pair of nodes has a path in each direction, which starts at a listener of this
+//! process. A connection opened while its path is blocked is never forwarded, as if its
+//! first packet had been lost.
 #![expect(
     clippy::disallowed_methods,
     reason = "what happens here follows the clock of the machine"
@@ -32,25 +32,25 @@ use super::path::{Path, PathCondition};
 use crate::fault::Delay;
 use crate::plan::Plan;
 
-/// How many bytes are carried at once, and how many such pieces are under way at most.
+/// The maximum chunk size in bytes, and the maximum number of chunks in flight.
 const PIECE_LEN: usize = 64 << 10;
 const PIECES_MAX: usize = 64;
 
-/// How many connections one path carries at most.
+/// The maximum number of connections per path.
 const CONNECTIONS_MAX: usize = 64;
 
-/// After how long an address is tried again that could not be had.
+/// The delay before a failed bind or accept is retried.
 const AGAIN: Duration = Duration::from_millis(20);
 
 type Paths = BTreeMap<(NodeId, NodeId), Arc<Path>>;
 
-/// All paths of a run, and the thread that carries what goes over them.
+/// All paths of a run, and the thread that forwards their traffic.
 pub(super) struct Proxy {
     paths: Paths,
     addresses: BTreeMap<NodeId, SocketAddr>,
-    /// Where it is there, packets are lost on cut paths, and their connections stay.
+    /// If present, cut paths drop packets and their connections stay open.
     filter: Option<PacketFilter>,
-    /// Ends the thread when it is dropped.
+    /// Stops the thread when dropped.
     end: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
@@ -88,7 +88,7 @@ impl Proxy {
                             carrying.spawn(carry(path.clone(), back));
                         }
                     }
-                    // Ends when the other side is dropped.
+                    // Completes when the sender is dropped.
                     drop(ended.await);
                 });
             })?;
@@ -101,12 +101,12 @@ impl Proxy {
         })
     }
 
-    /// Where a node listens.
+    /// Returns the address on which a node listens.
     pub(super) fn address(&self, node: NodeId) -> Option<SocketAddr> {
         self.addresses.get(&node).copied()
     }
 
-    /// Where the paths of a node to the others begin.
+    /// Returns the proxy address through which `node` reaches each peer.
     pub(super) fn peers(&self, node: NodeId) -> Vec<(NodeId, SocketAddr)> {
         let paths = self.paths.iter();
         paths
@@ -115,12 +115,12 @@ impl Proxy {
             .collect()
     }
 
-    /// Whether links can lose some of their packets.
+    /// Returns whether partial packet loss is supported.
     pub(super) const fn loses_packets(&self) -> bool {
         self.filter.is_some()
     }
 
-    /// Changes all paths to what `condition` says of them.
+    /// Sets the state of every path to the result of `condition`.
     pub(super) fn set(
         &mut self,
         condition: impl Fn(NodeId, NodeId) -> PathCondition,
@@ -148,12 +148,12 @@ impl Proxy {
         filter.map_or(Ok(()), |filter| filter.set(losses))
     }
 
-    /// Sees on which paths packets were lost.
+    /// Records which paths have dropped packets.
     pub(super) fn count_packets(&mut self) -> io::Result<()> {
         self.filter.as_mut().map_or(Ok(()), PacketFilter::count)
     }
 
-    /// The paths on which faults have changed something since this was asked last.
+    /// Returns the paths that faults have affected since the last call.
     pub(super) fn take_struck(&mut self) -> BTreeSet<(NodeId, NodeId)> {
         let filter = self.filter.as_mut();
         let mut struck = filter.map(PacketFilter::take_struck).unwrap_or_default();
@@ -167,25 +167,26 @@ impl Drop for Proxy {
     fn drop(&mut self) {
         drop(self.end.take());
         if let Some(thread) = self.thread.take() {
-            // It has panicked, or not: its sockets are closed.
+            // Its sockets are closed whether or not it panicked.
             drop(thread.join());
         }
     }
 }
 
-/// Loopback addresses that belong to this process, with one port for all. What connects from
-/// this machine does so from 127.0.0.1, so that none of them is taken while nobody listens.
+/// Returns loopback addresses derived from this process's id, all with the same port.
+/// Outgoing connections use 127.0.0.1, so they cannot take one of these while it has no
+/// listener.
 fn own_addresses() -> io::Result<impl Iterator<Item = SocketAddr>> {
     let process = std::process::id();
     let octets = [64 + (process >> 8) % 128, process % 256];
     let octets = octets.map(|octet| u8::try_from(octet).unwrap_or(u8::MAX));
     let address = move |last| Ipv4Addr::new(127, octets[0], octets[1], last);
-    // Free at this moment for all addresses.
+    // The port is currently free on all of the addresses.
     let port = StdListener::bind((address(1), 0))?.local_addr()?.port();
     Ok((1..u8::MAX).map(move |last| (address(last), port).into()))
 }
 
-/// Carries everything that one node sends another, and what comes back on these connections.
+/// Forwards all connections from one node to another, including their replies.
 async fn carry(path: Arc<Path>, back: Arc<Path>) {
     loop {
         path.until_it_leads_on(true).await;
@@ -205,12 +206,12 @@ async fn carry(path: Arc<Path>, back: Arc<Path>) {
                 }
             }
         };
-        // A node that is gone refuses connections, and those that it had are closed.
+        // While the destination is down, refuse connections and close the existing ones.
         first_of(path.until_it_leads_on(false), accepting).await;
     }
 }
 
-/// One connection, until one of the nodes closes it.
+/// Forwards one connection until either node closes it.
 async fn connect(from: TcpStream, path: Arc<Path>, back: Arc<Path>) {
     if path.is_blocked() || back.is_blocked() {
         path.until_open().await;
@@ -228,7 +229,7 @@ async fn connect(from: TcpStream, path: Arc<Path>, back: Arc<Path>) {
     first_of(there, pass(to_read, from_write, &back)).await;
 }
 
-/// Passes bytes on, each piece when it is due, until the connection ends or is lost.
+/// Forwards each chunk after its delay, until the connection is closed or lost.
 async fn pass(from: OwnedReadHalf, to: OwnedWriteHalf, path: &Path) {
     let (sender, pieces) = mpsc::channel(PIECES_MAX);
     let (mut reading, mut writing) = (
@@ -266,11 +267,11 @@ async fn write(mut to: OwnedWriteHalf, mut pieces: mpsc::Receiver<Piece>, path: 
             return;
         }
     }
-    // The end of a connection takes the same way.
+    // Closing the connection also has to wait for the path.
     path.until_open().await;
 }
 
-/// Does two things until one of them is done.
+/// Polls two futures until either completes.
 async fn first_of(one: impl Future<Output = ()>, other: impl Future<Output = ()>) {
     let (mut one, mut other) = (pin!(one), pin!(other));
     std::future::poll_fn(|context| match one.as_mut().poll(context) {

@@ -1,4 +1,4 @@
-//! What a node that is a process of the operating system runs on.
+//! The runtime backend of a node that runs as an operating-system process.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,14 +9,15 @@ use super::announce::Announcer;
 use super::machine_time;
 use super::protocol::DiskCondition;
 
-/// The operating system in the place of the simulation. A world has at most one such node, and
-/// all of its capabilities but for randomness, which the seed decides, are those of `runtime`.
+/// The backend that replaces the simulation with the operating system. A world has at most
+/// one such node. All of its capabilities come from `runtime`, except for randomness, which
+/// derives from the seed.
 pub(crate) struct RealNode {
     pub(crate) runtime: TokioRuntime,
-    /// For what all nodes share that is outside of them.
+    /// The directory shared by all nodes.
     pub(crate) shared: PathBuf,
     pub(super) announcer: Arc<Announcer>,
-    /// When the run began.
+    /// The machine time at the start of the run.
     start: u64,
     disk: Mutex<DiskCondition>,
 }
@@ -38,12 +39,12 @@ impl RealNode {
         }
     }
 
-    /// Time since the start of the run, in nanoseconds.
+    /// Returns the time since the start of the run, in nanoseconds.
     pub(crate) fn now(&self) -> u64 {
         machine_time().saturating_sub(self.start)
     }
 
-    /// What is wrong with the disk.
+    /// Locks and returns the active disk faults.
     pub(super) fn disk(&self) -> MutexGuard<'_, DiskCondition> {
         self.disk.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -1,4 +1,4 @@
-//! Tasks of a node that is a process of the operating system.
+//! Tasks of a node that runs as an operating-system process.
 
 use std::cell::Cell;
 use std::future::Future;
@@ -13,13 +13,13 @@ use steadfast::runtime::{BoxFuture, Spawner as _, TaskHandle};
 use super::runtime::RealNode;
 use crate::runtime::{NodeInstance, announce_end, announce_task, run_on};
 
-// Who starts a task can only be known by the thread on which it is started.
+// The owner of a new task can only be determined from the spawning thread.
 thread_local! {
-    /// The ordinal of the task that this thread polls; 0 for none.
+    /// The ordinal of the task that this thread is polling, or 0 for none.
     static POLLED: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Starts a task on the runtime for production, and tells of it.
+/// Spawns a task on the production runtime and emits its spawn event.
 pub(crate) fn start(
     instance: &Arc<NodeInstance>,
     real: &RealNode,
@@ -41,7 +41,7 @@ pub(crate) fn start(
         .spawn_boxed(name, place, system, Box::pin(task))
 }
 
-/// Knows when its task is polled, and tells of its end.
+/// A wrapper that tracks when its task is polled and records its exit.
 struct RealTask {
     instance: Arc<NodeInstance>,
     ordinal: u64,
@@ -50,7 +50,8 @@ struct RealTask {
     task: Option<BoxFuture<'static, ()>>,
 }
 
-/// Sets what this thread polls for as long as it lives, also if that panics.
+/// A guard that sets this thread's current task and restores the previous one, even on
+/// panic.
 struct Polled(u64);
 
 impl Polled {

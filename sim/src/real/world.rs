@@ -1,8 +1,8 @@
-//! A node's part of the world, for code that is written on the simulation.
+//! A node process's part of the world, for code written against the simulator.
 //!
-//! Scenarios hold a [`SimRuntime`] and a [`World`](crate::World), which consist of madsim's
-//! handles. Here those are made and never run: whatever they would do is done by a
-//! [`RealNode`].
+//! Scenarios use a [`SimRuntime`] and a [`World`](crate::World), which contain madsim
+//! handles. Here the handles are created but never run, and a [`RealNode`] performs their
+//! work.
 
 use std::sync::Arc;
 use std::thread;
@@ -20,7 +20,7 @@ use crate::plan::Plan;
 use crate::runtime::{Journal, NodeInstance, Shared, SimRuntime, State};
 use crate::trace::Capture;
 
-/// One node of a world, the only one that is up as far as it knows.
+/// A world in which only this process's node is up.
 pub(super) struct RealWorld {
     pub(super) shared: Arc<Shared>,
     pub(super) instance: Arc<NodeInstance>,
@@ -28,9 +28,9 @@ pub(super) struct RealWorld {
 }
 
 impl RealWorld {
-    /// The world of a node that begins now.
+    /// Creates the world of a node that is starting.
     pub(super) fn new(begin: &Begin, real: RealNode, announcer: Arc<Announcer>) -> Option<Self> {
-        // What the workload has yet to do here is all that it knows of.
+        // The node sees only its own remaining operations.
         let plan = Plan {
             operations: begin.operations.clone(),
             ..begin.plan.clone()
@@ -47,7 +47,7 @@ impl RealWorld {
         let instance = Arc::new(instance);
         let processes = Node::new(SimRuntime(instance.clone()));
         shared.lock().install(now, &instance, processes.clone());
-        // Its clock is that of the machine.
+        // Use the machine's clock.
         instance.set_plain(None);
         Some(Self {
             shared,
@@ -57,7 +57,7 @@ impl RealWorld {
     }
 }
 
-/// The world of a simulation in which nothing ever runs, and madsim's handle of one node.
+/// Creates the world of a simulation that never runs, and the madsim handle of one node.
 fn idle_simulation(
     plan: Plan,
     announcer: Arc<Announcer>,
@@ -68,7 +68,7 @@ fn idle_simulation(
         u64::MAX,
         vec![Box::new(Forwarding(announcer))],
     );
-    // On a thread of its own: madsim changes what its thread is told of time and randomness.
+    // Use a separate thread, because madsim intercepts time and randomness on its thread.
     let thread = thread::Builder::new().spawn(move || {
         let runtime = Runtime::with_seed_and_config(0, Config::default());
         let hosts = 0..=plan.topology.nodes;
@@ -80,7 +80,7 @@ fn idle_simulation(
             let id = *ids.get((node.0 as usize).checked_sub(1)?)?;
             Some((shared, Handle::current().get_node(id)?))
         });
-        // The handles lead to it for as long as the process lives.
+        // The handles refer to the runtime for the lifetime of the process.
         std::mem::forget(runtime);
         made
     });

@@ -1,9 +1,9 @@
-//! Which items of a list are taken away next.
+//! Chooses the next range to delete from a list.
 
 use std::ops::Range;
 
-/// Goes through a list from its end: first all items at once, then halves, quarters and so
-/// on, at last each by itself.
+/// A cursor that walks a list from its end, trying all items at once, then halves, quarters
+/// and so on, down to single items.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Deletion {
     size: usize,
@@ -11,7 +11,7 @@ pub(super) struct Deletion {
 }
 
 impl Deletion {
-    /// For a list of this length.
+    /// Creates a cursor for a list of length `len`.
     pub(super) const fn new(len: usize) -> Self {
         Self {
             size: len,
@@ -19,7 +19,7 @@ impl Deletion {
         }
     }
 
-    /// The items to be taken away; `None` once all was tried.
+    /// Returns the range to delete, or `None` once all ranges have been tried.
     pub(super) const fn range(self) -> Option<Range<usize>> {
         if self.size == 0 || self.end == 0 {
             return None;
@@ -27,7 +27,7 @@ impl Deletion {
         Some(self.end.saturating_sub(self.size)..self.end)
     }
 
-    /// They were needed, in a list of this length.
+    /// Advances after the range turned out to be needed. `len` is the length of the list.
     pub(super) const fn refused(self, len: usize) -> Self {
         let end = self.end.saturating_sub(self.size);
         match (end, self.size) {
@@ -40,7 +40,7 @@ impl Deletion {
         }
     }
 
-    /// They were not, and the list has this length without them.
+    /// Advances after the range was deleted. `len` is the new length of the list.
     pub(super) const fn accepted(self, len: usize) -> Self {
         match self.end.saturating_sub(self.size) {
             0 if self.size > 1 => Self {
@@ -59,7 +59,7 @@ impl Deletion {
 mod tests {
     use super::*;
 
-    /// What is left of a list, and how many attempts it took.
+    /// Returns the reduced list and the number of attempts.
     fn reduce(mut list: Vec<u32>, fails: impl Fn(&[u32]) -> bool) -> (Vec<u32>, u32) {
         let mut deletion = Deletion::new(list.len());
         let mut attempts = 0;

@@ -1,4 +1,4 @@
-//! Makes a failure small.
+//! The entry point for shrinking.
 
 use super::limits::ShrinkLimits;
 use super::runs::Runs;
@@ -9,20 +9,21 @@ use crate::isolation::{IsolationError, Stopwatch};
 use crate::scenario::Scenario;
 use crate::sweep::{PlannedRun, Watchdog};
 
-/// Makes a failure small: takes away faults, operations, nodes and time, and makes simpler
-/// what is left, as long as the run fails in the same way.
+/// Shrinks a failing run: removes faults, operations, nodes and time, and simplifies what
+/// remains, as long as the run fails in the same way.
 ///
-/// The same way is the same [`Outcome::key`](crate::Outcome::key); of runs that stall the
-/// same bound, too, and of errors that a function of the scenario answered the same words.
-/// What is answered has failed like this itself. If the failure does not come again at all,
-/// it is answered as it was given; so is a run that has passed.
+/// Two runs fail in the same way if they have the same
+/// [`Outcome::key`](crate::Outcome::key). Stalled runs must also hit the same bound, and
+/// errors returned by the scenario must have the same wording. The returned plan has been
+/// observed to fail in that way. If the run passed, or its failure cannot be reproduced, it
+/// is returned unchanged.
 ///
-/// As with [`run_isolated`](crate::sweep::run_isolated), the calling process must have one
-/// thread.
+/// As with [`run_isolated`](crate::sweep::run_isolated), the calling process must be
+/// single-threaded.
 ///
 /// # Errors
 ///
-/// See [`IsolationError`].
+/// Returns an [`IsolationError`] if a candidate cannot be run in isolation.
 pub fn shrink(
     scenario: &dyn Scenario,
     failed: &PlannedRun,

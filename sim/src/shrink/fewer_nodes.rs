@@ -1,4 +1,4 @@
-//! The same plan on fewer nodes.
+//! Reduces the number of nodes in a plan.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use steadfast::runtime::NodeId;
 use crate::fault::{Episode, Start, Target, Trigger};
 use crate::plan::Plan;
 
-/// How many nodes are tried in the place of `nodes`, ascending.
+/// Returns the smaller node counts to try, in ascending order.
 pub(super) fn counts(nodes: u32) -> Vec<u32> {
     let mut counts = vec![1, 2, 3, 5, nodes / 2, nodes.saturating_sub(1)];
     counts.retain(|count| (1..nodes).contains(count));
@@ -16,9 +16,9 @@ pub(super) fn counts(nodes: u32) -> Vec<u32> {
     counts
 }
 
-/// The plan on `count` nodes: those that it names most often are kept, and numbered anew
-/// in the same order. What operations did on another node they do on one of these; faults
-/// of other nodes are gone.
+/// Returns the plan reduced to `count` nodes. The most frequently referenced nodes are kept
+/// and renumbered in order. Operations of removed nodes move to the remaining ones, and
+/// their faults are dropped.
 pub(super) fn with_nodes(plan: &Plan, count: u32) -> Plan {
     let kept = kept(plan, count);
     let mut smaller = plan.clone();
@@ -33,7 +33,7 @@ pub(super) fn with_nodes(plan: &Plan, count: u32) -> Plan {
     let is_ours = |node: NodeId| plan.topology.ids().any(|ours| ours == node);
     let renumber = |node: NodeId| match kept.get(&node) {
         Some(new) => Some(*new),
-        // It stands for a disk, or for a node that only the run will know.
+        // A disk or a placeholder that is resolved during the run.
         None => (!is_ours(node)).then_some(node),
     };
     smaller.episodes = (plan.episodes.iter())
@@ -42,7 +42,7 @@ pub(super) fn with_nodes(plan: &Plan, count: u32) -> Plan {
     smaller
 }
 
-/// The nodes that are kept, with their new numbers.
+/// Returns the nodes to keep, mapped to their new ids.
 fn kept(plan: &Plan, count: u32) -> BTreeMap<NodeId, NodeId> {
     let mut named: BTreeMap<NodeId, u64> = BTreeMap::new();
     let operations = plan.operations.iter().map(|operation| operation.node);
@@ -57,7 +57,7 @@ fn kept(plan: &Plan, count: u32) -> BTreeMap<NodeId, NodeId> {
     nodes.into_iter().zip((1..).map(NodeId)).collect()
 }
 
-/// The episode with other numbers; `None` if what it needs is gone.
+/// Returns the episode with its nodes renumbered, or `None` if it needs a removed node.
 fn renumbered(episode: &Episode, renumber: &impl Fn(NodeId) -> Option<NodeId>) -> Option<Episode> {
     let group = |nodes: &[NodeId]| {
         let group: Vec<_> = nodes.iter().filter_map(|node| renumber(*node)).collect();

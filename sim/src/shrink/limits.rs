@@ -1,4 +1,4 @@
-//! How long shrinking may go on.
+//! Limits on shrinking.
 
 use std::num::NonZero;
 use std::sync::Arc;
@@ -6,8 +6,8 @@ use std::sync::atomic::AtomicBool;
 use std::thread;
 use std::time::Duration;
 
-/// The bounds of [`shrink`](super::shrink()). Whichever is hit first ends it; the result is
-/// the smallest plan that was found until then.
+/// The limits of [`shrink`](super::shrink()). Shrinking stops at the first limit reached
+/// and returns the smallest plan found so far.
 ///
 /// ```
 /// use std::time::Duration;
@@ -27,29 +27,29 @@ pub struct ShrinkLimits {
 }
 
 impl ShrinkLimits {
-    /// The longest wall-clock time; 10 seconds unless it is said. The run that is going on
-    /// then is still finished. With [`Duration::MAX`] the number of runs alone decides, so
-    /// that the result is the same every time.
+    /// Sets the wall-clock time limit. Defaults to 10 seconds. The run in progress is
+    /// allowed to finish. With [`Duration::MAX`], only the number of runs limits the
+    /// search, so the result is deterministic.
     #[must_use]
     pub fn time(self, time: Duration) -> Self {
         Self { time, ..self }
     }
 
-    /// The most runs; 2,000 unless it is said. At least one is made, to see whether the
-    /// failure comes again.
+    /// Sets the maximum number of runs. Defaults to 2,000. At least one run is made, to
+    /// confirm that the failure reproduces.
     #[must_use]
     pub fn runs(self, runs: u64) -> Self {
         Self { runs, ..self }
     }
 
-    /// How many runs go on at a time: as many as there are processors, unless it is said. The
-    /// result does not depend on it.
+    /// Sets the number of parallel runs. Defaults to the number of CPUs. The result does
+    /// not depend on it.
     #[must_use]
     pub fn jobs(self, jobs: usize) -> Self {
         Self { jobs, ..self }
     }
 
-    /// Ends soon after the flag is set, with what is found until then.
+    /// Stops shrinking soon after `stop` is set, keeping the best result so far.
     #[must_use]
     pub fn stopped_by(self, stop: Arc<AtomicBool>) -> Self {
         Self { stop, ..self }

@@ -1,4 +1,4 @@
-//! Runs the candidates, and knows when it is enough.
+//! Runs shrinking candidates and enforces the limits.
 
 use std::ops::ControlFlow;
 use std::sync::atomic::Ordering;
@@ -14,16 +14,16 @@ use crate::plan::Plan;
 use crate::scenario::Scenario;
 use crate::sweep::{Keep, PlannedRun, Pool, Source, Watchdog, compare, run_isolated};
 
-/// How many lines explain the failure that is left.
+/// The number of explanation lines for the final failure.
 const TAIL_LINES: usize = 24;
 
-/// How many times longer than any run before a candidate may take.
+/// The timeout of a candidate, as a multiple of the longest run so far.
 const SLOWER_MAX: u32 = 10;
 
-/// The least time that a candidate gets.
+/// The minimum timeout of a candidate.
 const LIMIT_MIN: Duration = Duration::from_millis(500);
 
-/// Runs plans of a scenario and looks for one failure.
+/// Runs plans of a scenario and checks them for one specific failure.
 pub(super) struct Runs<'a> {
     scenario: &'a dyn Scenario,
     failure: Failure,
@@ -31,18 +31,18 @@ pub(super) struct Runs<'a> {
     watchdog: Watchdog,
     since: Stopwatch,
     count: u64,
-    /// How long the longest run took that was not killed.
+    /// The duration of the longest run that was not killed.
     longest: Duration,
 }
 
-/// A plan for a worker, and how long its run may take.
+/// A plan for a worker, with its timeout.
 #[derive(Serialize, Deserialize)]
 struct Job {
     plan: Plan,
     limit: Duration,
 }
 
-/// A run, and how long it took.
+/// A run and its wall-clock duration.
 #[derive(Serialize, Deserialize)]
 struct Timed {
     planned: PlannedRun,
@@ -67,12 +67,12 @@ impl<'a> Runs<'a> {
         }
     }
 
-    /// How many runs it took so far.
+    /// Returns the number of runs so far.
     pub(super) const fn count(&self) -> u64 {
         self.count
     }
 
-    /// The failure once more, as it was given.
+    /// Reproduces the original failure.
     pub(super) fn first(
         &mut self,
         failed: &PlannedRun,
@@ -80,8 +80,8 @@ impl<'a> Runs<'a> {
         if !self.failure.is_hang() {
             return self.fails(&failed.plan);
         }
-        // It took all the time that a run may have, and would do so again. How long a run
-        // takes that does not hang is seen by one without faults and operations.
+        // Rerunning a hang would take the full timeout again. Instead, measure a normal run
+        // using the plan without faults and operations.
         let mut calm = failed.plan.clone();
         calm.episodes.clear();
         calm.operations.clear();
@@ -89,13 +89,13 @@ impl<'a> Runs<'a> {
         Ok(Some(hangs.unwrap_or_else(|| failed.clone())))
     }
 
-    /// The run with what explains it, if it still fails.
+    /// Reruns the plan to capture an explanation, and returns the run if it still fails.
     pub(super) fn explained(&mut self, plan: &Plan) -> Result<Option<PlannedRun>, IsolationError> {
         let timed = self.run(plan, Keep::Tail(TAIL_LINES), self.limit())?;
         Ok(self.judge(timed))
     }
 
-    /// One run. Whether runs differ takes a second one to see.
+    /// Runs a plan once, or twice if the failure is a divergence.
     fn run(&self, plan: &Plan, keep: Keep, limit: Duration) -> Result<Timed, IsolationError> {
         let since = Stopwatch::start();
         let watchdog = Watchdog {
@@ -115,7 +115,7 @@ impl<'a> Runs<'a> {
         })
     }
 
-    /// Counts a run, and answers it if it fails in the same way.
+    /// Counts a run, and returns it if it fails in the same way.
     fn judge(&mut self, timed: Timed) -> Option<PlannedRun> {
         self.count += 1;
         let failure = Failure::of(&timed.planned);
@@ -125,14 +125,15 @@ impl<'a> Runs<'a> {
         (failure.as_ref() == Some(&self.failure)).then_some(timed.planned)
     }
 
-    /// How long the next run may take. A hanging one must not use up all the time there is.
+    /// Returns the timeout of the next run. A hung run must not use up the whole time
+    /// budget.
     fn limit(&self) -> Duration {
         if self.limits.time == Duration::MAX {
-            // Nothing may depend on how fast the machine is.
+            // The result must not depend on the speed of the machine.
             return self.watchdog.limit;
         }
         let limit = if self.longest.is_zero() {
-            // Nothing is known yet.
+            // No run has been timed yet.
             if self.failure.is_hang() {
                 self.limits.time / 4
             } else {
@@ -144,7 +145,7 @@ impl<'a> Runs<'a> {
         limit.max(LIMIT_MIN).min(self.watchdog.limit)
     }
 
-    /// Workers for several runs at a time, if there can be any.
+    /// Returns a pool of workers for parallel runs, if one can be created.
     fn workers(&self) -> Option<Pool<Job, Timed>> {
         if self.limits.jobs < 2 || self.watchdog.separation == Separation::Thread {
             return None;
@@ -153,7 +154,7 @@ impl<'a> Runs<'a> {
             self.run(&job.plan, Keep::Report, job.limit)
                 .map_err(|error| error.to_string())
         };
-        // Without workers it takes longer, and whatever is wrong shows again.
+        // Fall back to sequential runs, which will surface any persistent error.
         Pool::fork(self.limits.jobs, work).ok()
     }
 }
@@ -196,7 +197,7 @@ impl Attempts for Runs<'_> {
             },
         );
         if ran.is_err() {
-            // The rest is done without workers; a run that cannot be had then says why.
+            // Continue without workers; a run that cannot start then reports the cause.
             self.limits.jobs = 1;
         }
         Ok(())

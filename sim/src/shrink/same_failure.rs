@@ -1,10 +1,10 @@
-//! Whether two runs failed in the same way.
+//! Determines whether two runs failed in the same way.
 
 use crate::outcome::{Outcome, Violation};
 use crate::sweep::{PlannedRun, WALL_CLOCK};
 
-/// What a smaller plan must still show: the [key](Outcome::key), and where the key says
-/// little, what else tells two failures apart.
+/// The failure that a smaller plan must reproduce: the [key](Outcome::key), plus further
+/// detail where the key is too coarse to distinguish failures.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Failure {
     key: String,
@@ -13,7 +13,7 @@ pub(super) struct Failure {
 }
 
 impl Failure {
-    /// The failure of a run; `None` if it passed.
+    /// Returns the failure of a run, or `None` if it passed.
     pub(super) fn of(planned: &PlannedRun) -> Option<Self> {
         let outcome = &planned.run.report.outcome;
         let more = match outcome {
@@ -34,24 +34,25 @@ impl Failure {
         })
     }
 
-    /// Whether it is that the process had to be killed.
+    /// Returns whether the run hung and its process was killed.
     pub(super) fn is_hang(&self) -> bool {
         self.more == WALL_CLOCK
     }
 
-    /// Whether it is that two runs were not the same, which one run cannot show.
+    /// Returns whether the failure is a divergence, which takes two runs to detect.
     pub(super) const fn is_divergence(&self) -> bool {
         self.diverges
     }
 }
 
-/// Whether it is an error that a function of the scenario answered. All of those have the
-/// same checker and invariant.
+/// Returns whether the violation is an error returned by the scenario. All errors of one
+/// scenario function share the same checker and invariant.
 fn is_told_by_scenario(violation: &Violation) -> bool {
     matches!(violation.checker.as_str(), "workload" | "liveness" | "boot")
 }
 
-/// The words of the first line: numbers, and how many there are, change with the plan.
+/// Returns the words of the first line. Numbers are omitted, because their values and count
+/// change with the plan.
 fn wording(text: &str) -> String {
     let line = text.lines().next().unwrap_or_default();
     let mut words: Vec<&str> = line.split(|char: char| !char.is_alphabetic()).collect();
@@ -92,7 +93,7 @@ mod tests {
         let lost = violated("workload", "n1 lost [3, 4, 5]\nat 2s");
         assert_eq!(lost, violated("workload", "n2 lost [7]"));
         assert_ne!(lost, violated("workload", "n1 is down"));
-        // A checker names its invariant.
+        // A checker's invariant identifies the failure.
         assert_eq!(violated("books", "a"), violated("books", "b"));
     }
 

@@ -1,4 +1,5 @@
-//! What is tried next. Pure: whoever runs the plans tells which of them fail.
+//! Chooses the next candidate. The search is pure: the caller runs the plans and reports
+//! which fail.
 
 use std::collections::BTreeSet;
 
@@ -11,12 +12,12 @@ use crate::sweep::PlannedRun;
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Candidate {
     pub(super) plan: Plan,
-    /// A plan that must not fail in that way. In a smaller cluster or a shorter run
-    /// something may go wrong by itself that took a fault before.
+    /// A control plan that must not fail in the same way. In a smaller cluster or a shorter
+    /// run, a failure that used to need a fault may occur without one.
     pub(super) control: Option<Plan>,
 }
 
-/// A way to make a plan smaller.
+/// A shrinking transformation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Step {
     Idle,
@@ -33,11 +34,11 @@ enum Step {
     EachOperation,
 }
 
-/// Steps that are repeated until none of them finds anything.
+/// A group of steps that is repeated until none makes progress.
 struct Stage {
     steps: &'static [Step],
-    /// Schedulers that are tried with each plan; if there are none, that of the smallest plan
-    /// so far.
+    /// The scheduler seeds to try with each candidate. If empty, the seed of the smallest
+    /// plan so far is used.
     schedulers: &'static [u64],
 }
 
@@ -49,10 +50,10 @@ const LESS: &[Step] = &[
     Step::Safety,
 ];
 
-/// A failure that hangs on the order of single steps takes some luck.
+/// Scheduler seeds to try for failures that depend on the exact interleaving.
 const LUCK: &[u64] = &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9];
 
-/// What saves most comes first, for the time may be up at any moment.
+/// The stages, most effective first, because the time limit may expire at any point.
 const STAGES: &[Stage] = &[
     Stage {
         steps: LESS,
@@ -83,7 +84,7 @@ const STAGES: &[Stage] = &[
     },
 ];
 
-/// Where a step is.
+/// The position within a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Place {
     Begin,
@@ -98,14 +99,14 @@ pub(super) struct Search {
     step: usize,
     place: Place,
     scheduler: usize,
-    /// Whether this stage has found anything.
+    /// Whether this stage has made progress.
     found: bool,
-    /// Whether the operations are told apart by their values, which then stay as they are.
+    /// Whether the operations are identified by their values, which must then not change.
     are_named: bool,
 }
 
 impl Search {
-    /// Begins with this plan.
+    /// Starts a search from this plan.
     pub(super) fn new(plan: &Plan) -> Self {
         let values: BTreeSet<_> = plan.operations.iter().map(|it| it.value).collect();
         Self {
@@ -118,14 +119,14 @@ impl Search {
         }
     }
 
-    /// The next candidate, given the smallest plan so far; `None` if there is none left.
-    /// Before the next call, one of [`accepted`](Self::accepted) and
-    /// [`refused`](Self::refused) is told.
+    /// Returns the next candidate given the smallest plan so far, or `None` if there are no
+    /// more. Call [`accepted`](Self::accepted) or [`refused`](Self::refused) before calling
+    /// this again.
     pub(super) fn candidate(&mut self, smallest: &PlannedRun) -> Option<Candidate> {
         loop {
             let stage = STAGES.get(self.stage)?;
             let Some(step) = stage.steps.get(self.step) else {
-                // What became simpler may have made something else superfluous.
+                // A simplification may have made something else unnecessary.
                 self.stage = if self.found { 0 } else { self.stage + 1 };
                 self.found = false;
                 self.step = 0;
@@ -138,7 +139,7 @@ impl Search {
                 continue;
             };
             if candidate.plan == smallest.plan {
-                // With another scheduler it would be no smaller.
+                // Changing only the scheduler seed would not make the plan smaller.
                 self.advance(&smallest.plan);
                 continue;
             }
@@ -152,19 +153,20 @@ impl Search {
         }
     }
 
-    /// The last candidate failed in the same way; this is it.
+    /// Reports that the last candidate, `smallest`, reproduced the failure.
     pub(super) fn accepted(&mut self, smallest: &Plan) {
         self.found = true;
         self.scheduler = 0;
         self.place = match self.place {
             Place::Deletion(deletion) => Place::Deletion(deletion.accepted(self.len(smallest))),
-            // The simplest comes first, so there may be more of it now.
+            // Variants are ordered simplest first, so restart with those of the new plan.
             Place::Variant { item, .. } => Place::Variant { item, variant: 0 },
             Place::Begin => Place::Begin,
         };
     }
 
-    /// It did not; the smallest plan is still this one.
+    /// Reports that the last candidate did not reproduce the failure. `smallest` is
+    /// unchanged.
     pub(super) fn refused(&mut self, smallest: &Plan) {
         let schedulers = STAGES.get(self.stage).map_or(0, |it| it.schedulers.len());
         if self.scheduler + 1 < schedulers {
@@ -174,7 +176,7 @@ impl Search {
         }
     }
 
-    /// Leaves a candidate behind.
+    /// Moves past the current candidate.
     fn advance(&mut self, smallest: &Plan) {
         self.scheduler = 0;
         self.place = match self.place {
@@ -187,7 +189,7 @@ impl Search {
         };
     }
 
-    /// How many items the list of the present step has.
+    /// Returns the length of the list that the current step works on.
     fn len(&self, plan: &Plan) -> usize {
         let step = STAGES
             .get(self.stage)
@@ -249,7 +251,7 @@ impl Search {
         self.of_variants(plan.episodes.len(), |item| variants(plan, item))
     }
 
-    /// The next of the variants that each of some items has.
+    /// Returns the next variant, iterating over the variants of each item in turn.
     fn of_variants(
         &mut self,
         items: usize,
@@ -274,7 +276,8 @@ impl Search {
 }
 
 impl Candidate {
-    /// Whatever the failure needed so far, it must need still.
+    /// Adds a control plan, to check that the failure still depends on its faults or
+    /// operations.
     fn controlled(self) -> Self {
         let mut control = self.plan.clone();
         let needed = if control.episodes.is_empty() {

@@ -1,4 +1,4 @@
-//! What shrinking comes to.
+//! The result of shrinking.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,41 +8,41 @@ use serde::{Deserialize, Serialize};
 use crate::plan::Plan;
 use crate::sweep::PlannedRun;
 
-/// The smallest plan that was found to fail in the same way, and what it took.
+/// The smallest plan found that fails in the same way, with statistics of the search.
 ///
-/// As text it is one line: `7 faults and 20 operations became 1 and 1 after 22 runs`.
+/// It is displayed as one line: `7 faults and 20 operations became 1 and 1 after 22 runs`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Shrunk {
-    /// The plan and its run, with what explains the failure in its tail.
+    /// The plan and its run, with the explanation of the failure in the report's tail.
     pub planned: PlannedRun,
-    /// The size of the plan that was given.
+    /// The size of the original plan.
     pub before: PlanSize,
-    /// The size of the plan that is left.
+    /// The size of the shrunk plan.
     pub after: PlanSize,
-    /// How many runs it took.
+    /// The number of runs.
     pub runs: u64,
-    /// How much wall-clock time it took.
+    /// The elapsed wall-clock time.
     pub elapsed: Duration,
-    /// Whether nothing more could be taken away. If not, a [limit](super::ShrinkLimits) was
-    /// hit, or the failure did not come again.
+    /// Whether the search completed. If not, a [limit](super::ShrinkLimits) was reached or
+    /// the failure did not reproduce.
     pub finished: bool,
 }
 
-/// How much there is in a plan.
+/// The size of a plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct PlanSize {
-    /// How many faults are planned.
+    /// The number of fault episodes.
     pub episodes: u64,
-    /// How many operations the workload has.
+    /// The number of operations.
     pub operations: u64,
-    /// How many nodes there are.
+    /// The number of nodes.
     pub nodes: u32,
 }
 
 impl PlanSize {
-    /// The size of a plan.
+    /// Returns the size of a plan.
     #[must_use]
     pub const fn of(plan: &Plan) -> Self {
         Self {

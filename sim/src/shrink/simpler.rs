@@ -1,4 +1,4 @@
-//! Simpler faults, targets, times and numbers, the simplest first.
+//! Simpler faults, targets, durations and numbers, ordered simplest first.
 
 use std::time::Duration;
 
@@ -6,10 +6,11 @@ use steadfast::runtime::NodeId;
 
 use crate::fault::{Delay, Fault, Target};
 
-/// Of the nodes in the place of "all", how many are tried.
+/// The maximum number of single nodes tried in place of `Target::All`.
 const NODES_TRIED_MAX: u32 = 5;
 
-/// Faults that are easier to explain and may do the same. A fault on a disk stays one.
+/// Returns simpler faults that may have the same effect. A disk fault is only replaced by
+/// disk faults.
 pub(super) fn faults(fault: &Fault, is_on_disk: bool) -> Vec<Fault> {
     const CRASH: Fault = Fault::Crash { wipe_disk: false };
     const CUT: Fault = Fault::Cut { in_flight: false };
@@ -77,7 +78,7 @@ pub(super) fn faults(fault: &Fault, is_on_disk: bool) -> Vec<Fault> {
     simpler
 }
 
-/// Targets that cover less, or say the same in fewer words.
+/// Returns targets that are narrower, or equivalent and simpler.
 pub(super) fn targets(target: &Target, nodes: u32) -> Vec<Target> {
     match target {
         Target::All => {
@@ -122,7 +123,7 @@ pub(super) fn targets(target: &Target, nodes: u32) -> Vec<Target> {
     }
 }
 
-/// The list without one of its nodes, as long as one is left.
+/// Returns each nonempty list obtained by removing one node.
 fn with_fewer(nodes: &[NodeId]) -> impl Iterator<Item = Vec<NodeId>> {
     let count = if nodes.len() > 1 { nodes.len() } else { 0 };
     (0..count).map(|index| {
@@ -132,9 +133,9 @@ fn with_fewer(nodes: &[NodeId]) -> impl Iterator<Item = Vec<NodeId>> {
     })
 }
 
-/// Shorter times of at least a millisecond, with fewer digits.
+/// Returns shorter, rounder durations of at least a millisecond.
 pub(super) fn durations(time: Duration) -> Vec<Duration> {
-    // Of a millisecond nobody wants to know a part.
+    // Fractions of a millisecond only add noise.
     let millis = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     let mut shorter: Vec<_> = numbers(millis).into_iter().collect();
     shorter.push(millis);
@@ -144,7 +145,7 @@ pub(super) fn durations(time: Duration) -> Vec<Duration> {
     shorter
 }
 
-/// Smaller numbers, ascending: first much smaller ones, then with fewer digits.
+/// Returns smaller numbers in ascending order: much smaller ones first, then rounded ones.
 pub(super) fn numbers(number: u64) -> Vec<u64> {
     let mut smaller = vec![
         0,
@@ -160,14 +161,14 @@ pub(super) fn numbers(number: u64) -> Vec<u64> {
     smaller
 }
 
-/// Numbers nearer to 0, but not 0, of the same sign.
+/// Returns nonzero numbers of the same sign and smaller magnitude.
 fn signed(number: i64) -> impl Iterator<Item = i64> {
     let smaller = numbers(number.unsigned_abs()).into_iter();
     let smaller = smaller.filter(|smaller| *smaller > 0);
     smaller.map(move |smaller| smaller.cast_signed() * number.signum())
 }
 
-/// Rounded down to so many digits that are not zero.
+/// Rounds down to `digits` significant digits.
 const fn rounded(number: u64, digits: u32) -> u64 {
     match number.checked_ilog10() {
         Some(log) if log >= digits => {
@@ -213,7 +214,7 @@ mod tests {
             Fault::Crash { wipe_disk: true },
         ];
         let mut steps = 0;
-        // The last way is the longest.
+        // Following the last alternative gives the longest chain.
         while let Some(fault) = faults_seen.pop() {
             assert!(fault.validate().is_ok(), "{fault:?}");
             faults_seen.extend(faults(&fault, false).pop());

@@ -1,4 +1,4 @@
-//! The search with somebody who runs the plans.
+//! The search loop, generic over how plans are run.
 
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
@@ -10,32 +10,32 @@ use super::search::Search;
 use crate::plan::Plan;
 use crate::sweep::PlannedRun;
 
-/// Runs plans.
+/// A runner for candidate plans.
 pub(super) trait Attempts {
-    /// Why a plan cannot be run.
+    /// The error for a plan that cannot be run.
     type Error;
 
-    /// Whether a limit is hit.
+    /// Returns whether a limit has been reached.
     fn are_over(&self) -> bool;
 
-    /// The fewest nodes that are tried.
+    /// Returns the minimum number of nodes to try.
     fn nodes_min(&self) -> u32 {
         1
     }
 
-    /// Runs plans, several at a time or not, until `take` breaks or a limit is hit. Hands
-    /// over in the order of the plans what [`fails`](Self::fails) answers.
+    /// Runs plans, possibly in parallel, until `take` breaks or a limit is reached. Passes
+    /// the result of [`fails`](Self::fails) for each plan to `take`, in plan order.
     fn fail_each(
         &mut self,
         plans: &mut dyn Iterator<Item = Plan>,
         take: &mut dyn FnMut(Option<PlannedRun>) -> ControlFlow<()>,
     ) -> Result<(), Self::Error>;
 
-    /// Runs a plan; answers the run if it fails in the way that is looked for.
+    /// Runs a plan, and returns the run if it reproduces the failure.
     fn fails(&mut self, plan: &Plan) -> Result<Option<PlannedRun>, Self::Error>;
 }
 
-/// The smallest plan that fails like `failed`, and whether it was searched for to the end.
+/// Returns the smallest plan that fails like `failed`, and whether the search completed.
 pub(super) fn smallest<A: Attempts>(
     failed: PlannedRun,
     attempts: &mut A,
@@ -44,10 +44,11 @@ pub(super) fn smallest<A: Attempts>(
     let nodes_min = attempts.nodes_min();
     let can_be_run = |plan: &Plan| plan.topology.nodes >= nodes_min && plan.validate().is_ok();
     let mut search = Search::new(&smallest.plan);
-    // What was run once is not run again: neither to no avail nor in a circle.
+    // Never run a plan twice, which would waste time or cause a cycle.
     let mut seen = BTreeSet::from([digest(&smallest.plan)]);
     loop {
-        // Candidates are asked for before the last ones are judged, as if those were refused.
+        // Generate candidates speculatively, assuming that the pending ones will be
+        // rejected.
         let mut ahead = search.clone();
         let mut known = seen.clone();
         let mut is_end = false;
@@ -107,6 +108,6 @@ pub(super) fn smallest<A: Attempts>(
 }
 
 fn digest(plan: &Plan) -> u128 {
-    // A plan always has an encoding; if it had none, it would be run again.
+    // Encoding a plan cannot fail in practice.
     postcard::to_stdvec(plan).map_or(0, |bytes| xxh3_128(&bytes))
 }

@@ -1,12 +1,12 @@
-//! Tests as text, to be put into a project.
+//! Generates the source code of regression tests.
 
 use crate::sweep::PlannedRun;
 
-/// The text of a file with a test that replays a failed run, until it passes and after.
+/// Returns the source of a test file that replays a failed run. The test fails until the
+/// bug is fixed, and then serves as a regression test.
 ///
-/// `capsule` is the name of the file that holds the run, beside that of the test.
-/// `scenarios` is an expression that gives an iterator over scenarios, the one that failed
-/// among them.
+/// `capsule` is the name of the capsule file, next to the test file. `scenarios` is an
+/// expression that evaluates to an iterator over scenarios, including the one that failed.
 ///
 /// ```
 /// # use steadfast_sim::{Outcome, Plan, Run, RunReport, sweep::PlannedRun};
@@ -42,7 +42,7 @@ fn {function}() {{
     )
 }
 
-/// A name for a function.
+/// Converts `text` to a valid function name.
 fn identifier(text: &str) -> String {
     let mut name: String = text
         .chars()

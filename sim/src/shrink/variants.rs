@@ -1,4 +1,4 @@
-//! Smaller plans that differ from a plan in one place.
+//! Smaller plans that differ from a given plan in one respect.
 
 use std::time::Duration;
 
@@ -11,11 +11,11 @@ use crate::plan::{Operation, Plan};
 use crate::run_report::RunReport;
 use crate::sweep::PlannedRun;
 
-/// The step by which the length of the safety phase is counted.
+/// The granularity of the safety phase's duration.
 const SAFETY_STEP: Duration = Duration::from_millis(100);
 
-/// Without what cannot have mattered: operations and faults after the failure, and faults
-/// that changed nothing.
+/// Returns plans without irrelevant parts: operations and faults after the failure, and
+/// faults that had no effect.
 pub(super) fn without_idle(failed: &PlannedRun) -> Vec<Plan> {
     let PlannedRun { plan, run } = failed;
     let end = end(&run.report);
@@ -37,7 +37,7 @@ pub(super) fn without_idle(failed: &PlannedRun) -> Vec<Plan> {
     ]
 }
 
-/// With a single one of the episodes, the last one first.
+/// Returns plans with a single episode each, starting with the last.
 pub(super) fn with_one_episode(plan: &Plan) -> Vec<Plan> {
     let episodes = plan.episodes.iter().rev();
     let plans = episodes.map(|episode| Plan {
@@ -47,11 +47,11 @@ pub(super) fn with_one_episode(plan: &Plan) -> Vec<Plan> {
     plans.collect()
 }
 
-/// With a shorter safety phase: until the failure, or until nothing is planned any more, or
-/// half of it.
+/// Returns plans whose safety phase ends at the failure, ends after the last scheduled
+/// item, or is halved.
 pub(super) fn with_shorter_safety(failed: &PlannedRun) -> Vec<Plan> {
     let PlannedRun { plan, run } = failed;
-    // A run that stalls there would do so the sooner.
+    // A run that stalls on this limit would trivially stall on a shorter one.
     if matches!(&run.report.outcome, Outcome::Stalled { bound, .. } if bound == "safety") {
         return Vec::new();
     }
@@ -63,7 +63,7 @@ pub(super) fn with_shorter_safety(failed: &PlannedRun) -> Vec<Plan> {
         .collect()
 }
 
-/// With a safety phase of about this length, if it is shorter so.
+/// Returns the plan with a safety phase of about this length, if that is shorter.
 fn with_safety(plan: &Plan, length: Duration) -> Option<Plan> {
     let steps = length.as_nanos() / SAFETY_STEP.as_nanos() + 1;
     let length = SAFETY_STEP.saturating_mul(u32::try_from(steps).unwrap_or(u32::MAX));
@@ -74,7 +74,7 @@ fn with_safety(plan: &Plan, length: Duration) -> Option<Plan> {
     })
 }
 
-/// With the scheduler that belongs to the seed, which nobody has to be told.
+/// Returns the plan with the default scheduler seed, which equals the plan's seed.
 pub(super) fn with_usual_scheduler(plan: &Plan) -> Vec<Plan> {
     vec![Plan {
         scheduler_seed: plan.seed,
@@ -82,10 +82,10 @@ pub(super) fn with_usual_scheduler(plan: &Plan) -> Vec<Plan> {
     }]
 }
 
-/// On fewer nodes.
+/// Returns plans with fewer nodes.
 pub(super) fn with_fewer_nodes(failed: &PlannedRun) -> Vec<Plan> {
     let PlannedRun { plan, run } = failed;
-    // Without the nodes that it expects, a correct system stalls at the same bound.
+    // With fewer nodes than it expects, even a correct system stalls on the same bound.
     if matches!(run.report.outcome, Outcome::Stalled { .. }) {
         return Vec::new();
     }
@@ -95,7 +95,7 @@ pub(super) fn with_fewer_nodes(failed: &PlannedRun) -> Vec<Plan> {
         .collect()
 }
 
-/// With a simpler fault in one episode.
+/// Returns plans with a simpler fault in one episode.
 pub(super) fn with_simpler_fault(plan: &Plan, index: usize) -> Vec<Plan> {
     with_episode(plan, index, |episode| {
         let faults = simpler::faults(&episode.fault, episode.target.is_disk()).into_iter();
@@ -107,7 +107,7 @@ pub(super) fn with_simpler_fault(plan: &Plan, index: usize) -> Vec<Plan> {
     })
 }
 
-/// With a simpler target of one episode.
+/// Returns plans with a simpler target in one episode.
 pub(super) fn with_simpler_target(plan: &Plan, index: usize) -> Vec<Plan> {
     with_episode(plan, index, |episode| {
         let targets = simpler::targets(&episode.target, plan.topology.nodes).into_iter();
@@ -119,10 +119,10 @@ pub(super) fn with_simpler_target(plan: &Plan, index: usize) -> Vec<Plan> {
     })
 }
 
-/// With one episode that is shorter.
+/// Returns plans in which one episode is shorter.
 pub(super) fn with_shorter_episode(plan: &Plan, index: usize) -> Vec<Plan> {
     with_episode(plan, index, |episode| {
-        // Until it is healed, if it does not end by itself.
+        // An episode without a duration lasts until it is healed.
         let length = episode.duration.unwrap_or(plan.limits.safety);
         let lengths = simpler::durations(length).into_iter();
         let lengths = lengths.map(|length| Episode {
@@ -133,7 +133,7 @@ pub(super) fn with_shorter_episode(plan: &Plan, index: usize) -> Vec<Plan> {
     })
 }
 
-/// With one episode that begins earlier.
+/// Returns plans in which one episode starts earlier.
 pub(super) fn with_earlier_episode(plan: &Plan, index: usize) -> Vec<Plan> {
     with_episode(plan, index, |episode| {
         let starts: Vec<_> = match &episode.start {
@@ -156,8 +156,9 @@ pub(super) fn with_earlier_episode(plan: &Plan, index: usize) -> Vec<Plan> {
     })
 }
 
-/// With one operation that happens on the first node, or earlier, or has a smaller value,
-/// unless the value is its name.
+/// Returns plans in which one operation runs on the first node, runs earlier, or has a
+/// smaller value. The value is kept if `is_named` is set, because it identifies the
+/// operation.
 pub(super) fn with_simpler_operation(plan: &Plan, index: usize, is_named: bool) -> Vec<Plan> {
     let Some(operation) = plan.operations.get(index) else {
         return Vec::new();
@@ -202,7 +203,7 @@ fn with_episode(
     plans.collect()
 }
 
-/// Earlier times, the start of the run among them.
+/// Returns earlier times, including the start of the run.
 fn earlier(time: Duration) -> Vec<Duration> {
     let mut earlier = simpler::durations(time);
     if !time.is_zero() {
@@ -211,11 +212,11 @@ fn earlier(time: Duration) -> Vec<Duration> {
     earlier
 }
 
-/// When the run failed, since its start.
+/// Returns the time of the failure, measured from the start of the run.
 fn end(report: &RunReport) -> Duration {
     match &report.outcome {
         Outcome::Violated(violation) => Duration::from_nanos(violation.time),
-        // Of a run whose process is gone nobody knows.
+        // The time is unknown if the run's process was killed or crashed.
         _ if report.known_digest().is_none() => Duration::MAX,
         Outcome::Passed
         | Outcome::Stalled { .. }
@@ -224,7 +225,7 @@ fn end(report: &RunReport) -> Duration {
     }
 }
 
-/// When the last thing happens that is planned for a time.
+/// Returns the time of the last scheduled operation or episode change.
 fn last_change(plan: &Plan) -> Duration {
     let operations = plan.operations.iter().map(|operation| operation.at);
     let episodes = plan.episodes.iter().filter_map(|episode| {

@@ -1,4 +1,4 @@
-//! Whether two runs of one plan were the same run.
+//! Checks whether two runs of one plan were identical.
 
 use super::isolated::PlannedRun;
 use crate::capsule::Capsule;
@@ -6,9 +6,9 @@ use crate::outcome::Outcome;
 use crate::run_report::RunReport;
 use crate::trace::{Digest, Recorder, first_difference, first_differing_prefix};
 
-/// How `found` differs from `expected`, as [`Outcome::Diverged`]; `None` if both have
-/// the same digest and the same outcome. With both traces at hand the first event that
-/// differs is told, else the first portion of the trace that does.
+/// Compares two runs. Returns `None` if they have the same digest and outcome, and
+/// [`Outcome::Diverged`] otherwise. The outcome identifies the first differing event if
+/// both traces are available, or else the first differing block of records.
 #[must_use]
 pub fn compare(expected: &PlannedRun, found: &PlannedRun) -> Option<Outcome> {
     let (left, right) = (&expected.run.report, &found.run.report);
@@ -38,7 +38,7 @@ pub fn compare(expected: &PlannedRun, found: &PlannedRun) -> Option<Outcome> {
     ))
 }
 
-/// How a run differs from the one that a capsule was made of; `None` if it is the same.
+/// Compares a run with the one recorded in a capsule. Returns `None` if they are identical.
 #[must_use]
 pub fn compare_with_capsule(capsule: &Capsule, found: &PlannedRun) -> Option<Outcome> {
     let report = &found.run.report;
@@ -66,7 +66,7 @@ fn diverged(
     expected: String,
     found: String,
 ) -> Outcome {
-    // Where no portion differs, the runs part in the last one, which has no digest.
+    // If no block differs, the runs diverge in the final block, which has no digest.
     let common = left.len().min(right.len()) as u64 * Recorder::PREFIX_RECORDS;
     let index = first_differing_prefix(left, right).unwrap_or(common.min(shorter));
     Outcome::Diverged {

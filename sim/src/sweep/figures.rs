@@ -1,4 +1,4 @@
-//! What a sweep comes to, in numbers.
+//! Sweep statistics.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,60 +10,60 @@ use crate::outcome::Outcome;
 use crate::run_report::RunReport;
 use crate::trace::Digest;
 
-/// The sums over all runs of a sweep. Of bounded size, whatever the number of seeds.
+/// Totals over all runs of a sweep. Its size does not depend on the number of seeds.
 #[derive(Clone)]
 pub struct Figures {
-    /// For each scenario, in the order of the sweep.
+    /// The totals per scenario, in sweep order.
     pub scenarios: Vec<ScenarioFigures>,
-    /// For each fault, by its word.
+    /// The totals per fault, by fault name.
     pub faults: BTreeMap<String, FaultFigures>,
     digests: SweepDigest,
 }
 
-/// The sums over the runs of one scenario.
+/// Totals over the runs of one scenario.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScenarioFigures {
-    /// The scenario.
+    /// The name of the scenario.
     pub name: String,
-    /// How many seeds were run.
+    /// The number of runs.
     pub runs: u64,
-    /// How many runs passed.
+    /// The number of runs that passed.
     pub passed: u64,
-    /// How many violated a check.
+    /// The number of runs that violated a check.
     pub violated: u64,
-    /// How many stalled.
+    /// The number of runs that stalled.
     pub stalled: u64,
-    /// How many diverged.
+    /// The number of runs that diverged.
     pub diverged: u64,
-    /// How many panicked.
+    /// The number of runs that panicked.
     pub panicked: u64,
-    /// Simulated time.
+    /// The total simulated time.
     pub simulated: Duration,
-    /// Messages that were delivered.
+    /// The number of messages delivered.
     pub messages: u64,
-    /// Tasks that were started.
+    /// The number of tasks spawned.
     pub tasks: u64,
-    /// Records of all traces.
+    /// The number of trace records.
     pub records: u64,
-    /// Fault episodes that changed something.
+    /// The number of effective fault episodes.
     pub effective: u64,
 }
 
-/// What became of the episodes of one fault.
+/// Totals over the episodes of one fault.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultFigures {
-    /// How many episodes the plans had.
+    /// The number of episodes in the plans.
     pub planned: u64,
-    /// How many began.
+    /// The number of episodes that started.
     pub fired: u64,
-    /// How many changed something.
+    /// The number of episodes that had an effect.
     pub effective: u64,
-    /// How many ended before their run did.
+    /// The number of episodes that ended before their run did.
     pub healed: u64,
 }
 
 impl Figures {
-    /// Nothing run yet of these scenarios.
+    /// Creates empty totals for these scenarios.
     #[must_use]
     pub fn new<'a>(scenarios: impl IntoIterator<Item = &'a str>) -> Self {
         Self {
@@ -73,11 +73,11 @@ impl Figures {
         }
     }
 
-    /// Adds the next result. Results are added in the order of the sweep.
+    /// Adds the next result. Results must be added in sweep order.
     ///
     /// # Panics
     ///
-    /// If the result is of a scenario that the figures do not have.
+    /// Panics if the result's scenario index is out of range.
     pub fn add(&mut self, result: &SeedResult) {
         let report = &result.planned.run.report;
         let outcome = report.outcome.key();
@@ -93,7 +93,7 @@ impl Figures {
         }
     }
 
-    /// Over all scenarios, under the name `all`.
+    /// Returns the totals over all scenarios, under the name `all`.
     #[must_use]
     pub fn total(&self) -> ScenarioFigures {
         let mut total = ScenarioFigures::new("all");
@@ -103,8 +103,8 @@ impl Figures {
         total
     }
 
-    /// The digest of all digests and outcomes, in the order of the sweep: the same
-    /// for the same build, scenarios and seeds, with any number of jobs.
+    /// Returns a digest of all run digests and outcomes, in sweep order. It depends only on
+    /// the build, scenarios and seeds, not on the number of jobs.
     #[must_use]
     pub fn digest(&self) -> Digest {
         self.digests.digest()
@@ -129,7 +129,7 @@ impl ScenarioFigures {
         }
     }
 
-    /// Adds the figures of other runs. The name stays.
+    /// Adds the totals of other runs, keeping the name.
     pub fn absorb(&mut self, other: &Self) {
         self.runs += other.runs;
         self.passed += other.passed;
@@ -162,7 +162,7 @@ impl ScenarioFigures {
 }
 
 impl FaultFigures {
-    /// Adds what became of other episodes.
+    /// Adds the totals of other episodes.
     pub const fn absorb(&mut self, other: &Self) {
         self.planned += other.planned;
         self.fired += other.fired;

@@ -1,4 +1,4 @@
-//! Sweeps whose plans are chosen by what earlier ones did.
+//! Coverage-guided sweeps.
 
 use std::ops::ControlFlow;
 
@@ -13,25 +13,25 @@ use crate::guided::{Choice, Guide};
 use crate::isolation::IsolationError;
 use crate::outcome::Outcome;
 
-/// How many plans are chosen at a time. What they did is learnt together, so that the choice
-/// does not depend on the number of workers.
+/// The number of plans chosen per round. Their coverage only affects later rounds, so the
+/// choice does not depend on the number of workers.
 const ROUND: u64 = 32;
 
-/// A run of a sweep that looks at what its runs reach.
+/// A run of a sweep, with its coverage.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct CoveredResult {
-    /// The run. Its seed is that of its plan, which may be one that no seed gives.
+    /// The run and the seed of its plan. The plan may be a mutation that no seed generates.
     pub result: SeedResult,
-    /// What it has reached.
+    /// The coverage of the run.
     pub coverage: RunCoverage,
-    /// Whether its plan is the one that its seed gives.
+    /// Whether the plan was generated from its seed rather than by mutation.
     pub is_drawn: bool,
-    /// Which run of its scenario or hunt it is, from 1.
+    /// The position of the run within its scenario or search, starting at 1.
     pub run: u64,
 }
 
-/// How the plans of a sweep are found, and when it ends.
+/// The strategy for choosing plans in a sweep, and its stop condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[must_use]
 pub struct Exploration {
@@ -40,7 +40,7 @@ pub struct Exploration {
 }
 
 impl Exploration {
-    /// Every plan is that of the next seed.
+    /// Returns the strategy that generates each plan from the next seed.
     pub const fn of_seeds() -> Self {
         Self {
             guided: false,
@@ -48,7 +48,7 @@ impl Exploration {
         }
     }
 
-    /// Plans near those that did something new are preferred; see
+    /// Returns the strategy that favors mutations of plans that found new coverage; see
     /// [`Guide`](crate::guided::Guide).
     pub const fn guided() -> Self {
         Self {
@@ -57,14 +57,14 @@ impl Exploration {
         }
     }
 
-    /// A scenario ends when so many of its runs in a row have done nothing new.
+    /// Stops a scenario after `runs` consecutive runs without new coverage.
     pub const fn until_stable(mut self, runs: u64) -> Self {
         self.stable_after = Some(runs);
         self
     }
 }
 
-/// A run to be done: of a seed, or of a plan.
+/// A pending run of a seed or a plan.
 #[derive(Serialize, Deserialize)]
 struct Job {
     scenario: usize,
@@ -72,28 +72,28 @@ struct Job {
     run: u64,
 }
 
-/// What became of one scenario of an exploration.
+/// The result of exploring one scenario.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Explored {
-    /// How many runs it had.
+    /// The number of runs.
     pub runs: u64,
-    /// How many features its runs had together.
+    /// The number of distinct features covered by all runs.
     pub features: u64,
-    /// How many of its last runs had no new one.
+    /// The number of consecutive runs without new coverage at the end.
     pub runs_without_news: u64,
-    /// Whether it ended because nothing new came any more.
+    /// Whether the exploration stopped because coverage stopped growing.
     pub is_stable: bool,
 }
 
 impl Sweep {
-    /// Runs every scenario as often as there are seeds, in rounds over all scenarios, and
-    /// sees what each run reaches. Otherwise as [`Sweep::run`]; the results depend on the
-    /// seeds alone, and not on the number of workers.
+    /// Runs each scenario as many times as there are seeds, in rounds over all scenarios,
+    /// and collects the coverage of each run. Otherwise behaves like [`Sweep::run`]. The
+    /// results depend only on the seeds, not on the number of workers.
     ///
     /// # Errors
     ///
-    /// See [`PoolError`].
+    /// Returns a [`PoolError`] if a worker cannot be started or fails.
     pub fn explore(
         &self,
         exploration: Exploration,
@@ -143,12 +143,13 @@ impl Sweep {
         Ok(explored)
     }
 
-    /// As [`Sweep::hunt`], with guided plans: a hunt begins with the plan of its first seed
-    /// and goes on with plans near those that did something new.
+    /// Searches for failures like [`Sweep::hunt`], with coverage guidance. Each search
+    /// starts with the plan of its first seed and continues with mutations of plans that
+    /// found new coverage.
     ///
     /// # Errors
     ///
-    /// See [`PoolError`].
+    /// Returns a [`PoolError`] if a worker cannot be started or fails.
     pub fn hunt_guided(
         &self,
         hunts: impl IntoIterator<Item = Hunt>,
@@ -162,7 +163,7 @@ impl Sweep {
             .run(hunts.into_iter(), tick, take)
     }
 
-    /// In a worker: one run.
+    /// Performs one run in a worker.
     fn cover(&self, job: Job) -> Result<CoveredResult, IsolationError> {
         let Job {
             scenario,
@@ -186,7 +187,7 @@ impl Sweep {
         })
     }
 
-    /// In a worker: one hunt.
+    /// Performs one guided search in a worker.
     fn follow_guide(&self, hunt: Hunt) -> Result<CoveredResult, IsolationError> {
         let mut guide = Guide::new(hunt.first);
         let mut run = 1;

@@ -1,4 +1,4 @@
-//! One run in a process of its own.
+//! Runs a scenario once in its own process.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -16,37 +16,37 @@ use crate::scenario::Scenario;
 use crate::trace::Capture;
 use crate::trace::render::{Options, Renderer};
 
-/// What decides a run of a scenario.
+/// The source of a run's plan.
 #[derive(Debug, Clone, Copy)]
 pub enum Source<'a> {
-    /// The scenario draws its plan from this seed.
+    /// The scenario generates the plan from this seed.
     Seed(u64),
-    /// This plan.
+    /// The plan is given.
     Plan(&'a Plan),
 }
 
-/// What is to be kept of a run.
+/// The data to keep from a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Keep {
-    /// The report.
+    /// Only the report.
     Report,
-    /// The report, with at most this many lines in its tail: of a run that passed the last
-    /// ones of its story, of any other what [led to its end](crate::explain()).
+    /// The report, with up to this many lines in its tail: the end of the event log if the
+    /// run passed, and otherwise the events that [led to the failure](crate::explain()).
     Tail(usize),
     /// The report and the whole trace.
     Trace,
 }
 
-/// How runs are kept apart, and how long each may take.
+/// The isolation mode and timeout of runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Watchdog {
-    /// The longest that a run may take in wall-clock time.
+    /// The wall-clock timeout of a run.
     pub limit: Duration,
     pub(crate) separation: Separation,
 }
 
 impl Watchdog {
-    /// A process for each run, killed at `limit`.
+    /// Creates a watchdog that gives each run its own process and kills it after `limit`.
     #[must_use]
     pub const fn new(limit: Duration) -> Self {
         Self {
@@ -60,7 +60,7 @@ impl Watchdog {
     }
 }
 
-/// A run with the plan that it followed.
+/// A run and its plan.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct PlannedRun {
     /// The plan.
@@ -69,12 +69,13 @@ pub struct PlannedRun {
     pub run: Run,
 }
 
-/// Runs a scenario once, apart from everything else. A hang, a crash and a panic end
-/// as an [`Outcome`].
+/// Runs a scenario once in isolation. Hangs, crashes and panics are reported as an
+/// [`Outcome`].
 ///
 /// # Errors
 ///
-/// See [`IsolationError`].
+/// Returns an [`IsolationError`] if the run cannot be started or its result cannot be
+/// received.
 pub fn run_isolated(
     scenario: &dyn Scenario,
     source: Source<'_>,
@@ -84,7 +85,7 @@ pub fn run_isolated(
     run_apart(scenario, source, None, keep, watchdog)
 }
 
-/// Runs a plan as [`run_isolated`] does, with other decisions from some time on.
+/// Runs a plan like [`run_isolated`], optionally switching to another seed partway through.
 pub(crate) fn run_reseeded(
     scenario: &dyn Scenario,
     plan: &Plan,
@@ -112,7 +113,7 @@ fn run_apart(
         Ending::Panicked(text) => Outcome::Panicked { text, place: None },
         Ending::TimedOut => Outcome::Stalled {
             bound: WALL_CLOCK.to_owned(),
-            // To look costs as much time again.
+            // Diagnosing the hang takes as long again.
             live: match keep {
                 Keep::Report => Vec::new(),
                 Keep::Tail(_) | Keep::Trace => what_hangs(scenario, source, watchdog)?,
@@ -143,7 +144,7 @@ fn run_apart(
     })
 }
 
-/// What a run is busy with that does not end.
+/// Reruns a hung run and returns the tasks that it is stuck in.
 pub(super) fn what_hangs(
     scenario: &dyn Scenario,
     source: Source<'_>,
@@ -154,7 +155,7 @@ pub(super) fn what_hangs(
     })
 }
 
-/// The bound that a run hits when its wall-clock time is up.
+/// The name of the bound that a run reports when it exceeds its wall-clock timeout.
 pub const WALL_CLOCK: &str = "wall clock";
 
 fn run_here(
@@ -169,7 +170,7 @@ fn run_here(
     };
     let capture = match keep {
         Keep::Report => Capture::Nothing,
-        // The last lines of a story may lie far apart in the trace.
+        // The last lines of the event log may be far apart in the trace.
         Keep::Tail(_) | Keep::Trace => Capture::All,
     };
     let mut run = run_plan_reseeded(scenario, &plan, capture, reseed);
@@ -189,7 +190,7 @@ fn run_here(
     PlannedRun { plan, run }
 }
 
-/// The last lines of the story that a trace tells.
+/// Returns the last lines of the run's event log.
 fn story_tail(run: &Run, lines: usize) -> Vec<String> {
     let mut renderer = Renderer::new(Options::STORY);
     let mut tail = VecDeque::with_capacity(lines + 1);
@@ -202,8 +203,8 @@ fn story_tail(run: &Run, lines: usize) -> Vec<String> {
     tail.into()
 }
 
-/// The plan of a run that did not live to tell. Drawing it may have been what ended
-/// the run; then the seed is all there is.
+/// Recovers the plan of a run whose process died. If generating the plan is what killed it,
+/// returns an empty plan with the seed.
 fn plan_of(
     scenario: &dyn Scenario,
     source: Source<'_>,

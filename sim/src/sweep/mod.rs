@@ -1,9 +1,9 @@
-//! Many seeds of many scenarios.
+//! Sweeps: parallel runs of many scenarios with many seeds.
 //!
-//! Workers are forked before anything else happens; each takes seeds over a pipe and
-//! forks a child for every run. Results come back in the order of scenarios and
-//! seeds, whatever the number of workers, and no more than a bounded number of them
-//! is held back, so memory does not grow with the number of seeds.
+//! Workers are forked at the start. Each receives seeds over a pipe and forks a child for
+//! every run. Results are delivered in scenario and seed order regardless of the number of
+//! workers. The reorder buffer is bounded, so memory use does not grow with the number of
+//! seeds.
 
 mod comparison;
 mod figures;

@@ -1,4 +1,4 @@
-//! Workers that are forked before anything else happens and take jobs one by one.
+//! A pool of pre-forked workers that process jobs one at a time.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, PipeReader, PipeWriter};
@@ -18,39 +18,39 @@ use crate::isolation::{
     wait_readable, write_frame,
 };
 
-/// How many jobs a worker has at a time: the one it does and the next.
+/// The maximum number of jobs per worker: the current one and the next.
 const OUTSTANDING_MAX: usize = 2;
 
-/// How many answers per worker wait for an earlier one that takes long.
+/// The maximum number of results per worker that are buffered behind a slow earlier job.
 const WAITING_MAX: usize = 64;
 
-/// How long nobody looks whether the work is to be stopped, if no answer comes.
+/// The interval for checking the stop flag while no results arrive.
 const GLANCE: Duration = Duration::from_millis(100);
 
-/// The workers failed. What was done until then has been handed over; a retry of the
-/// whole may help.
+/// An error of the worker pool. Earlier results have already been delivered, and retrying
+/// the whole sweep may succeed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum PoolError {
     /// A worker could not be started. See [`ForkError`].
     #[error(transparent)]
     Fork(#[from] ForkError),
-    /// The operating system failed.
+    /// An I/O error occurred on a worker's pipe.
     #[error("the pipe to a worker failed")]
     Io(#[from] io::Error),
-    /// A worker ended while it had a job, for example because memory ran out.
+    /// A worker exited while it had a job, for example because it ran out of memory.
     #[error("a worker ended in the middle of its work ({end})")]
     WorkerEnded {
-        /// How.
+        /// A description of how the exit was detected.
         end: String,
     },
-    /// A worker could not do its job.
+    /// A worker failed to perform its job.
     #[error("{reason}")]
     Failed {
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// A job or an answer cannot be written or read as bytes.
+    /// A job or result cannot be encoded or decoded.
     #[error("a message to or from a worker cannot be encoded")]
     Encoding(#[from] postcard::Error),
 }
@@ -60,11 +60,11 @@ struct Worker {
     jobs: PipeWriter,
     answers: PipeReader,
     reader: FrameReader,
-    /// The jobs that it has, oldest first, by number.
+    /// The numbers of its pending jobs, oldest first.
     outstanding: VecDeque<u64>,
 }
 
-/// Forked single-threaded workers that turn jobs into answers.
+/// A pool of forked, single-threaded workers.
 pub(crate) struct Pool<J, T> {
     workers: Vec<Worker>,
     stop: Arc<AtomicBool>,
@@ -76,8 +76,8 @@ where
     J: Serialize + DeserializeOwned,
     T: Serialize + DeserializeOwned,
 {
-    /// Forks `count` workers that do `work`. The calling process must have one
-    /// thread; afterwards it may have more.
+    /// Forks `count` workers that call `work` for each job. The calling process must be
+    /// single-threaded, but may start threads afterwards.
     pub(crate) fn fork(
         count: usize,
         mut work: impl FnMut(J) -> Result<T, String> + Send,
@@ -93,9 +93,10 @@ where
             let workers = &mut pool.workers;
             let work = &mut work;
             let child = fork(move || {
-                // A copy of another worker's pipe would keep that worker waiting.
+                // An inherited copy of another worker's pipe would keep that worker from
+                // seeing EOF.
                 drop(mem::take(workers));
-                // Whoever waits for an answer sees a worker end that has no thread.
+                // If the thread cannot be spawned, the parent sees the worker exit.
                 drop(on_lone_thread(STACK_BYTES, || {
                     serve(their_jobs, their_answers, work);
                 }));
@@ -111,15 +112,14 @@ where
         Ok(pool)
     }
 
-    /// Leaves the rest undone once the flag is set.
+    /// Abandons the remaining jobs once `stop` is set.
     pub(crate) fn stopped_by(mut self, stop: Arc<AtomicBool>) -> Self {
         self.stop = stop;
         self
     }
 
-    /// Has all jobs done and hands the answers over in the order of the jobs. A
-    /// `Break` leaves the rest undone. `tick` is called after every job that is done,
-    /// in whatever order.
+    /// Runs all jobs and passes the results to `take` in job order. A `Break` abandons the
+    /// remaining jobs. `tick` is called for every completed job, in completion order.
     pub(crate) fn run(
         mut self,
         jobs: impl Iterator<Item = J>,
@@ -129,8 +129,8 @@ where
         self.work_off(jobs, tick, take)
     }
 
-    /// As [`run`](Self::run); afterwards there may be more jobs, unless `take` has broken
-    /// off.
+    /// Runs jobs like [`run`](Self::run), but the pool can be reused unless `take` returned
+    /// `Break`.
     pub(super) fn work_off(
         &mut self,
         jobs: impl Iterator<Item = J>,
@@ -171,7 +171,7 @@ where
         Ok(())
     }
 
-    /// Waits a while for workers and reads what is there.
+    /// Waits briefly for the workers and returns the available results.
     fn collect(&mut self) -> Result<Vec<(u64, T)>, PoolError> {
         let pipes: Vec<_> = self
             .workers
@@ -239,9 +239,9 @@ impl Worker {
     }
 }
 
-/// In a worker, on its lone thread: does jobs until there are no more. It makes no hash
-/// map and draws nothing at random: the children that are forked for the jobs have the
-/// thread-local state that it leaves behind.
+/// Processes jobs on a worker's lone thread until there are no more. It must not create
+/// hash maps or use randomness, because the children forked for the jobs inherit its
+/// thread-local state.
 fn serve<J: DeserializeOwned, T: Serialize>(
     mut jobs: PipeReader,
     mut answers: PipeWriter,

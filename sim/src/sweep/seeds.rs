@@ -5,53 +5,53 @@ use std::num::ParseIntError;
 use std::ops::Range;
 use std::str::FromStr;
 
-/// Seeds from a first one up to but not including an end. Never empty.
+/// A nonempty, half-open range of seeds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Seeds {
     first: u64,
     end: u64,
 }
 
-/// A text or a range that names no seeds. No effect; a retry cannot help.
+/// An error for a string or range that does not specify any seeds. Retrying cannot succeed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SeedsError {
-    /// The text has another form.
+    /// The string is malformed.
     #[error("{text:?} is not a range of seeds: write A..B, such as 0..100, or one number")]
     Form {
-        /// The text.
+        /// The input.
         text: String,
     },
-    /// A bound is not a number that a seed can be.
+    /// A bound is not a valid seed.
     #[error("{text:?} is not a seed: {source}")]
     Number {
-        /// The text.
+        /// The input.
         text: String,
-        /// Why.
+        /// The parse error.
         source: ParseIntError,
     },
-    /// The largest number is no seed of a range, which would have no end.
+    /// The range includes `u64::MAX`, so its exclusive end cannot be represented.
     #[error("{text:?} is too large: the last seed that can be run is {}", u64::MAX - 1)]
     TooLarge {
-        /// The text.
+        /// The input.
         text: String,
     },
-    /// The range ends before it begins, or where it begins.
+    /// The range is empty or reversed.
     #[error("the range of seeds {first}..{end} is {}, so it names no seed", if first == end { "empty" } else { "reversed" })]
     Empty {
-        /// Where it begins.
+        /// The start of the range.
         first: u64,
-        /// Where it ends.
+        /// The end of the range.
         end: u64,
     },
 }
 
 impl Seeds {
-    /// The seeds of a range.
+    /// Creates a seed range.
     ///
     /// # Errors
     ///
-    /// [`SeedsError::Empty`].
+    /// Returns [`SeedsError::Empty`] if the range is empty or reversed.
     pub const fn new(range: Range<u64>) -> Result<Self, SeedsError> {
         let Range { start: first, end } = range;
         if first < end {
@@ -61,13 +61,13 @@ impl Seeds {
         }
     }
 
-    /// How many.
+    /// Returns the number of seeds.
     #[must_use]
     pub const fn count(&self) -> u64 {
         self.end - self.first
     }
 
-    /// All of them, ascending.
+    /// Returns the seeds as a range.
     #[must_use]
     pub const fn range(&self) -> Range<u64> {
         self.first..self.end
@@ -83,7 +83,7 @@ impl fmt::Display for Seeds {
 impl FromStr for Seeds {
     type Err = SeedsError;
 
-    /// Reads `A..B`, `A..=B` or one number.
+    /// Parses `A..B`, `A..=B` or a single number.
     fn from_str(text: &str) -> Result<Self, SeedsError> {
         let Some((first, end)) = text.split_once("..") else {
             let first = number(text)?;
@@ -115,7 +115,7 @@ fn number(text: &str) -> Result<u64, SeedsError> {
     })
 }
 
-/// The end of a range with this last seed; the very last number cannot be in one.
+/// Returns the exclusive end of a range whose last seed is `last`. Fails for `u64::MAX`.
 fn after(last: u64, text: &str) -> Result<u64, SeedsError> {
     last.checked_add(1).ok_or_else(|| SeedsError::TooLarge {
         text: text.to_owned(),

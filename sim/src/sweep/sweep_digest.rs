@@ -1,4 +1,4 @@
-//! One digest for many runs.
+//! A combined digest of many runs.
 
 use std::fmt;
 
@@ -6,13 +6,13 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::trace::Digest;
 
-/// The digest of the runs of a sweep: over the digests and the outcomes of all, which are
-/// added in the order of scenarios and, for each, of seeds.
+/// A digest over the trace digests and outcomes of a sweep's runs, which are added in
+/// scenario order and then seed order.
 #[derive(Clone)]
 pub struct SweepDigest(Xxh3);
 
 impl SweepDigest {
-    /// Of no runs yet.
+    /// Creates the digest of no runs.
     #[must_use]
     pub fn new() -> Self {
         Self(Xxh3::new())
@@ -27,7 +27,7 @@ impl SweepDigest {
         self.0.update(outcome.as_bytes());
     }
 
-    /// The digest of all runs that were added.
+    /// Returns the digest of all runs added so far.
     #[must_use]
     pub fn digest(&self) -> Digest {
         Digest(self.0.digest128())

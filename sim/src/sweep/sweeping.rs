@@ -15,10 +15,10 @@ use crate::isolation::{IsolationError, Separation};
 use crate::outcome::Outcome;
 use crate::scenario::Scenario;
 
-/// How many lines about what led to its end a failed run brings along.
+/// The number of explanation lines for a failed run.
 const TAIL_LINES: usize = 30;
 
-/// Scenarios that are run with many seeds, by some workers.
+/// A set of scenarios to run with many seeds on a pool of workers.
 pub struct Sweep {
     pub(super) scenarios: Vec<Arc<dyn Scenario>>,
     pub(super) workers: usize,
@@ -26,18 +26,18 @@ pub struct Sweep {
     pub(super) stop: Arc<AtomicBool>,
 }
 
-/// Seeds of one scenario, run in order up to the first run that does not pass.
+/// A search for a failing seed: consecutive seeds of one scenario, run until one fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hunt {
     /// The index of the scenario in the sweep.
     pub scenario: usize,
     /// The first seed.
     pub first: u64,
-    /// How many seeds are run at most; at least one is.
+    /// The maximum number of seeds to run. At least one is always run.
     pub seeds_max: u64,
 }
 
-/// The run of one seed. Only a run that did not pass has lines in its tail.
+/// The result of one seed. The report's tail is empty if the run passed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct SeedResult {
     /// The index of the scenario in the sweep.
@@ -49,11 +49,11 @@ pub struct SeedResult {
 }
 
 impl Sweep {
-    /// The most workers that a sweep has.
+    /// The maximum number of workers.
     pub const WORKERS_MAX: usize = 256;
 
-    /// A sweep over these scenarios. The number of workers is brought into the range
-    /// from 1 to [`Sweep::WORKERS_MAX`].
+    /// Creates a sweep over these scenarios. `workers` is clamped to the range from 1 to
+    /// [`Sweep::WORKERS_MAX`].
     #[must_use]
     pub fn new(scenarios: Vec<Arc<dyn Scenario>>, workers: usize, watchdog: Watchdog) -> Self {
         Self {
@@ -64,20 +64,20 @@ impl Sweep {
         }
     }
 
-    /// Ends the sweep early, and without an error, soon after the flag is set: runs that go
-    /// on then are given up.
+    /// Stops the sweep without an error soon after `stop` is set. Runs in progress are
+    /// abandoned.
     #[must_use]
     pub fn stopped_by(self, stop: Arc<AtomicBool>) -> Self {
         Self { stop, ..self }
     }
 
-    /// Runs every scenario with every seed. `take` gets the results in the order of
-    /// scenarios and seeds, and may end the sweep; `tick` hears of every result as it
-    /// comes. The calling process must have one thread when this is called.
+    /// Runs every scenario with every seed. `take` receives the results in scenario and
+    /// seed order, and may stop the sweep. `tick` is called for each result as it arrives.
+    /// The calling process must be single-threaded.
     ///
     /// # Errors
     ///
-    /// See [`PoolError`].
+    /// Returns a [`PoolError`] if a worker cannot be started or fails.
     pub fn run(
         &self,
         seeds: Seeds,
@@ -94,12 +94,12 @@ impl Sweep {
         self.hunt(hunts, tick, take)
     }
 
-    /// Goes through hunts. The result of a hunt is that of the last seed that it ran:
-    /// the first that did not pass, or the last of all. Otherwise as [`Sweep::run`].
+    /// Runs searches for failing seeds. The result of each search is its first failing run,
+    /// or its last run if all passed. Otherwise behaves like [`Sweep::run`].
     ///
     /// # Errors
     ///
-    /// See [`PoolError`].
+    /// Returns a [`PoolError`] if a worker cannot be started or fails.
     pub fn hunt(
         &self,
         hunts: impl IntoIterator<Item = Hunt>,
@@ -117,7 +117,7 @@ impl Sweep {
         self.stop.load(Ordering::Relaxed)
     }
 
-    /// In a worker: one hunt.
+    /// Performs one search in a worker.
     fn follow(&self, hunt: Hunt) -> Result<SeedResult, IsolationError> {
         let scenario = &*self.scenarios[hunt.scenario];
         let mut seed = hunt.first;
@@ -136,12 +136,13 @@ impl Sweep {
     }
 }
 
-/// Runs one seed; if it fails, once more, to bring along what led to it and to
-/// see whether it fails the same way.
+/// Runs one seed. If it fails, runs it again to capture an explanation and to check that
+/// the failure is deterministic.
 ///
 /// # Errors
 ///
-/// See [`IsolationError`].
+/// Returns an [`IsolationError`] if the run cannot be started or its result cannot be
+/// received.
 pub fn run_seed(
     scenario: &dyn Scenario,
     seed: u64,
@@ -150,7 +151,7 @@ pub fn run_seed(
     run_source(scenario, Source::Seed(seed), watchdog)
 }
 
-/// As [`run_seed`], for a plan as well.
+/// Runs a seed or a plan like [`run_seed`].
 pub(crate) fn run_source(
     scenario: &dyn Scenario,
     source: Source<'_>,
@@ -163,14 +164,14 @@ pub(crate) fn run_source(
     {
         *live = what_hangs(scenario, source, watchdog)?;
     }
-    // A run that was killed or crashed would be so again, after as long a wait.
+    // A run that was killed or crashed would do the same again, and take as long.
     if report.outcome == Outcome::Passed || report.known_digest().is_none() {
         return Ok(first);
     }
     let mut second = run_isolated(scenario, source, Keep::Tail(TAIL_LINES), watchdog)?;
     match compare(&first, &second) {
         None => Ok(second),
-        // Process-wide state may differ the second time, which is nobody's fault.
+        // On threads, process-wide state may legitimately differ in the second run.
         Some(_) if watchdog.separation == Separation::Thread => Ok(first),
         Some(diverged) => {
             second.run.report.outcome = diverged;
@@ -179,7 +180,7 @@ pub(crate) fn run_source(
     }
 }
 
-/// An error with its causes.
+/// Formats an error with its chain of causes.
 pub(super) fn chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();

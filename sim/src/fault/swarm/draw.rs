@@ -1,4 +1,4 @@
-//! Draws one swarm.
+//! Generation of a swarm's episodes for one seed.
 
 use std::time::Duration;
 
@@ -12,12 +12,13 @@ use crate::fault::{Delay, Episode, Fault, Start, Target};
 use crate::keyed::Key;
 use crate::plan::Topology;
 
-/// One drawing. Every number is a keyed hash of (seed, episode, what it is for).
+/// The generator for one seed. Every value is a keyed hash of the seed, the episode and the
+/// value's purpose.
 pub(super) struct Draw<'a> {
     pub(super) swarm: &'a Swarm,
     key: Key,
     pub(super) nodes: Vec<NodeId>,
-    /// The longest healthy delay, which strengths of message faults are measured by.
+    /// The maximum fault-free delay, which scales the strength of message faults.
     delay_max: Duration,
 }
 
@@ -62,8 +63,8 @@ impl<'a> Draw<'a> {
         episodes
     }
 
-    /// Disks that are stalled or slow, apart from the mixture of kinds, which so stays what
-    /// it is.
+    /// Generates disk stalls and delays, independently of the mix of kinds so that they do
+    /// not change it.
     fn slow_disks(&self) -> Vec<Episode> {
         let all = self.part("slow disks");
         let count = (2.0 * self.swarm.slow_disks * all.unit()).round() as u64;
@@ -91,7 +92,7 @@ impl<'a> Draw<'a> {
         self.key.with_text(what)
     }
 
-    /// Some of the allowed kinds: from one to all of them, the heavy ones more often.
+    /// Selects a nonempty subset of the allowed kinds, favoring those with higher weights.
     fn mixture(&self) -> Vec<(FaultKind, u32)> {
         let mut kinds = self.swarm.kinds.clone();
         if self.swarm.uniform {
@@ -148,20 +149,20 @@ impl<'a> Draw<'a> {
             let index = key.with(1).below(triggers.len() as u64) as usize;
             return Start::On {
                 event: triggers[index].clone(),
-                // Mostly an early occurrence, as there may not be many.
+                // Favor early occurrences, because there may be few.
                 count: 1 + (8.0 * key.with(2).unit().powi(2)) as u32,
             };
         }
         Start::At(self.time(key.with(3)))
     }
 
-    /// A time at which an episode may begin.
+    /// Samples a start time for an episode.
     pub(super) fn time(&self, key: Key) -> Duration {
         let span = self.swarm.last.saturating_sub(self.swarm.first);
         self.swarm.first + uniform(key, Duration::ZERO, span)
     }
 
-    /// Mostly one node; sometimes all, as when power fails.
+    /// Samples a node target: usually one node, occasionally all, as in a power failure.
     pub(super) fn node(&self, key: Key) -> Target {
         if key.chance(0.05) && self.swarm.nodes.is_empty() {
             return Target::All;
@@ -169,7 +170,8 @@ impl<'a> Draw<'a> {
         Target::Node(self.pick(key.with(1)))
     }
 
-    /// A link, an isolated node, a partition one way or both, or the whole network.
+    /// Samples a link target: one link, an isolated node, a one-way or two-way partition,
+    /// or the whole network.
     pub(super) fn links(&self, key: Key) -> Target {
         let (left, right) = self.halves(key.with(1));
         if right.is_empty() {
@@ -190,8 +192,8 @@ impl<'a> Draw<'a> {
         }
     }
 
-    /// The nodes in random order, split in two; the second part is empty only if there
-    /// is one node.
+    /// Shuffles the nodes and splits them in two. The second group is empty only if there
+    /// is a single node.
     fn halves(&self, key: Key) -> (Vec<NodeId>, Vec<NodeId>) {
         let mut left = self.nodes.clone();
         left.sort_by_key(|node| key.with(u64::from(node.0)).bits());
@@ -274,7 +276,7 @@ fn uniform(key: Key, least: Duration, most: Duration) -> Duration {
     least + span.mul_f64(key.unit())
 }
 
-/// Even on a logarithmic scale.
+/// Samples a log-uniform duration.
 pub(super) fn logarithmic(key: Key, least: Duration, most: Duration) -> Duration {
     let least = least.max(Duration::from_nanos(1));
     if most <= least {
@@ -284,7 +286,7 @@ pub(super) fn logarithmic(key: Key, least: Duration, most: Duration) -> Duration
     least.mul_f64(ratio.powf(key.unit())).min(most)
 }
 
-/// Of either sign, its size even on a logarithmic scale.
+/// Samples a number with a random sign and a log-uniform magnitude.
 fn signed(key: Key, least: u32, most: u32) -> i64 {
     let size = f64::from(least) * (f64::from(most) / f64::from(least)).powf(key.unit());
     let size = size as i64;

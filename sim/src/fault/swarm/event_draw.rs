@@ -1,4 +1,4 @@
-//! Episodes of a swarm that begin with events, where those happen.
+//! Swarm episodes that are triggered by events and target the node where the event occurs.
 
 use super::draw::Draw;
 use super::fault_kind::FaultKind;
@@ -6,16 +6,17 @@ use super::recipe::Swarm;
 use crate::fault::{Episode, Fault, Start, Target};
 use crate::keyed::Key;
 
-/// The latest occurrence of an event that an episode waits for.
+/// The maximum occurrence count that an episode waits for.
 const COUNT_MAX: f64 = 64.0;
 
-/// The same for an event of a whole domain.
+/// The maximum occurrence count for a trigger that matches a whole domain.
 const DOMAIN_COUNT_MAX: f64 = 1_000.0;
 
-/// How many kinds of faults strike at events in one seed, at most.
+/// The maximum number of fault kinds that are triggered by events in one seed.
 const KINDS_MAX: u64 = 3;
 
-/// Drawn apart from the mixture of kinds, which so stays what it is.
+/// Generates event-triggered episodes, independently of the mix of kinds so that they do
+/// not change it.
 pub(super) fn at_events(draw: &Draw<'_>) -> Vec<Episode> {
     let all = draw.part("events");
     let kinds = kinds_at_events(draw, all);
@@ -28,7 +29,7 @@ pub(super) fn at_events(draw: &Draw<'_>) -> Vec<Episode> {
         let key = all.with(index);
         let kind = kinds[key.with_text("kind").below(kinds.len() as u64) as usize];
         let event = &events[key.with_text("event").below(events.len() as u64) as usize];
-        // Some events happen once in a run, others hundreds of times.
+        // Some events occur once in a run, others hundreds of times.
         let is_domain = event
             .event_words()
             .is_some_and(|words| words.ends_with('.'));
@@ -46,15 +47,16 @@ pub(super) fn at_events(draw: &Draw<'_>) -> Vec<Episode> {
                 event: event.clone(),
                 count: occurrence as u32,
             },
-            // What begins with the first event of a run must not go on for all of it.
+            // An episode triggered by the first event of a run must not last for the whole
+            // run.
             duration: Some(draw.length(key)),
         }
     });
     episodes.collect()
 }
 
-/// Some of the allowed kinds, other ones in each seed; mostly those that take effect at once.
-/// What is wrong with a clock is not a matter of a moment.
+/// Selects a per-seed subset of the allowed kinds, favoring those that take effect
+/// immediately. Clock faults are excluded, because their exact start time does not matter.
 fn kinds_at_events(draw: &Draw<'_>, key: Key) -> Vec<FaultKind> {
     let allowed = draw.swarm.kinds.iter().copied();
     let allowed = allowed.filter(|(kind, _)| !FaultKind::CLOCKS.contains(kind));
@@ -82,12 +84,13 @@ fn kinds_at_events(draw: &Draw<'_>, key: Key) -> Vec<FaultKind> {
     ranked.into_iter().map(|(_, kind)| kind).collect()
 }
 
-/// The fault, and where: mostly on the node of the event, on its links or its disk.
+/// Samples a fault and its target, which is usually the event's node, its links or its
+/// disk.
 fn strike(draw: &Draw<'_>, key: Key, kind: FaultKind) -> (Fault, Target) {
     let fault = draw.fault(key.with_text("strength"), kind);
     let place = key.with_text("target");
     if !draw.swarm.nodes.is_empty() {
-        // Only these may be struck, whosever event it is.
+        // Only the configured nodes may be targeted, wherever the event occurs.
         let target = if kind.is_on_links() {
             draw.links(place)
         } else {

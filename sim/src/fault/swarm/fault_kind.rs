@@ -1,11 +1,11 @@
-//! The kinds of faults that a swarm draws from.
+//! The fault kinds that a swarm samples from.
 
-/// A kind of fault, without its strength.
+/// A kind of fault, without its parameters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FaultKind {
     /// [`Fault::Drop`](crate::fault::Fault::Drop).
     Drop,
-    /// [`Fault::Delay`](crate::fault::Fault::Delay), in any of its distributions.
+    /// [`Fault::Delay`](crate::fault::Fault::Delay), with any distribution.
     Delay,
     /// [`Fault::Duplicate`](crate::fault::Fault::Duplicate).
     Duplicate,
@@ -36,7 +36,7 @@ pub enum FaultKind {
 }
 
 impl FaultKind {
-    /// Faults on messages.
+    /// The message faults.
     pub const MESSAGES: &'static [Self] = &[
         Self::Drop,
         Self::Delay,
@@ -46,13 +46,13 @@ impl FaultKind {
         Self::Cut,
     ];
 
-    /// Faults on whole nodes, which keep their disks.
+    /// The node faults that preserve the disk.
     pub const NODES: &'static [Self] = &[Self::Crash, Self::Pause, Self::Slow];
 
-    /// Faults on clocks.
+    /// The clock faults.
     pub const CLOCKS: &'static [Self] = &[Self::ClockOffset, Self::ClockDrift];
 
-    /// Faults on disks.
+    /// The disk faults.
     pub const DISKS: &'static [Self] = &[
         Self::CrashWiped,
         Self::TornTail,

@@ -1,4 +1,4 @@
-//! Random sets of faults, a different mixture for every seed.
+//! Swarm testing: random faults with a different mix of kinds for every seed.
 
 mod draw;
 mod event_draw;

@@ -1,4 +1,4 @@
-//! What a swarm may contain.
+//! The configuration of a swarm.
 
 use std::time::Duration;
 
@@ -9,12 +9,11 @@ use super::fault_kind::FaultKind;
 use crate::fault::{Episode, Trigger};
 use crate::plan::Topology;
 
-/// Draws a random set of episodes from a seed.
+/// A generator of random fault episodes.
 ///
-/// Every seed gets its own mixture: some of the allowed kinds and not the others, few
-/// or many episodes, alone or several at once, and now and then nothing at all. A
-/// mixture without some kind goes further into what the others can do than one that
-/// always has everything.
+/// Every seed gets its own mix: a subset of the allowed kinds, few or many episodes,
+/// isolated or simultaneous, and occasionally none at all. Omitting some kinds explores the
+/// effects of the others more deeply than always enabling all of them.
 ///
 /// ```
 /// use std::time::Duration;
@@ -51,11 +50,12 @@ pub struct Swarm {
 }
 
 impl Swarm {
-    /// How many episodes a swarm has at most.
+    /// The maximum number of episodes per seed.
     pub const EPISODES_MAX: usize = 64;
 
-    /// A swarm of these kinds, all with weight 1: about 6 episodes of 10 milliseconds
-    /// to 3 seconds, beginning in the first 8 seconds, on any node.
+    /// Creates a swarm of these kinds, each with weight 1. By default it generates about 6
+    /// episodes on any node, which start in the first 8 seconds and last from 10
+    /// milliseconds to 3 seconds.
     #[must_use]
     pub fn of(kinds: &[FaultKind]) -> Self {
         let swarm = Self {
@@ -80,7 +80,7 @@ impl Swarm {
         swarm.and(kinds)
     }
 
-    /// Allows these kinds too.
+    /// Adds these kinds.
     #[must_use]
     pub fn and(mut self, kinds: &[FaultKind]) -> Self {
         for kind in kinds {
@@ -91,7 +91,7 @@ impl Swarm {
         self
     }
 
-    /// How likely a kind is, against the others; 0 takes it out.
+    /// Sets the relative probability of a kind. A weight of 0 removes it.
     #[must_use]
     pub fn weight(mut self, kind: FaultKind, weight: u32) -> Self {
         self.kinds.retain(|(known, _)| *known != kind);
@@ -101,15 +101,15 @@ impl Swarm {
         self
     }
 
-    /// How many episodes there are on average. A single swarm has from a quarter of it
-    /// to twice as many, at most [`EPISODES_MAX`](Self::EPISODES_MAX).
+    /// Sets the average number of episodes. A seed gets between a quarter of this and twice
+    /// as many, and at most [`EPISODES_MAX`](Self::EPISODES_MAX).
     #[must_use]
     pub const fn intensity(mut self, episodes: f64) -> Self {
         self.intensity = episodes;
         self
     }
 
-    /// Between which times since the start of the run episodes begin.
+    /// Sets the window in which episodes start, measured from the start of the run.
     #[must_use]
     pub const fn between(mut self, first: Duration, last: Duration) -> Self {
         self.first = first;
@@ -117,8 +117,8 @@ impl Swarm {
         self
     }
 
-    /// How long episodes hold. Short ones are as likely as long ones: lengths are
-    /// even on a logarithmic scale.
+    /// Sets the range of episode durations. Durations are log-uniform, so short ones are as
+    /// likely as long ones.
     #[must_use]
     pub const fn lengths(mut self, shortest: Duration, longest: Duration) -> Self {
         self.shortest = shortest;
@@ -126,58 +126,61 @@ impl Swarm {
         self
     }
 
-    /// Which nodes can be targets; all if empty.
+    /// Restricts the targets to these nodes. An empty list allows all nodes.
     #[must_use]
     pub fn nodes(mut self, nodes: impl IntoIterator<Item = NodeId>) -> Self {
         self.nodes = nodes.into_iter().collect();
         self
     }
 
-    /// What episodes can begin with, other than a time. With triggers given, three in
-    /// ten episodes begin with one.
+    /// Sets the triggers that can start an episode instead of a time. If any are given, 30%
+    /// of the episodes use one.
     #[must_use]
     pub fn triggers(mut self, triggers: impl IntoIterator<Item = Trigger>) -> Self {
         self.triggers = triggers.into_iter().collect();
         self
     }
 
-    /// How often an episode has the start, the length and the target of the one before
-    /// it, from 0 to 1.
+    /// Sets the probability, from 0 to 1, that an episode has the same start, duration and
+    /// target as the previous one.
     #[must_use]
     pub const fn correlated(mut self, probability: f64) -> Self {
         self.correlated = probability;
         self
     }
 
-    /// How often an episode does not end by itself, from 0 to 1.
+    /// Sets the probability, from 0 to 1, that an episode has no duration and lasts until
+    /// it is healed.
     #[must_use]
     pub const fn unhealed(mut self, probability: f64) -> Self {
         self.unhealed = probability;
         self
     }
 
-    /// How often there is no episode at all, from 0 to 1.
+    /// Sets the probability, from 0 to 1, that a seed gets no episodes of the allowed
+    /// kinds.
     #[must_use]
     pub const fn calm(mut self, probability: f64) -> Self {
         self.calm = probability;
         self
     }
 
-    /// How many disks are stalled or slow for a while, on average, besides what the kinds
-    /// give: from none to twice as many. None unless asked for. The other episodes of a
-    /// seed are the same with them and without.
+    /// Sets the average number of additional episodes that stall or slow a disk. A seed
+    /// gets from none to twice as many. Defaults to 0. The seed's other episodes are
+    /// unaffected.
     #[must_use]
     pub const fn slow_disks(mut self, episodes: f64) -> Self {
         self.slow_disks = episodes;
         self
     }
 
-    /// How many episodes begin with one of these events, on average, besides what else is
-    /// drawn: from none to twice as many. They strike the node of the event, its links or
-    /// its disk, a moment after the event. Events are named as in [`Trigger::event`].
+    /// Sets the average number of additional episodes that are triggered by one of these
+    /// events. A seed gets from none to twice as many. They affect the event's node, its
+    /// links or its disk immediately after the event. Events are named as in
+    /// [`Trigger::event`].
     ///
-    /// This finds what needs two rare things at once, such as a crash between a write and
-    /// its sync. None unless asked for.
+    /// This finds bugs that need two rare events to coincide, such as a crash between a
+    /// write and its sync. Defaults to 0.
     ///
     /// ```
     /// use steadfast_sim::fault::{FaultKind, Swarm};
@@ -198,18 +201,18 @@ impl Swarm {
         self
     }
 
-    /// How many sequences there are on average, besides what else is drawn: from none to
-    /// twice as many. A sequence is some episodes that belong together: one node after the
-    /// other is struck and they recover in another order, or one target is struck again and
-    /// again. None unless asked for.
+    /// Sets the average number of additional fault sequences. A seed gets from none to
+    /// twice as many. A sequence is a group of related episodes: nodes fail one after
+    /// another and recover in a different order, or one target fails repeatedly. Defaults
+    /// to 0.
     #[must_use]
     pub const fn sequences(mut self, sequences: f64) -> Self {
         self.sequences = sequences;
         self
     }
 
-    /// No mixture of its own for each seed: every allowed kind is always there, and no
-    /// episode has to do with another one. To compare with.
+    /// Disables the per-seed mix: every allowed kind is always enabled, and episodes are
+    /// independent of each other. Useful as a baseline.
     #[must_use]
     pub fn uniform(self) -> Self {
         Self {
@@ -224,8 +227,8 @@ impl Swarm {
         }
     }
 
-    /// The episodes that belong to a seed, in ascending order of their start; those
-    /// that begin with a trigger come last.
+    /// Generates the episodes for a seed, in ascending order of start time. Triggered
+    /// episodes come last.
     #[must_use]
     pub fn draw(&self, seed: u64, topology: &Topology) -> Vec<Episode> {
         Draw::new(self, seed, topology).episodes()

@@ -1,4 +1,4 @@
-//! Episodes of a swarm that belong together.
+//! Sequences of related episodes in a swarm.
 
 use std::time::Duration;
 
@@ -8,18 +8,18 @@ use super::recipe::Swarm;
 use crate::fault::{Episode, Target};
 use crate::keyed::Key;
 
-/// What several episodes have to do with each other.
+/// The relationship between the episodes of a sequence.
 #[derive(Clone, Copy)]
 enum Pattern {
-    /// One fault on one node after the other; they end in another order.
+    /// The same fault on one node after another, ending in a different order.
     Across,
-    /// One fault after the other on one target.
+    /// One fault after another on the same target.
     Succession,
-    /// One fault on one target, again and again.
+    /// The same fault on the same target, repeatedly.
     Flapping,
 }
 
-/// Episodes that belong together, apart from the mixture of kinds.
+/// Generates sequences of episodes, independently of the mix of kinds.
 pub(super) fn sequences(draw: &Draw<'_>) -> Vec<Episode> {
     let all = draw.part("sequences");
     let count = (2.0 * draw.swarm.sequences * all.unit()).round() as u64;
@@ -43,7 +43,7 @@ fn sequence(draw: &Draw<'_>, key: Key) -> Vec<Episode> {
     let step = logarithmic(key.with_text("step"), draw.swarm.shortest, longest / 2);
     let begin = draw.time(key.with_text("start"));
     let of = |index: u64, kind: FaultKind, target: Target, start: Duration, end: Duration| {
-        // A fault of one sequence is as strong each time, unless its kind changes.
+        // Faults of the same kind have the same strength throughout a sequence.
         let strength = key.with_text("strength").with(kind as u64);
         let end = end.max(start + Duration::from_nanos(1 + index));
         Episode::during(draw.fault(strength, kind), target, start..end)
@@ -74,7 +74,7 @@ fn sequence(draw: &Draw<'_>, key: Key) -> Vec<Episode> {
             let count = 2 + key.with_text("count").below(3) as u32;
             let episodes = (0..count).map(|index| {
                 let kind = match any_kind(key.with(u64::from(index))) {
-                    // What befalls links and what befalls nodes have other targets.
+                    // Link faults and node faults cannot share a target.
                     kind if kind.is_on_links() == first.is_on_links() => kind,
                     _ => first,
                 };
