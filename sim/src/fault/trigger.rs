@@ -48,7 +48,7 @@ impl Trigger {
     /// ```
     /// use steadfast_sim::fault::Trigger;
     ///
-    /// // With `Fault::Hold`: what is asked arrives when nobody wants it any more.
+    /// // With `Fault::Hold`, the request arrives after it has been withdrawn.
     /// let asked = "coordination.lock.request";
     /// let asking = Trigger::between(asked, "coordination.lock.withdrawn");
     /// # assert_ne!(asking, Trigger::event(asked));

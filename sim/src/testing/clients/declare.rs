@@ -40,7 +40,7 @@ pub(super) type Means = dyn Fn(&str, Option<&Label>, &Value) -> Result<(), Strin
 /// use steadfast_sim::check::linearizability::Kv;
 /// use steadfast_sim::{Clients, test};
 ///
-/// /// Not much of a store: a map that all clients of a run have in common.
+/// /// A trivial store: a map shared by all clients of a run.
 /// type Store = Mutex<BTreeMap<String, String>>;
 ///
 /// let clients = Clients::new(Kv, |client| async move { Ok(client.world().board::<Store>()) })
