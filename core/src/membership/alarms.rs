@@ -1,7 +1,7 @@
-//! What is to happen later, and when.
+//! The timer queue of the membership protocol.
 //!
-//! Pure. The protocol asks for its timers one by one and never takes one back; of most
-//! kinds only one can still matter, so the queue keeps one of each and stays small.
+//! Performs no I/O. The protocol schedules timers but never cancels them. For most kinds
+//! only one timer is relevant at a time, so the queue keeps one per kind and stays small.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,23 +11,23 @@ use foca::Timer;
 use super::identity::Identity;
 use crate::runtime::{NodeId, Timestamp};
 
-/// Something to be done at its time.
+/// A scheduled action.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Alarm {
-    /// The protocol goes on.
+    /// A timer of the SWIM protocol.
     Protocol(Timer<Identity>),
-    /// Those whom this node has accused are asked whether they live.
+    /// Challenge the members that this node suspects.
     Challenge,
-    /// Those who should be members are looked for.
+    /// Contact missing seeds and members.
     Seek,
 }
 
-/// What two alarms have in common if only one of them can matter.
+/// The deduplication key of an alarm. Only one alarm per slot is kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Slot {
     Probe,
     IndirectProbe,
-    /// The verdict on one suspicion.
+    /// The timeout of one suspicion.
     Verdict(Identity, u16),
     Announce,
     AnnounceDown,
@@ -57,7 +57,7 @@ impl Slot {
     }
 }
 
-/// The alarms that are set. Among those of one time, the one set first goes first.
+/// The pending alarms. Alarms with the same deadline fire in the order they were set.
 #[derive(Debug, Default)]
 pub(super) struct Alarms {
     due: BTreeMap<(Timestamp, u64), Alarm>,
@@ -66,9 +66,9 @@ pub(super) struct Alarms {
 }
 
 impl Alarms {
-    /// Sets an alarm. It takes the place of the one in its slot, which belongs to a
-    /// state of the protocol that has passed; except that the first verdict on a
-    /// suspicion stands, or each new accusation would put it off.
+    /// Sets an alarm, replacing any alarm in its slot, which belongs to an obsolete
+    /// protocol state. The first timeout of a suspicion is kept instead, so that repeated
+    /// accusations do not postpone it.
     pub(super) fn set(&mut self, at: Timestamp, alarm: Alarm) {
         let slot = Slot::of(&alarm);
         if let Some(present) = self.slots.get(&slot).copied() {
@@ -90,7 +90,7 @@ impl Alarms {
         self.slots.insert(slot, key);
     }
 
-    /// Takes back what the protocol has set.
+    /// Cancels all protocol timers.
     pub(super) fn clear_protocol(&mut self) {
         self.due
             .retain(|_, alarm| !matches!(alarm, Alarm::Protocol(_)));
@@ -98,12 +98,12 @@ impl Alarms {
         self.slots = due.map(|(key, alarm)| (Slot::of(alarm), *key)).collect();
     }
 
-    /// When the next one is due.
+    /// Returns the earliest deadline.
     pub(super) fn next(&self) -> Option<Timestamp> {
         self.due.first_key_value().map(|((at, _), _)| *at)
     }
 
-    /// Takes the next one that is due.
+    /// Removes and returns the next alarm that is due.
     pub(super) fn take(&mut self, now: Timestamp) -> Option<Alarm> {
         self.next().filter(|at| *at <= now)?;
         let (_, alarm) = self.due.pop_first()?;
@@ -111,8 +111,8 @@ impl Alarms {
         Some(alarm)
     }
 
-    /// The suspicions that this node will give a verdict on: whom, and after how many
-    /// refutations.
+    /// Returns the suspicions that this node is timing, as the suspect and its refutation
+    /// count.
     pub(super) fn verdicts(&self) -> impl Iterator<Item = (Identity, u16)> + '_ {
         self.slots.keys().filter_map(|slot| match slot {
             Slot::Verdict(identity, refutations) => Some((*identity, *refutations)),
@@ -127,11 +127,11 @@ impl Alarms {
         })
     }
 
-    /// Puts everything off by how late the next one is, if that is more than
-    /// `tolerance`. Answers whether it was.
+    /// If the next alarm is more than `tolerance` overdue, postpones all alarms by that
+    /// delay and returns `true`.
     ///
-    /// A node that did not run while its timers passed has not listened either: time
-    /// in which it could not hear an answer proves nothing about its peers.
+    /// A paused node cannot receive responses, so the time it was paused must not count
+    /// against its peers.
     pub(super) fn forgive(&mut self, now: Timestamp, tolerance: Duration) -> bool {
         let Some(late) = self.next().map(|at| now.since(at)) else {
             return false;

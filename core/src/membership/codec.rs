@@ -1,13 +1,12 @@
-//! The protocol's values as bytes of fixed width.
+//! The fixed-width encoding of protocol values.
 //!
 //! | value | bytes |
 //! |---|---|
-//! | identity | 4 node, 4 incarnation, 4 generation, 1 whether it departs |
-//! | header | sender, 2 its refutations, receiver, 1 kind; then 1 probe number and an identity, where the kind has them |
-//! | member | identity, 2 its refutations, 1 state |
+//! | identity | 4 node, 4 incarnation, 4 generation, 1 departing flag |
+//! | header | sender, 2 refutation count, receiver, 1 kind; then 1 probe number and an identity, if the kind has them |
+//! | member | identity, 2 refutation count, 1 state |
 //!
-//! Numbers are big-endian. The widths are fixed so that the size of a packet is known
-//! from what it holds.
+//! Numbers are big-endian. Fixed widths make a packet's size computable from its contents.
 
 use bytes::{Buf, BufMut, TryGetError};
 use foca::{Header, Member, Message, State};
@@ -17,25 +16,25 @@ use crate::runtime::{Incarnation, NodeId};
 
 /// The length of an identity, in bytes.
 const IDENTITY_LEN: usize = 13;
-/// Where the kind of a message stands, in bytes from the start of a packet.
+/// The offset of the message kind in a packet, in bytes.
 pub(super) const KIND_AT: usize = 2 * IDENTITY_LEN + 2;
 /// The length of one member, in bytes.
 pub(super) const MEMBER_LEN: usize = IDENTITY_LEN + 3;
 /// The length of the longest header, in bytes.
 pub(super) const HEADER_LEN_MAX: usize = 3 * IDENTITY_LEN + 4;
 
-/// Bytes that are no value of the protocol, or no room for one.
+/// An error from encoding or decoding a protocol value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum CodecError {
-    /// The bytes end within a value.
+    /// The input ends in the middle of a value.
     #[error("the packet ends within a value")]
     Truncated,
-    /// A byte has a value that has no meaning there.
+    /// A byte has an invalid value.
     #[error("{byte} is no {what}")]
     Meaningless {
         /// The byte.
         byte: u8,
-        /// What it should have been.
+        /// The field that was expected.
         what: &'static str,
     },
     /// The packet has no room for the value.
@@ -49,7 +48,7 @@ impl From<TryGetError> for CodecError {
     }
 }
 
-/// Writes and reads the table above.
+/// The codec for the layout in the module documentation.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct FixedCodec;
 
@@ -144,7 +143,7 @@ fn identity(buf: &mut impl Buf) -> Result<Identity, CodecError> {
     })
 }
 
-/// The kind of a message, and what comes with it.
+/// Returns a message's kind byte, probe number and identity.
 const fn parts(message: &Message<Identity>) -> (u8, Option<u8>, Option<Identity>) {
     match message {
         Message::Ping(probe) => (0, Some(*probe), None),
@@ -173,9 +172,9 @@ const fn parts(message: &Message<Identity>) -> (u8, Option<u8>, Option<Identity>
     }
 }
 
-/// Whether a kind of message is no question or answer about life.
+/// Returns `true` for message kinds that are not part of failure detection.
 pub(super) const fn is_news(kind: u8) -> bool {
-    // Introductions, answers to them, and gossip.
+    // Announce, feed, gossip and broadcast.
     matches!(kind, 6..=9)
 }
 

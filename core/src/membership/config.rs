@@ -1,4 +1,4 @@
-//! How a node takes part in its cluster.
+//! Membership configuration.
 
 use std::time::Duration;
 
@@ -10,104 +10,102 @@ use super::packet::Packet;
 use crate::label::Label;
 use crate::runtime::{NodeId, Port};
 
-/// Configures how a node takes part in its cluster. Every node of a cluster should use the
-/// same numbers.
+/// The membership configuration of a node. All nodes of a cluster should use the same
+/// values.
 ///
-/// Start from [`lan`](Self::lan) or [`fast`](Self::fast) and change what is different.
-/// [`Membership::new`](super::Membership::new) refuses numbers that make no sense.
+/// Start from the [`lan`](Self::lan) or [`fast`](Self::fast) preset and override individual
+/// fields. [`Membership::new`](super::Membership::new) rejects invalid values.
 ///
 /// | | `lan` | `fast` |
 /// |---|---|---|
-/// | one member is probed every | 1 s | 300 ms |
-/// | others are asked to probe it after | 300 ms | 100 ms |
-/// | a suspect is taken for dead after | 4 s | 1 s |
-/// | news is passed on every | 200 ms | 100 ms |
-/// | members are asked for all they know every | 30 s | 10 s |
-/// | the missing are looked for every | 5 s | 1 s |
-/// | at most this many messages are sent a second | 100 | 200 |
+/// | probe period | 1 s | 300 ms |
+/// | timeout before indirect probes | 300 ms | 100 ms |
+/// | suspicion timeout | 4 s | 1 s |
+/// | gossip period | 200 ms | 100 ms |
+/// | period of member list requests | 30 s | 10 s |
+/// | period of attempts to contact missing nodes | 5 s | 1 s |
+/// | maximum messages sent per second | 100 | 200 |
 ///
-/// In a file, `cluster` must be set, times are whole milliseconds in fields that end in
-/// `_ms`, such as `probe_period_ms`, and what is absent is as in `lan`.
+/// In a file, `cluster` is required, and durations are integer milliseconds in fields
+/// ending in `_ms`, such as `probe_period_ms`. Omitted fields default to the `lan` preset.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default = "MembershipConfig::nameless", deny_unknown_fields)]
 #[non_exhaustive]
 pub struct MembershipConfig {
-    /// The cluster's name. Messages of a cluster with another name are refused.
+    /// The cluster name. Messages from a cluster with another name are rejected.
     pub cluster: Label,
-    /// The port of the protocol, the same on all nodes.
+    /// The protocol port. Must be the same on all nodes.
     pub port: Port,
-    /// The nodes that are contacted first to join the cluster. May hold the own node, which
-    /// is passed over. A cluster finds together if the seeds of its nodes lead from each to
-    /// each other.
+    /// The nodes contacted first to join the cluster. The local node is ignored if listed.
+    /// The cluster converges if the seed lists transitively connect all nodes.
     pub seeds: Vec<NodeId>,
-    /// How often one member is probed.
+    /// Interval between probes. One member is probed per period.
     #[serde(rename = "probe_period_ms", with = "crate::milliseconds")]
     pub probe_period: Duration,
-    /// How long the answer to a probe may take before other members are asked to probe too.
-    /// Less than half of `probe_period`, so that their answers arrive within it.
+    /// Timeout for a direct probe, after which indirect probes are sent. At most half of
+    /// `probe_period`, so that their responses arrive within the period.
     #[serde(rename = "probe_timeout_ms", with = "crate::milliseconds")]
     pub probe_timeout: Duration,
-    /// How many other members probe it then.
+    /// Number of members that probe indirectly after a timeout.
     pub indirect_probes: u8,
-    /// How long a suspected member has to refute the suspicion before it is declared dead.
+    /// Time that a suspect has to refute the suspicion before it is declared dead.
     #[serde(rename = "suspicion_ms", with = "crate::milliseconds")]
     pub suspicion: Duration,
-    /// How often news is passed on, while there is some.
+    /// Interval between gossip rounds while updates are pending.
     #[serde(rename = "gossip_period_ms", with = "crate::milliseconds")]
     pub gossip_period: Duration,
-    /// How many members news is sent to each time.
+    /// Number of members contacted per gossip round.
     pub gossip_fanout: u8,
-    /// How often one node sends the same piece of news.
+    /// Maximum number of times a node transmits the same update.
     pub transmissions_max: u8,
-    /// How often one member is asked for all members that it knows, in case news was
-    /// lost.
+    /// Interval at which one member's full member list is requested, to repair lost
+    /// updates.
     #[serde(rename = "announce_period_ms", with = "crate::milliseconds")]
     pub announce_period: Duration,
-    /// How often seeds and dead members that are missing are looked for, so that the
-    /// sides of a long split find each other. A node without any other member looks
-    /// every `probe_period`.
+    /// Interval at which missing seeds and dead members are contacted, so that the cluster
+    /// heals after a long partition. A node without peers uses `probe_period` instead.
     #[serde(rename = "seek_period_ms", with = "crate::milliseconds")]
     pub seek_period: Duration,
-    /// About how many of the missing a node looks for each time, and how many nodes
-    /// look for each of the missing.
+    /// Approximate number of missing nodes that a node contacts per round, and of nodes
+    /// that contact each missing node.
     pub seek_fanout: u8,
-    /// After how long a dead member is forgotten. Should be far longer than any split:
-    /// news that is older than this is believed again.
+    /// Time after which a dead member is forgotten. Should far exceed the longest
+    /// partition, because stale updates about a forgotten member are accepted again.
     #[serde(rename = "forget_after_ms", with = "crate::milliseconds")]
     pub forget_after: Duration,
-    /// The longest message, in bytes; the network's own limit also holds.
+    /// Maximum message size, in bytes. The network's own limit also applies.
     pub message_len_max: usize,
-    /// How many other nodes are remembered, dead ones included. Further ones are
-    /// refused, with an incident.
+    /// Maximum number of other nodes tracked, including dead ones. Further nodes are
+    /// rejected, with an incident.
     pub members_max: u32,
-    /// How many messages a node sends per second, whatever the size of the cluster.
-    /// The last half is kept for probes and their answers. Messages beyond it are not
-    /// sent; they are counted, as if the network had lost them.
+    /// Maximum number of messages that a node sends per second, regardless of cluster size.
+    /// Half of the budget is reserved for probes and their responses. Excess messages are
+    /// dropped and counted.
     pub sends_per_second_max: u32,
-    /// How many messages may wait to be handled.
+    /// Capacity of the inbox, in messages.
     pub inbox_capacity: usize,
-    /// Whether the cluster is left when the driver is asked to shut down, so that no
-    /// peer needs to suspect anything.
+    /// Whether the node leaves gracefully when the driver shuts down, so that peers need
+    /// not detect a failure.
     pub leaves_at_shutdown: bool,
 }
 
 impl MembershipConfig {
-    /// How many seeds there may be.
+    /// Maximum number of seeds.
     pub const SEEDS_MAX: usize = 64;
-    /// The largest fan-out.
+    /// Maximum fan-out.
     pub const FANOUT_MAX: u8 = 16;
-    /// The shortest limit of a message, in bytes.
+    /// Smallest allowed `message_len_max`, in bytes.
     pub const MESSAGE_LEN_MIN: usize = ENVELOPE_LEN + Packet::LEN_MIN;
-    /// The longest limit of a message, in bytes.
+    /// Largest allowed `message_len_max`, in bytes.
     pub const MESSAGE_LEN_MAX: usize = 65_507;
-    /// The largest number of nodes that can be remembered.
+    /// Largest allowed `members_max`.
     pub const MEMBERS_MAX: u32 = 65_536;
-    /// The shortest period.
+    /// Shortest allowed period or timeout.
     pub const PERIOD_MIN: Duration = Duration::from_millis(1);
-    /// The longest period or limit: thirty days.
+    /// Longest allowed period or timeout: 30 days.
     pub const PERIOD_MAX: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
-    /// Settings for a local network with little traffic: a dead node is detected after
+    /// Returns a low-traffic preset for a local network. A dead node is detected after
     /// about 5 s.
     #[must_use]
     pub fn lan(cluster: impl Into<Label>) -> Self {
@@ -134,13 +132,13 @@ impl MembershipConfig {
         }
     }
 
-    /// What a file begins with; one that names no cluster is refused.
+    /// Returns the deserialization defaults. The empty cluster name fails validation.
     fn nameless() -> Self {
         Self::lan("")
     }
 
-    /// For a fast answer on a good network: a dead node is known as such after about
-    /// 1.5 s, at more than three times the messages.
+    /// Returns a preset for fast failure detection on a reliable network. A dead node is
+    /// detected after about 1.5 s, at more than three times the traffic.
     #[must_use]
     pub fn fast(cluster: impl Into<Label>) -> Self {
         Self {
@@ -237,11 +235,11 @@ impl MembershipConfig {
         self
     }
 
-    /// Checks that the settings fit together.
+    /// Validates the configuration.
     ///
     /// # Errors
     ///
-    /// See [`ConfigError`].
+    /// Returns [`ConfigError`] for the first invalid setting.
     pub fn validate(&self) -> Result<(), ConfigError> {
         if self.cluster.is_empty() {
             return Err(ConfigError::NamelessCluster);

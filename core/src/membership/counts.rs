@@ -1,27 +1,26 @@
-//! What a membership has dropped.
+//! Counters of dropped membership messages.
 
 use serde::{Deserialize, Serialize};
 
-/// Counts of messages that a membership has dropped, over restarts of its driver.
+/// Counts of messages dropped by a membership, cumulative across driver restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct MembershipCounts {
-    /// Messages received that are none of the protocol, or were damaged.
+    /// Received messages that were malformed or corrupt.
     pub garbage: u64,
-    /// Messages received that are of another cluster.
+    /// Received messages that belong to another cluster.
     pub foreign: u64,
-    /// Messages received that are of another version.
+    /// Received messages with another protocol version.
     pub other_version: u64,
-    /// Messages received that named a node for which there was no room.
+    /// Received messages that named a node beyond the member limit.
     pub unadmitted: u64,
-    /// Messages received from, or naming, an earlier start of a node that was up in a
-    /// later one.
+    /// Received messages from or about an incarnation superseded by one that was seen up.
     pub outdated: u64,
-    /// Messages that the network refused to send.
+    /// Outgoing messages that the network rejected.
     pub refused: u64,
-    /// Messages not sent because of the limit per second.
+    /// Outgoing messages dropped by the rate limit.
     pub over_ration: u64,
-    /// Times that the node had not run for a while, so that the time did not count against
-    /// its peers.
+    /// Number of times this node was found to have been paused. Paused time does not count
+    /// against its peers.
     pub stood_still: u64,
 }

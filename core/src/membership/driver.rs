@@ -1,4 +1,4 @@
-//! Runs one node's part in the protocol: the only file of this folder that waits.
+//! The membership driver, which runs the protocol and performs its I/O.
 
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
@@ -25,26 +25,26 @@ use crate::process::{Context, ExitReason, Signal};
 use crate::runtime::{Clock, Entropy, Inbox, Message, Network, NodeId, Timestamp};
 use crate::supervision::ChildSpec;
 
-/// How many messages are handled before other tasks get their turn. Messages go before
-/// timers: an answer that has arrived counts, however late it is read.
+/// Number of messages handled before yielding to other tasks. Messages take priority over
+/// timers, so a response that has arrived counts even if it is read late.
 const BATCH: usize = 256;
 
-/// After how many messages that the network took a node wonders why nobody ever answers.
+/// Number of messages sent without receiving any before a warning is reported.
 const UNANSWERED: u32 = 32;
 
 type Timer = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// What this node does in the cluster.
+/// The node's membership state.
 enum Part {
-    /// It is a member.
+    /// The node is a member.
     Member(Box<Protocol>),
-    /// It tells others that it leaves. Why the driver ends afterwards, if it does.
+    /// The node is leaving. Contains the reason with which the driver then exits, if any.
     Leaving(Box<GracefulLeave>, Option<ExitReason>),
-    /// It has left, as this.
+    /// The node has left under this identity.
     Departed(Identity),
 }
 
-/// What the driver deals with next.
+/// The next input for the driver.
 enum Next {
     Signal(Signal),
     Wishes(Wishes),
@@ -60,12 +60,12 @@ struct Driver {
     part: Part,
     outbox: Outbox,
     timer: Option<(Timestamp, Timer)>,
-    /// How many messages were sent before the first one came; `None` since then.
+    /// Number of messages sent so far, or `None` once one has been received.
     unanswered: Option<u32>,
     stopped: bool,
 }
 
-/// How long the driver may take to start.
+/// Startup timeout of the driver.
 const START_LIMIT: Duration = Duration::from_secs(5);
 
 pub(super) fn child_spec(id: Label, hub: Arc<Hub>) -> ChildSpec {
@@ -75,7 +75,7 @@ pub(super) fn child_spec(id: Label, hub: Arc<Hub>) -> ChildSpec {
         .acknowledged(START_LIMIT)
 }
 
-/// The body of the driver's process.
+/// Runs the driver process.
 async fn run(context: Context, hub: Arc<Hub>) -> Result<ExitReason, ExitReason> {
     let len_max = context.runtime().payload_len_max();
     if len_max < MembershipConfig::MESSAGE_LEN_MIN {
@@ -95,7 +95,7 @@ impl Driver {
         let own = hub.own();
         let now = context.runtime().now();
         Self {
-            // Until it begins.
+            // A placeholder until `begin` runs.
             part: Part::Departed(Identity::new(own.node, own.incarnation, 0).departing()),
             outbox: Outbox::new(hub.config.sends_per_second_max, now),
             context,
@@ -117,7 +117,7 @@ impl Driver {
         }
     }
 
-    /// Becomes a member.
+    /// Starts the protocol under `identity`.
     fn take_part(
         &mut self,
         identity: Identity,
@@ -138,7 +138,7 @@ impl Driver {
                     return Ok(end);
                 }
             }
-            // Many turns can pass without a wait; other tasks must get theirs.
+            // The loop may run many iterations without suspending, so yield explicitly.
             self.wake()?;
             let mut yielded = false;
             poll_fn(|task| {
@@ -152,11 +152,11 @@ impl Driver {
         }
     }
 
-    /// Handles one event. Answers why the driver ends, if it does.
+    /// Handles one input. Returns the exit reason if the driver must stop.
     async fn take_turn(&mut self) -> Result<Option<ExitReason>, ExitReason> {
         match poll_fn(|task| self.poll_next(task)).await {
             Next::Signal(Signal::Exit { reason, .. }) => return self.stop(reason),
-            // Nothing is linked, monitored or started here.
+            // The driver has no links, monitors or children.
             Next::Signal(Signal::Down { .. } | Signal::ChildExited { .. }) => {}
             Next::Wishes(wishes) => self.grant(&wishes)?,
             Next::Message(message) => self.receive(&message)?,
@@ -169,7 +169,7 @@ impl Driver {
         Ok(self.finish_leave())
     }
 
-    /// Signals first, then wishes, then messages, then what is due.
+    /// Polls the inputs in priority order: signals, user requests, messages, timers.
     fn poll_next(&mut self, task: &mut task::Context<'_>) -> Poll<Next> {
         if let Poll::Ready(signal) = pin!(self.context.signal()).poll(task) {
             return Poll::Ready(Next::Signal(signal));
@@ -218,7 +218,7 @@ impl Driver {
         }
     }
 
-    /// Lets the protocol take a step, and performs what follows.
+    /// Runs one protocol step and applies its effects.
     fn step(
         &mut self,
         step: impl FnOnce(&mut Protocol, Timestamp, &mut Effects) -> Result<(), foca::Error>,
@@ -277,7 +277,7 @@ impl Driver {
                 None => self.admit(packet, content),
             },
             Part::Leaving(leaving, _) => {
-                // Who leaves as well needs not be told.
+                // A peer that is also leaving need not be notified.
                 let leaves = content.header.src.departing;
                 if leaves || content.header.dst == leaving.identity() {
                     leaving.hear(from);
@@ -285,8 +285,8 @@ impl Driver {
                 Ok(())
             }
             Part::Departed(departing) => {
-                // Whoever still takes this node for a member is told again; an answer
-                // to that needs none.
+                // Notify a peer that still considers this node a member, unless the message
+                // is a response to such a notice.
                 let departing = *departing;
                 if content.header.dst == departing || content.header.message == Kind::TurnUndead {
                     return Ok(());
@@ -296,8 +296,9 @@ impl Driver {
         }
     }
 
-    /// Others say that another start of this node came after this one. If it runs, the one
-    /// with the higher number is the member; otherwise this one is.
+    /// Handles a report of another incarnation of this node that outranks this one. If that
+    /// incarnation is running, the higher incarnation number is the member; otherwise this
+    /// one is.
     fn contest(&mut self, other: Identity, runs: bool, from: NodeId) -> Result<(), ExitReason> {
         let (own, newer) = (self.hub.own(), other.member());
         if runs && newer > own {
@@ -319,8 +320,8 @@ impl Driver {
         self.step(|protocol, now, effects| protocol.replace(other, from, now, effects))
     }
 
-    /// Tells who introduces itself, or asks something, as an earlier start of its node what
-    /// is known of the later one.
+    /// Responds to an announce or ping from an outdated incarnation with the state of the
+    /// later one.
     fn tell_of_later(
         &mut self,
         header: &Header<Identity>,
@@ -339,8 +340,8 @@ impl Driver {
         self.send(now, header.src.node, &answer)
     }
 
-    /// Hands a packet to the protocol, without what is outdated and without the nodes
-    /// that there is no room for.
+    /// Passes a packet to the protocol, after removing outdated entries and nodes beyond
+    /// the member limit.
     fn admit(&mut self, packet: &[u8], mut content: Packet) -> Result<(), ExitReason> {
         let Part::Member(protocol) = &mut self.part else {
             return Ok(());
@@ -439,7 +440,8 @@ impl Driver {
         })
     }
 
-    /// Begins to leave the cluster, after which the driver ends with `end`, or stays away.
+    /// Starts a graceful leave. Afterwards the driver exits with `end` if set, or stays
+    /// departed.
     fn leave(&mut self, end: Option<ExitReason>) {
         let Part::Member(protocol) = &self.part else {
             return;
@@ -455,7 +457,7 @@ impl Driver {
         self.part = Part::Leaving(Box::new(leaving), end);
     }
 
-    /// Asked to exit: leaves the cluster first, if configured so.
+    /// Handles an exit signal, leaving the cluster first if so configured.
     fn stop(&mut self, reason: ExitReason) -> Result<Option<ExitReason>, ExitReason> {
         self.stopped = true;
         let leaves = self.hub.config.leaves_at_shutdown && !reason.is_abnormal();
@@ -467,8 +469,8 @@ impl Driver {
         Ok(self.finish_leave())
     }
 
-    /// Once enough members have acknowledged it, the node has left. Answers why the driver
-    /// ends, if it does.
+    /// Completes the leave once enough members have acknowledged it. Returns the exit
+    /// reason if the driver must stop.
     fn finish_leave(&mut self) -> Option<ExitReason> {
         let Part::Leaving(leaving, end) = &mut self.part else {
             return None;
@@ -490,7 +492,7 @@ impl Driver {
         self.send(now, to.node, &packet)
     }
 
-    /// Sends a packet. Who cannot be reached need not be told that this node leaves.
+    /// Sends a packet. A graceful leave does not wait for an unreachable peer.
     fn send(&mut self, now: Timestamp, to: NodeId, packet: &[u8]) -> Result<(), ExitReason> {
         let sent = self
             .outbox
@@ -519,8 +521,8 @@ impl Drop for Driver {
     }
 }
 
-/// The greatest identity of another start of this node that a packet speaks of and that
-/// holds against the own one; with whether it is said to run.
+/// Returns the greatest identity in a packet that belongs to this node and outranks `own`,
+/// and whether it is reported as running.
 fn other_start(own: Identity, content: &Packet) -> Option<(Identity, bool)> {
     let members = content.members.iter();
     let others = members.filter(|it| it.id().node == own.node && it.id().rank() > own.rank());

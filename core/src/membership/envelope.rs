@@ -1,4 +1,4 @@
-//! What is around every packet: a version, the cluster, and a checksum.
+//! The envelope of every packet: version, cluster and checksum.
 //!
 //! | bytes | meaning |
 //! |---|---|
@@ -6,28 +6,28 @@
 //! | 8 | cluster: xxh3-64 of its name |
 //! | 4 | checksum: the low half of xxh3-64 of the packet, with the cluster as seed |
 //!
-//! Numbers are big-endian. The version stands first, so that a later layout can be told
-//! from garbage.
+//! Numbers are big-endian. The version comes first, so that a future layout can be
+//! distinguished from garbage.
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 const VERSION: u8 = 1;
 
-/// The length of what is before the packet, in bytes.
+/// Length of the envelope, in bytes.
 pub(super) const ENVELOPE_LEN: usize = 13;
 
-/// The cluster that a packet is of. Equal names give equal values.
+/// The hash of a cluster's name, which identifies its packets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ClusterId(u64);
 
-/// Why an envelope was not opened.
+/// The reason an envelope is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Refusal {
-    /// It is not one of ours, or it was damaged.
+    /// The message is corrupt or belongs to another protocol.
     Garbage,
-    /// It has another version than ours.
+    /// The message has another protocol version.
     OtherVersion(u8),
-    /// It is of another cluster.
+    /// The message belongs to another cluster.
     ForeignCluster,
 }
 
@@ -36,7 +36,7 @@ impl ClusterId {
         Self(xxh3_64(name.as_bytes()))
     }
 
-    /// Puts a packet into its envelope.
+    /// Wraps a packet in an envelope.
     pub(super) fn seal(self, packet: &[u8]) -> Vec<u8> {
         let mut message = Vec::with_capacity(ENVELOPE_LEN + packet.len());
         message.push(VERSION);
@@ -46,11 +46,11 @@ impl ClusterId {
         message
     }
 
-    /// Takes the packet out.
+    /// Validates the envelope and returns the packet.
     ///
     /// # Errors
     ///
-    /// See [`Refusal`].
+    /// Returns [`Refusal`] if the message is corrupt, or has another version or cluster.
     pub(super) fn open(self, message: &[u8]) -> Result<&[u8], Refusal> {
         let (header, packet) = message
             .split_first_chunk::<ENVELOPE_LEN>()
@@ -60,7 +60,8 @@ impl ClusterId {
             return Err(Refusal::OtherVersion(version));
         }
         let cluster = Self(u64::from_be_bytes([c0, c1, c2, c3, c4, c5, c6, c7]));
-        // Whether it was damaged is asked first: a damaged name is not another cluster.
+        // Verify the checksum first, so that a corrupt hash is not reported as another
+        // cluster.
         if cluster.checksum(packet) != u32::from_be_bytes(checksum) {
             return Err(Refusal::Garbage);
         }

@@ -1,4 +1,4 @@
-//! What can go wrong, one small enum per operation.
+//! Membership errors, with one enum per operation.
 
 use std::time::Duration;
 
@@ -6,8 +6,7 @@ use super::config::MembershipConfig;
 use crate::runtime::NodeId;
 use crate::types::Member;
 
-/// A configuration makes no sense. Nothing was made; a retry with the same numbers
-/// cannot help.
+/// An invalid membership configuration. Nothing was created. Not retryable.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
@@ -17,7 +16,7 @@ pub enum ConfigError {
     /// There are more seeds than [`MembershipConfig::SEEDS_MAX`].
     #[error("{seeds} seeds are more than {}", MembershipConfig::SEEDS_MAX)]
     TooManySeeds {
-        /// How many.
+        /// The number of seeds.
         seeds: usize,
     },
     /// A period is shorter than [`MembershipConfig::PERIOD_MIN`] or longer than
@@ -28,12 +27,13 @@ pub enum ConfigError {
         MembershipConfig::PERIOD_MAX
     )]
     PeriodOutOfRange {
-        /// Which.
+        /// The offending field.
         field: &'static str,
         /// The period.
         period: Duration,
     },
-    /// The answers of those who probe for others would come after the probe has failed.
+    /// The probe timeout is so long that indirect probes could not complete within the
+    /// probe period.
     #[error("a probe timeout of {timeout:?} is more than half of the probe period of {period:?}")]
     ProbeTimeoutTooLong {
         /// The timeout.
@@ -44,14 +44,14 @@ pub enum ConfigError {
     /// A count is zero or too large.
     #[error("{field} of {count} is not between 1 and {max}")]
     CountOutOfRange {
-        /// Which.
+        /// The offending field.
         field: &'static str,
         /// The count.
         count: usize,
-        /// The largest.
+        /// The maximum allowed value.
         max: usize,
     },
-    /// The limit of a message is below [`MembershipConfig::MESSAGE_LEN_MIN`] or above
+    /// The message size limit is below [`MembershipConfig::MESSAGE_LEN_MIN`] or above
     /// [`MembershipConfig::MESSAGE_LEN_MAX`].
     #[error(
         "a message limit of {len} bytes is not between {} and {}",
@@ -64,58 +64,57 @@ pub enum ConfigError {
     },
 }
 
-/// The cluster cannot be joined through one more node.
+/// An error from requesting to join through a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum JoinError {
-    /// [`MembershipConfig::SEEDS_MAX`] nodes are being looked for already. No effect;
-    /// a retry helps once some of them have answered.
+    /// [`MembershipConfig::SEEDS_MAX`] join requests are already pending. The call had no
+    /// effect. Retryable once some have been processed.
     #[error("{} nodes are being looked for already", MembershipConfig::SEEDS_MAX)]
     TooManyPending,
 }
 
-/// The cluster was not left as it should be.
+/// An error from leaving the cluster gracefully.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LeaveError {
-    /// The driver does not run, or ended before it had left. The node stays a member; a
-    /// retry helps once it runs.
+    /// The driver is not running, or exited before the leave completed. The node remains a
+    /// member. Retryable once the driver is running.
     #[error("the membership does not run")]
     NotRunning,
-    /// The node had not finished leaving within the limit. The node goes on to leave; a
-    /// retry waits for it.
+    /// The leave timed out but continues in the background. A retry waits for it again.
     #[error("the farewell was not over within {limit:?}")]
     TimedOut {
-        /// The limit.
+        /// The timeout that elapsed.
         limit: Duration,
     },
-    /// No member acknowledged that the node leaves. The node has left, and others will find
-    /// out by suspicion; a retry cannot help.
+    /// No member acknowledged the leave. The node has left, and its peers will detect that
+    /// as a failure. Not retryable.
     #[error("no member answered the farewell")]
     Unanswered,
 }
 
-/// An error that the driver of a membership reports or ends with.
+/// An error that the membership driver reports or exits with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum MembershipError {
-    /// The network takes shorter messages than the protocol needs. The driver ends; a
-    /// retry cannot help.
+    /// The network's maximum message size is too small for the protocol. The driver exits.
+    /// Not retryable.
     #[error(
         "the network takes {len_max} bytes, the protocol needs {}",
         MembershipConfig::MESSAGE_LEN_MIN
     )]
     NetworkTooNarrow {
-        /// The limit of the network, in bytes.
+        /// The network's maximum message size, in bytes.
         len_max: usize,
     },
-    /// The runtime has closed the port. The driver ends; a retry cannot help.
+    /// The runtime closed the port. The driver exits. Not retryable.
     #[error("the port of the membership was closed")]
     Closed,
-    /// The cluster takes a later start of this node for alive: this one was left running,
-    /// another node has the same id, or the later start has only just ended. This one waits,
-    /// so that the two do not take turns in declaring each other dead, and takes part again by
-    /// itself once the other has gone. Reported once each time.
+    /// The cluster considers a later incarnation of this node alive: this one was left
+    /// running, another node has the same ID, or the later one has only just stopped. This
+    /// one stands by, so that the two do not keep declaring each other dead, and rejoins
+    /// automatically once the other is gone. Reported once per occurrence.
     #[error(
         "{own} was replaced by {newer}, a later start of {} that others take for alive, and \
          takes part again once that has gone. If both run, stop one or give it another id",
@@ -124,12 +123,12 @@ pub enum MembershipError {
     Superseded {
         /// This node.
         own: Member,
-        /// The later start.
+        /// The later incarnation.
         newer: Member,
     },
-    /// A node has a lower start number than one that it had before. It is a member all the
-    /// same, since that one has gone. Reported once by the node itself and once by each
-    /// member.
+    /// A node has a lower incarnation number than its predecessor. It is accepted as a
+    /// member because the predecessor is gone. Reported once by the node itself and once by
+    /// each member.
     #[error(
         "{member} comes after {before}, although the number of a start must grow: a clock was \
          set back, storage was lost, or two nodes had the id {}. Set the clock of the machine \
@@ -137,13 +136,13 @@ pub enum MembershipError {
         member.node
     )]
     SteppedBack {
-        /// The start that is there.
+        /// The current incarnation.
         member: Member,
-        /// The one before it.
+        /// Its predecessor.
         before: Member,
     },
-    /// The network takes the messages of this node, and nobody has answered one since its
-    /// membership began. Reported once.
+    /// The network accepts this node's messages, but no response has arrived since the
+    /// membership started. Reported once.
     #[error(
         "nobody answers {own}: others cannot reach the address that they have of {}, or \
          another node runs under this id",
@@ -153,33 +152,33 @@ pub enum MembershipError {
         /// This node.
         own: Member,
     },
-    /// A peer belongs to another cluster. Its messages are refused. Reported once for
-    /// each peer.
+    /// A peer belongs to another cluster. Its messages are rejected. Reported once per
+    /// peer.
     #[error("{peer} belongs to another cluster")]
     ForeignCluster {
         /// The peer.
         peer: NodeId,
     },
-    /// A peer speaks another version of the protocol. Its messages are refused.
-    /// Reported once for each peer.
+    /// A peer uses another protocol version. Its messages are rejected. Reported once per
+    /// peer.
     #[error("{peer} speaks version {version} of the membership protocol")]
     OtherVersion {
         /// The peer.
         peer: NodeId,
-        /// Its version.
+        /// The peer's protocol version.
         version: u8,
     },
-    /// More nodes are members than may be remembered; the further ones are refused.
-    /// Reported once until there is room.
+    /// The member limit was reached, and further nodes are rejected. Reported once until
+    /// there is capacity again.
     #[error("{peer} is one node more than the {members_max} that may be remembered")]
     TooManyMembers {
-        /// The first that was refused.
+        /// The first rejected node.
         peer: NodeId,
         /// The limit.
         members_max: u32,
     },
-    /// More messages were to be sent than the limit allows. Reported once a period of
-    /// plenty has ended.
+    /// The send rate limit was exceeded. Reported once until the budget has fully
+    /// recovered.
     #[error("more than {per_second} messages a second were to be sent")]
     RationExceeded {
         /// The limit.
@@ -187,8 +186,8 @@ pub enum MembershipError {
     },
 }
 
-/// The protocol reported that it was used wrongly, or that it is in a state that it
-/// should not be in. It recovers by itself; reported each time.
+/// The SWIM implementation reported incorrect use or an inconsistent state. It recovers
+/// automatically. Reported on every occurrence.
 #[derive(Debug, thiserror::Error)]
 #[error("the membership protocol stumbled")]
 pub struct ProtocolError(#[source] pub(super) foca::Error);

@@ -1,8 +1,8 @@
-//! How a node leaves.
+//! The graceful leave state machine.
 //!
-//! Pure. It tells members, a few at a time, that it departs, until enough of them have
-//! answered; they pass it on. It tells them in a probe, which is answered, because the
-//! network may lose a message.
+//! Performs no I/O. The node notifies a few members per round until enough have
+//! acknowledged, and they gossip the departure. The notice is sent as a probe, whose
+//! acknowledgement guards against message loss.
 
 use std::time::Duration;
 
@@ -12,12 +12,12 @@ use super::identity::Identity;
 use super::packet::Packet;
 use crate::runtime::{EntropyStream, NodeId, Timestamp};
 
-/// One node on its way out of the cluster.
+/// The state of a graceful leave.
 #[derive(Debug)]
 pub(super) struct GracefulLeave {
-    /// Under which this node departs.
+    /// The departing identity of this node.
     identity: Identity,
-    /// Who has not answered, the next to be told first.
+    /// Members that have not acknowledged, in notification order.
     unanswered: Vec<Identity>,
     answers_missing: usize,
     rounds_left: u32,
@@ -28,10 +28,10 @@ pub(super) struct GracefulLeave {
 }
 
 impl GracefulLeave {
-    /// How often members are told before the node leaves without an answer.
+    /// Number of notification rounds before the node leaves without acknowledgement.
     pub(super) const ROUNDS: u32 = 8;
 
-    /// Begins `now` to tell `members`.
+    /// Starts notifying `members` at `now`.
     pub(super) fn new(
         own: Identity,
         mut members: Vec<Identity>,
@@ -57,17 +57,18 @@ impl GracefulLeave {
         self.identity
     }
 
-    /// When [`wake`](Self::wake) is to be called next; `None` if it is done.
+    /// Returns when [`wake`](Self::wake) must be called next, or `None` if the leave is
+    /// complete.
     pub(super) fn due(&self) -> Option<Timestamp> {
         (self.answers_missing > 0).then_some(self.next)
     }
 
-    /// Whether anyone has answered, or there was nobody to tell.
+    /// Returns `true` if any member has acknowledged, or there were no members.
     pub(super) const fn is_answered(&self) -> bool {
         self.answered
     }
 
-    /// Whom to tell now.
+    /// Returns the members to notify in this round.
     pub(super) fn wake(&mut self, now: Timestamp) -> Vec<Identity> {
         if self.answers_missing == 0 || now < self.next {
             return Vec::new();
@@ -83,7 +84,7 @@ impl GracefulLeave {
         self.unanswered[self.unanswered.len() - told..].to_vec()
     }
 
-    /// A member has answered.
+    /// Records a member's acknowledgement.
     pub(super) fn hear(&mut self, from: NodeId) {
         if self.strike(from) {
             self.answered = true;
@@ -91,7 +92,7 @@ impl GracefulLeave {
         }
     }
 
-    /// A member cannot be told.
+    /// Stops waiting for an unreachable member.
     pub(super) fn give_up(&mut self, on: NodeId) {
         if self.strike(on) {
             self.answers_missing = self.answers_missing.min(self.unanswered.len());
@@ -105,7 +106,7 @@ impl GracefulLeave {
     }
 }
 
-/// Tells `to` that the node of `departing` has left.
+/// Returns the packet that notifies `to` that `departing` has left.
 pub(super) fn notice(departing: Identity, to: Identity) -> Packet {
     let left = foca::Member::new(departing, 0, State::Down);
     Packet::new(departing, to, Message::Ping(0)).with(left)

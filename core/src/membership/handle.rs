@@ -1,4 +1,4 @@
-//! Talking to a membership.
+//! The public handle to a node's membership.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -17,11 +17,10 @@ use crate::runtime::{AnyRuntime, Incarnation, NodeId, Runtime};
 use crate::supervision::ChildSpec;
 use crate::types::Member;
 
-/// The members of the cluster as one node sees them. Cheap to clone.
+/// One node's view of the cluster's members. Cheap to clone.
 ///
-/// It holds what is known; its [driver](Self::child_spec), a supervised child, keeps
-/// that up to date. While the driver is being restarted the handle answers with what
-/// was known last.
+/// The handle owns the state, and its [driver](Self::child_spec), a supervised child, keeps
+/// it up to date. While the driver restarts, the handle returns the last known state.
 pub struct Membership<R: Runtime = AnyRuntime>(Arc<Hub>, PhantomData<fn() -> R>);
 
 impl<R: Runtime> Clone for Membership<R> {
@@ -31,50 +30,49 @@ impl<R: Runtime> Clone for Membership<R> {
 }
 
 impl<R: Runtime> Membership<R> {
-    /// Makes the membership of one incarnation of a node. Nothing happens until its driver
+    /// Creates the membership of one incarnation of a node. It is inactive until its driver
     /// runs.
     ///
     /// # Errors
     ///
-    /// See [`ConfigError`].
+    /// Returns [`ConfigError`] if `config` is invalid.
     pub fn new(runtime: &R, config: MembershipConfig) -> Result<Self, ConfigError> {
         config.validate()?;
         let hub = Hub::new(AnyRuntime::new(runtime.clone()), config);
         Ok(Self(hub, PhantomData))
     }
 
-    /// The same membership, for code that does not name the type of the runtime.
+    /// Returns a handle to the same membership with the runtime type erased.
     #[must_use]
     pub fn erased(&self) -> Membership {
         Membership(self.0.clone(), PhantomData)
     }
 
-    /// The driver, to be put under a supervisor: permanent, started once its port is
-    /// open. Only one can run at a time.
+    /// Returns the child spec of the driver. It is permanent, and acknowledges its start
+    /// once its port is bound. Only one driver can run at a time.
     ///
-    /// After a crash and a restart it goes on with the members that were known, under a
-    /// renewed identity; nobody else notices. When it is asked to shut down it leaves
-    /// the cluster first, if
-    /// [`leaves_at_shutdown`](MembershipConfig::leaves_at_shutdown) says so, which takes
-    /// some gossip periods at most.
+    /// After a crash, the restarted driver resumes with the known members under a renewed
+    /// identity, and peers observe no change. On shutdown, it first leaves the cluster if
+    /// [`leaves_at_shutdown`](MembershipConfig::leaves_at_shutdown) is set, which takes at
+    /// most a few gossip periods.
     #[must_use]
     pub fn child_spec(&self, id: impl Into<Label>) -> ChildSpec<R> {
         driver::child_spec(id.into(), self.0.clone()).cast()
     }
 
-    /// This node.
+    /// Returns the local member.
     #[must_use]
     pub fn own(&self) -> Member {
         self.0.own()
     }
 
-    /// Its configuration.
+    /// Returns the configuration.
     #[must_use]
     pub fn config(&self) -> &MembershipConfig {
         &self.0.config
     }
 
-    /// All members by node, this one included unless it has left.
+    /// Returns all members sorted by node, including this node unless it has left.
     #[must_use]
     pub fn members(&self) -> Vec<Peer> {
         let mut members = self.0.peers();
@@ -88,20 +86,20 @@ impl<R: Runtime> Membership<R> {
         members
     }
 
-    /// The other members, by node.
+    /// Returns the other members, sorted by node.
     #[must_use]
     pub fn peers(&self) -> Vec<Peer> {
         self.0.peers()
     }
 
-    /// Whether a node is a member, suspect or not. It may be dead, and a node that is
-    /// none may be alive.
+    /// Returns `true` if the node is a member, including a suspect. The result can be
+    /// wrong: a member may be dead, and a non-member may be alive.
     #[must_use]
     pub fn is_up(&self, node: NodeId) -> bool {
         self.incarnation_of(node).is_some()
     }
 
-    /// The incarnation of a node that is a member; `None` if none is.
+    /// Returns a member's incarnation, or `None` if the node is not a member.
     #[must_use]
     pub fn incarnation_of(&self, node: NodeId) -> Option<Incarnation> {
         let own = self.own();
@@ -111,46 +109,48 @@ impl<R: Runtime> Membership<R> {
         self.0.peer(node).map(|peer| peer.member.incarnation)
     }
 
-    /// Subscribes to changes of the other members, [`Subscription::CAPACITY`] of which may
-    /// wait to be read.
+    /// Subscribes to changes of the other members, buffering up to
+    /// [`Subscription::CAPACITY`] changes.
     #[must_use = "a subscription that is dropped tells nothing"]
     pub fn subscribe(&self) -> Subscription<R> {
         self.subscribe_with(Subscription::<R>::CAPACITY)
     }
 
-    /// As [`subscribe`](Self::subscribe), for another number of changes; at least one.
+    /// Like [`subscribe`](Self::subscribe), with the given capacity (at least 1).
     #[must_use = "a subscription that is dropped tells nothing"]
     pub fn subscribe_with(&self, capacity: usize) -> Subscription<R> {
         let number = self.0.subscribe(capacity);
         Subscription::new(self.0.clone(), number)
     }
 
-    /// Joins the cluster through a node, as through a seed. A node that has left takes part
-    /// again; one that is leaving does so when it has left. Does not wait.
+    /// Joins the cluster through `node`, using it as a seed. Returns without waiting. A
+    /// node that has left rejoins; a node that is leaving rejoins after the leave
+    /// completes.
     ///
     /// # Errors
     ///
-    /// See [`JoinError`].
+    /// Returns [`JoinError`] if too many join requests are pending.
     pub fn join(&self, node: NodeId) -> Result<(), JoinError> {
         self.0.wish_to_join(node)
     }
 
-    /// Leaves the cluster: tells some members, who pass it on, and waits for their
-    /// answers, at most `limit`. The driver goes on to run, and takes part again if
-    /// asked to [`join`](Self::join).
+    /// Leaves the cluster gracefully. Notifies some members, which gossip the departure,
+    /// and waits up to `limit` for their acknowledgements. The driver keeps running, and
+    /// [`join`](Self::join) rejoins the cluster.
     ///
     /// # Errors
     ///
-    /// See [`LeaveError`].
+    /// Returns [`LeaveError`] if the driver is not running, the leave times out, or no
+    /// member acknowledges it.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future stops the waiting, not the leaving.
+    /// Dropping the future stops waiting but does not cancel the leave.
     pub async fn leave(&self, limit: Duration) -> Result<(), LeaveError> {
         self.0.leave(limit).await
     }
 
-    /// Counts of dropped messages.
+    /// Returns the counts of dropped messages.
     #[must_use]
     pub fn counts(&self) -> MembershipCounts {
         self.0.counts()

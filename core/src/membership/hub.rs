@@ -1,7 +1,6 @@
-//! What the driver and the handles share: who is a member, and what users wish.
+//! State shared by the driver and the handles: the member list and pending user requests.
 //!
-//! It outlives the driver, so that a crash of the driver loses neither the members nor
-//! those who follow them.
+//! It outlives the driver, so a driver crash loses neither members nor subscriptions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -23,18 +22,18 @@ use crate::process::Context;
 use crate::runtime::{AnyRuntime, BoxFuture, Identity as _, NodeId, timeout};
 use crate::types::Member;
 
-/// What the driver is doing.
+/// The state of the driver.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// It does not run.
+    /// The driver is not running.
     Absent,
-    /// It takes part.
+    /// The driver is running the protocol.
     Running,
-    /// It has left.
+    /// The node has left the cluster.
     Departed,
 }
 
-/// What users have asked for and the driver has not yet taken up.
+/// User requests that the driver has not yet processed.
 #[derive(Debug, Default)]
 pub(super) struct Wishes {
     pub(super) leave: bool,
@@ -48,9 +47,9 @@ struct State {
     generation: Option<u32>,
     wishes: Wishes,
     driver: Option<Waker>,
-    /// Whether a driver has been asked to leave, and still runs.
+    /// Whether a leave is in progress on a running driver.
     leaving: bool,
-    /// How the last leave ended, for callers who look when the node has joined again.
+    /// The result of the last leave, for callers that poll after the node has rejoined.
     left: Result<(), LeaveError>,
     leavers: Vec<Waker>,
     queues: BTreeMap<u64, Queue>,
@@ -59,7 +58,7 @@ struct State {
     counts: MembershipCounts,
 }
 
-/// Shared by a membership's driver, its handles and its subscriptions.
+/// State shared by a membership's driver, handles and subscriptions.
 pub(super) struct Hub {
     pub(super) runtime: AnyRuntime,
     pub(super) config: MembershipConfig,
@@ -106,7 +105,7 @@ impl Hub {
         self.state().roster.peer(node)
     }
 
-    /// The later start of a node, if all news of `identity` is old; see
+    /// Returns the later incarnation that supersedes `identity`, if any. See
     /// [`Roster::later_than`].
     pub(super) fn later_than(&self, identity: Identity) -> Option<foca::Member<Identity>> {
         self.state().roster.later_than(identity)
@@ -132,8 +131,8 @@ impl Hub {
         change(&mut self.state().reports)
     }
 
-    /// A driver begins. Answers its identity and what was known before; `Err` with the
-    /// last identity if the node has left.
+    /// Registers a starting driver. Returns its identity and the previous member table, or
+    /// `Err` with the last identity if the node has left.
     pub(super) fn begin(
         &self,
         context: &Context,
@@ -147,14 +146,15 @@ impl Hub {
         Ok((identity, state.roster.table()))
     }
 
-    /// The driver has taken on another identity.
+    /// Records the driver's renewed identity.
     pub(super) fn renew(&self, context: &Context, identity: Identity) {
         let mut state = self.state();
         state.generation = Some(identity.generation);
         announce_renewal(context, identity.member(), identity.generation);
     }
 
-    /// Takes in the table of the protocol, and tells everyone what has changed.
+    /// Updates the roster from the protocol's table, and publishes the changes as events
+    /// and to subscriptions.
     pub(super) fn publish(&self, context: &Context, table: &[&foca::Member<Identity>]) {
         let mut readers = Vec::new();
         let stepped_back;
@@ -166,7 +166,7 @@ impl Hub {
                 return;
             }
             for fact in changes.iter().filter_map(fact) {
-                // Under the lock, so that events have the order of the roster.
+                // Emit under the lock, so that events are ordered like roster updates.
                 context.announce(&Event::Membership(fact));
             }
             for queue in queues.values_mut() {
@@ -181,7 +181,7 @@ impl Hub {
         }
     }
 
-    /// The driver has left the cluster, and its list of members is empty.
+    /// Records that the node has left, and clears the member list.
     pub(super) fn depart(&self, context: &Context, answered: bool) {
         let mut wakers = Vec::new();
         {
@@ -201,15 +201,15 @@ impl Hub {
         wakers.into_iter().for_each(Waker::wake);
     }
 
-    /// The driver takes part again after it has left. Answers its identity.
+    /// Records that the node rejoins after leaving. Returns its new identity.
     pub(super) fn rejoin(&self, context: &Context) -> Identity {
         let mut state = self.state();
         state.stage = Stage::Running;
         self.next_identity(&mut state, context)
     }
 
-    /// The driver has ended. One that had left for good stays away when it is started
-    /// again; one that was merely stopped does not.
+    /// Records the driver's exit. A departed node stays departed when the driver restarts,
+    /// unless the driver was stopped by an exit signal.
     pub(super) fn end(&self, stopped: bool) {
         let leavers = {
             let mut state = self.state();
@@ -217,7 +217,7 @@ impl Hub {
                 state.stage = Stage::Absent;
             }
             state.driver = None;
-            // Whoever asked is told, even if another driver begins before they look.
+            // Complete pending leave calls even if another driver starts before they poll.
             state.wishes.leave = false;
             state.leaving = false;
             std::mem::take(&mut state.leavers)
@@ -225,7 +225,7 @@ impl Hub {
         leavers.into_iter().for_each(Waker::wake);
     }
 
-    /// Asks the driver to look for a node.
+    /// Requests that the driver join through a node.
     pub(super) fn wish_to_join(&self, node: NodeId) -> Result<(), JoinError> {
         let driver = {
             let mut state = self.state();
@@ -240,7 +240,7 @@ impl Hub {
         Ok(())
     }
 
-    /// Asks the driver to leave.
+    /// Requests that the driver leave.
     fn wish_to_leave(&self) {
         let driver = {
             let mut state = self.state();
@@ -258,7 +258,7 @@ impl Hub {
         driver.into_iter().for_each(Waker::wake);
     }
 
-    /// Asks the driver to leave, and waits until it has.
+    /// Requests that the driver leave, and waits for completion.
     pub(super) fn leave(&self, limit: Duration) -> BoxFuture<'_, Result<(), LeaveError>> {
         Box::pin(async move {
             self.wish_to_leave();
@@ -269,7 +269,7 @@ impl Hub {
         })
     }
 
-    /// Whether the driver has left.
+    /// Polls for completion of the leave.
     fn poll_departed(&self, waker: &Waker) -> Poll<Result<(), LeaveError>> {
         let mut state = self.state();
         match state.stage {
@@ -285,7 +285,7 @@ impl Hub {
         }
     }
 
-    /// What users wish, for the driver.
+    /// Polls for pending user requests.
     pub(super) fn poll_wishes(&self, waker: &Waker) -> Poll<Wishes> {
         let mut state = self.state();
         if std::mem::take(&mut state.wishes.leave) {
@@ -294,7 +294,7 @@ impl Hub {
                 join: BTreeSet::new(),
             });
         }
-        // A join waits for the end of a leave.
+        // A join waits until the leave has completed.
         if !state.leaving && !state.wishes.join.is_empty() {
             return Poll::Ready(std::mem::take(&mut state.wishes));
         }
@@ -305,7 +305,7 @@ impl Hub {
         Poll::Pending
     }
 
-    /// Begins a subscription; answers its number.
+    /// Creates a subscription and returns its ID.
     pub(super) fn subscribe(&self, capacity: usize) -> u64 {
         let mut state = self.state();
         let snapshot = MemberChange::Snapshot {
@@ -332,7 +332,7 @@ impl Hub {
         self.state().queues.get_mut(&number).map(ask)
     }
 
-    /// The first identity, or the one after the last.
+    /// Allocates the first identity, or the next generation.
     fn next_identity(&self, state: &mut State, context: &Context) -> Identity {
         let generation = state.generation.map_or(0, |last| last.saturating_add(1));
         state.generation = Some(generation);
@@ -360,7 +360,7 @@ fn announce_renewal(context: &Context, member: Member, generation: u32) {
     }));
 }
 
-/// The fact that a change is.
+/// Returns the event for a change, if it has one.
 const fn fact(change: &MemberChange) -> Option<MembershipEvent> {
     match change {
         MemberChange::Snapshot { .. } => None,

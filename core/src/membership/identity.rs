@@ -1,4 +1,4 @@
-//! Under which name a node takes part in the protocol.
+//! A node's identity in the membership protocol.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -6,26 +6,26 @@ use std::fmt;
 use crate::runtime::{Incarnation, NodeId};
 use crate::types::Member;
 
-/// A member as the protocol knows it. Displayed as `n1.2+3`: node, incarnation,
-/// generation.
+/// A member's protocol identity. Displayed as `n1.2+3`: node, incarnation, generation.
 ///
-/// The protocol never takes a name back that was declared dead, so a node that was
-/// declared dead while it lived goes on under the next generation.
+/// The protocol never revives an identity that was declared dead, so a node wrongly
+/// declared dead continues under the next generation.
 ///
-/// Of two identities of one node the greater one holds: the one of the later
-/// [epoch](Self::epoch), then of the later start, then of the later generation.
+/// The greater of two identities of a node wins. They are ordered by [epoch](Self::epoch),
+/// then incarnation, then generation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Identity {
     pub(super) node: NodeId,
     pub(super) incarnation: Incarnation,
-    /// Grows with each renewal within the incarnation, from 0. Its upper half is the epoch.
+    /// Starts at 0 and increases with each renewal within the incarnation. The upper 16
+    /// bits are the epoch.
     pub(super) generation: u32,
-    /// Said of the last identity that a node has before it leaves.
+    /// Marks the last identity of a node before it leaves.
     pub(super) departing: bool,
 }
 
 impl Identity {
-    /// How a member introduces itself first.
+    /// Creates an identity that is not departing.
     pub(super) const fn new(node: NodeId, incarnation: Incarnation, generation: u32) -> Self {
         Self {
             node,
@@ -35,25 +35,26 @@ impl Identity {
         }
     }
 
-    /// Stands for whatever identity a node has, in a message that introduces the sender.
+    /// Returns a wildcard identity of `node`, used as the destination of an announce.
     pub(super) const fn whoever(node: NodeId) -> Self {
         Self::new(node, Incarnation(0), 0)
     }
 
-    /// The next identity of a node that was taken for dead; `None` after its last.
+    /// Returns the next identity of a node declared dead, or `None` if it is departing or
+    /// the generations are exhausted.
     pub(super) fn renewed(self) -> Option<Self> {
         let generation = self.generation.checked_add(1)?;
         (!self.departing).then_some(Self { generation, ..self })
     }
 
-    /// What counts more than the number of the start. It is 0 for whoever begins, and
-    /// grows only where that number does not say which start is there: after a clock was
-    /// set back, or when a second node had the id of this one.
+    /// Returns the epoch, which takes precedence over the incarnation number. It starts at
+    /// 0 and increases only when that number fails to identify the running incarnation:
+    /// after a clock was set back, or when two nodes shared an ID.
     pub(super) const fn epoch(self) -> u32 {
         self.generation >> 16
     }
 
-    /// Which start it is, in the order of starts.
+    /// Returns the key by which incarnations are ordered.
     pub(super) const fn rank(self) -> Rank {
         Rank {
             epoch: self.epoch(),
@@ -61,8 +62,8 @@ impl Identity {
         }
     }
 
-    /// The next identity of this start that holds against `other`, one of the same node;
-    /// `None` after the last.
+    /// Returns the next identity of this incarnation that wins over `other`, an identity of
+    /// the same node. Returns `None` if there is none.
     pub(super) fn outrank(self, other: Self) -> Option<Self> {
         let next = self.renewed()?;
         if next > other {
@@ -76,7 +77,7 @@ impl Identity {
         generation.map(|generation| Self { generation, ..self })
     }
 
-    /// Its last identity.
+    /// Returns this identity marked as departing.
     pub(super) const fn departing(self) -> Self {
         Self {
             departing: true,
@@ -92,7 +93,7 @@ impl Identity {
     }
 }
 
-/// Of two starts of one node, the greater one holds.
+/// The precedence of an incarnation. The greater rank of a node wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank {
     epoch: u32,
@@ -100,7 +101,7 @@ pub(super) struct Rank {
 }
 
 impl Rank {
-    /// The first identity of this rank.
+    /// Returns the first identity of this rank.
     pub(super) const fn identity(self, node: NodeId) -> Identity {
         Identity::new(node, self.incarnation, self.epoch << 16)
     }
@@ -122,8 +123,8 @@ impl PartialOrd for Identity {
 impl foca::Identity for Identity {
     type Addr = NodeId;
 
-    /// Left to [`Protocol`](super::protocol::Protocol): whoever comes back has to take
-    /// back what it thought of others, too.
+    /// Renewal is left to [`Protocol`](super::protocol::Protocol), because a rejoining node
+    /// must also retract its own failure verdicts.
     fn renew(&self) -> Option<Self> {
         None
     }

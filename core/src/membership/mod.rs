@@ -1,11 +1,11 @@
-//! Who is in the cluster, who is suspect, who is gone.
+//! Cluster membership and failure detection.
 //!
 //! The protocol is SWIM (Das et al. 2002, "Scalable Weakly-consistent Infection-style
-//! Process Group Membership"), by the crate `foca`, over our own network, clock and
-//! entropy. Each node probes one random member per period, directly and then through
-//! others; who does not answer is *suspected*, and taken for dead unless it refutes that
-//! in time. News travels on the probes and by gossip. What is added to SWIM is said in
-//! `protocol.rs`.
+//! Process Group Membership"), implemented by the `foca` crate on the runtime's network,
+//! clock and entropy. Each node probes one random member per period, first directly and
+//! then through other members. A member that does not respond is *suspected*, and declared
+//! dead unless it refutes the suspicion in time. Updates are piggybacked on probes and
+//! gossiped. `protocol.rs` describes the extensions to SWIM.
 //!
 //! ```
 //! # use steadfast::membership::{Membership, MembershipConfig};
@@ -21,36 +21,37 @@
 //! # }
 //! ```
 //!
-//! # What it promises, and what not
+//! # Guarantees and limitations
 //!
-//! - A view is a guess. A member that is alive may be taken for dead, when enough
-//!   messages are lost in a row, and two nodes may disagree for a while. Nothing that
-//!   needs certainty may rest on membership alone: use a lease or a quorum.
-//! - A node that lives and was taken for dead comes back by itself, under the same
-//!   incarnation. So do the sides of a split of any length below
+//! - A view can be wrong. A live member may be declared dead if enough consecutive messages
+//!   are lost, and nodes may disagree temporarily. Do not base safety on membership alone;
+//!   use a lease or a quorum.
+//! - A node wrongly declared dead rejoins automatically under the same incarnation. The
+//!   cluster likewise heals after any partition shorter than
 //!   [`forget_after`](MembershipConfig::forget_after).
-//! - A restart takes the place of the incarnation before it at once, and is never
-//!   marked by news about that one. For each observer, [`Up`](MemberChange::Up) names an
-//!   older incarnation than one before only if the older one runs and the later one has
-//!   gone: after a clock was set back, or when two nodes had one id. That is an incident.
-//! - A node that leaves is told from one that died.
-//! - The number of messages that a node sends does not depend on the size of the
-//!   cluster. At rest it is about two in each probe period (a probe, and an answer to
-//!   one) and two in each announce period; news adds
-//!   [`gossip_fanout`](MembershipConfig::gossip_fanout) in each gossip period; it is
-//!   never more than [`sends_per_second_max`](MembershipConfig::sends_per_second_max).
-//! - A message of another cluster or version, and any garbage, is counted and has no
-//!   other effect.
+//! - A restarted node immediately replaces its previous incarnation and is unaffected by
+//!   updates about it. An observer receives [`Up`](MemberChange::Up) for an older
+//!   incarnation than one it has seen only if the older one is running and the later one is
+//!   gone: after a clock was set back, or when two nodes shared an ID. This is reported as
+//!   an incident.
+//! - A graceful leave is distinguished from a failure.
+//! - The number of messages that a node sends is independent of the cluster size. An idle
+//!   node sends about two per probe period (a probe and an acknowledgement) and two per
+//!   announce period. Pending updates add
+//!   [`gossip_fanout`](MembershipConfig::gossip_fanout) per gossip period. The rate never
+//!   exceeds [`sends_per_second_max`](MembershipConfig::sends_per_second_max).
+//! - Malformed messages, and messages of another cluster or version, are counted and
+//!   dropped.
 //!
-//! | what | file |
+//! | contents | file |
 //! |---|---|
-//! | how a node takes part | `config.rs` |
-//! | the handle, what it answers from, and the driver | `handle.rs`, `hub.rs`, `driver.rs` |
+//! | configuration | `config.rs` |
+//! | the handle, its shared state, and the driver | `handle.rs`, `hub.rs`, `driver.rs` |
 //! | the protocol and its timers | `protocol.rs`, `alarms.rs`, `graceful_leave.rs`, `outbox.rs`, `rate_limiter.rs` |
-//! | who is who | `member.rs`, `peer.rs`, `identity.rs`, `roster.rs` |
-//! | the bytes | `envelope.rs`, `packet.rs`, `codec.rs` |
-//! | following changes | `subscription.rs` |
-//! | what was dropped or reported | `counts.rs`, `reports.rs`, `error.rs` |
+//! | identities and the member list | `peer.rs`, `identity.rs`, `roster.rs` |
+//! | the wire format | `envelope.rs`, `packet.rs`, `codec.rs` |
+//! | subscriptions | `subscription.rs` |
+//! | counters and error reporting | `counts.rs`, `report_once.rs`, `error.rs` |
 
 mod alarms;
 mod codec;

@@ -1,4 +1,4 @@
-//! Sends packets, within the limiter, and settles what the network refuses.
+//! Rate-limited sending of packets, and handling of send failures.
 
 use super::error::MembershipError;
 use super::hub::Hub;
@@ -12,15 +12,15 @@ use crate::runtime::{NodeId, SendError, Timestamp};
 /// The outcome of sending a packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Sent {
-    /// The network has it.
+    /// The network accepted the packet.
     Accepted,
-    /// It was kept back, or refused for now.
+    /// The packet was dropped locally or temporarily rejected.
     Withheld,
-    /// The network knows that the peer cannot be reached.
+    /// The network reported the peer as unreachable.
     Unreachable,
 }
 
-/// The way out of one driver.
+/// The sending side of a driver.
 #[derive(Debug)]
 pub(super) struct Outbox {
     limiter: RateLimiter,
@@ -37,7 +37,7 @@ impl Outbox {
     ///
     /// # Errors
     ///
-    /// The runtime is shutting down; the driver ends with it.
+    /// Returns the driver's exit reason if the runtime is shutting down.
     pub(super) fn send(
         &mut self,
         context: &Context,
@@ -69,8 +69,8 @@ impl Outbox {
     }
 }
 
-/// The first refusal of a peer is an incident that names it. Those that follow are
-/// taken back and counted, until the peer is heard of and can be reached.
+/// Reports the first send failure to a peer as an incident. Later ones are only counted,
+/// until a message from the peer arrives and it is reachable again.
 fn settle(
     hub: &Hub,
     to: NodeId,

@@ -1,4 +1,4 @@
-//! One whole packet of the protocol: a header and what is piggybacked on it.
+//! A protocol packet: a header and piggybacked member updates.
 
 use bytes::{Buf, BufMut};
 use foca::{Codec, Header, Member, Message};
@@ -6,34 +6,33 @@ use foca::{Codec, Header, Member, Message};
 use super::codec::{CodecError, FixedCodec, HEADER_LEN_MAX, KIND_AT, MEMBER_LEN, is_news};
 use super::identity::Identity;
 
-/// What a packet says. Read before the protocol sees it, so that the protocol is only
-/// given what is well-formed and admitted; and written for what the protocol itself
-/// would not say.
+/// A decoded packet. Incoming packets are decoded first, so that the protocol receives only
+/// well-formed and admitted data. Also used to build packets that the protocol does not
+/// generate itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Packet {
     pub(super) header: Header<Identity>,
     pub(super) members: Vec<Member<Identity>>,
 }
 
-/// How urgent a packet is when sends are rationed.
+/// The priority of a packet under the rate limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Urgency {
-    /// News and introductions: they come again.
+    /// Gossip and announcements, which are repeated anyway.
     Spare,
-    /// Questions and answers about life: without them the living are suspected.
+    /// Probes and acknowledgements, whose loss causes false suspicions.
     Vital,
 }
 
 impl Packet {
-    /// The shortest packet length that lets the protocol work, in bytes: the longest
-    /// header and a few members.
+    /// The smallest usable packet size, in bytes: the longest header and a few members.
     pub(super) const LEN_MIN: usize = HEADER_LEN_MAX + 2 + 8 * MEMBER_LEN;
 
     pub(super) const fn new(from: Identity, to: Identity, message: Message<Identity>) -> Self {
         Self {
             header: Header {
                 src: from,
-                // An older number than the receiver knows changes nothing there.
+                // The receiver ignores a lower number than the one it knows.
                 src_incarnation: 0,
                 dst: to,
                 message,
@@ -47,11 +46,11 @@ impl Packet {
         self
     }
 
-    /// Reads a packet as a whole.
+    /// Decodes a complete packet.
     ///
     /// # Errors
     ///
-    /// [`CodecError`]: the bytes are no packet of this protocol.
+    /// Returns [`CodecError`] if the bytes are not a valid packet.
     pub(super) fn decode(mut bytes: &[u8]) -> Result<Self, CodecError> {
         let mut codec = FixedCodec;
         let header = codec.decode_header(&mut bytes)?;
@@ -74,11 +73,11 @@ impl Packet {
         }
     }
 
-    /// The bytes.
+    /// Encodes the packet.
     ///
     /// # Errors
     ///
-    /// [`CodecError::Full`] if they would be more than `len_max`.
+    /// Returns [`CodecError::Full`] if the encoding would exceed `len_max` bytes.
     pub(super) fn encode(&self, len_max: usize) -> Result<Vec<u8>, CodecError> {
         let mut codec = FixedCodec;
         let mut buf = Vec::with_capacity(len_max).limit(len_max);
@@ -87,7 +86,7 @@ impl Packet {
             if buf.remaining_mut() < 2 {
                 return Err(CodecError::Full);
             }
-            // Longer lists than this do not fit a packet.
+            // A longer list cannot fit in a packet.
             buf.put_u16(u16::try_from(self.members.len()).unwrap_or(u16::MAX));
             for member in &self.members {
                 codec.encode_member(member, &mut buf)?;
@@ -96,7 +95,7 @@ impl Packet {
         Ok(buf.into_inner())
     }
 
-    /// How urgent the packet is that these bytes are.
+    /// Returns the priority of an encoded packet.
     pub(super) fn urgency(packet: &[u8]) -> Urgency {
         match packet.get(KIND_AT) {
             Some(kind) if is_news(*kind) => Urgency::Spare,

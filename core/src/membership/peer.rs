@@ -1,4 +1,4 @@
-//! Another member, and how it is doing.
+//! A member and its liveness state.
 
 use std::fmt;
 
@@ -6,21 +6,22 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::Member;
 
-/// How a member is doing.
+/// The liveness state of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum PeerState {
-    /// Nothing speaks against it.
+    /// The member is not suspected.
     Alive,
-    /// It did not answer someone, and has not refuted that yet. It is still a member.
+    /// The member failed a probe and has not yet refuted the suspicion. It is still a
+    /// member.
     Suspect,
 }
 
-/// A member and how it is doing, as one node sees it.
+/// A member and its state in one node's view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Peer {
     /// The member.
     pub member: Member,
-    /// How it is doing.
+    /// The member's liveness state.
     pub state: PeerState,
 }
 

@@ -1,29 +1,29 @@
-//! The protocol: SWIM by `foca`, and what we add to it.
+//! The protocol state machine: `foca`'s SWIM implementation with extensions.
 //!
-//! Pure: takes packets, times and wishes, and leaves in [`Effects`] what is to be sent.
-//! Added to SWIM:
+//! Performs no I/O: it takes packets, timestamps and user requests, and records outgoing
+//! packets in [`Effects`]. The extensions are:
 //!
-//! - **Challenge.** Who accuses a member of not answering tells it so at once, and again
-//!   every probe timeout until the verdict, in a question that it must answer. So one
-//!   message and its answer clear an innocent, instead of gossip that may pass it by.
-//!   Each node accuses at most one member in a probe period, so this costs a bounded
-//!   number of messages whatever the size of the cluster. After the buddy system of
-//!   Lifeguard (Dadgar et al. 2018).
-//!   One whom others accuse is asked now and then.
-//! - **Coming back.** Who was taken for dead goes on under a renewed identity, and takes
-//!   back its own verdicts: it was the one who could not be heard. Otherwise it would
-//!   infect the others with them, and each member that it took for dead would have to
-//!   renew itself, too. It looks for those members as for seeds. Likewise, a node that
-//!   has lost everyone does not pass its verdicts on.
-//! - **Forgiveness.** A node that did not run has not listened; see [`Alarms::forgive`].
-//! - **Lower start numbers.** Who introduces itself as an earlier start than one that was
-//!   up is told of that one, and whether it lives. Once it has gone, the earlier start takes
-//!   its place under an identity of the next [epoch](Identity::epoch); until then it knows
-//!   nobody and goes on to ask. So of two nodes with one id the later start is the member,
-//!   and the other one is again soon after that has gone.
-//! - **Seeking.** Seeds and dead members that are missing are looked for, each by about
-//!   as many nodes at a time however large the cluster is, and also by a node that has
-//!   nobody left. A node that is new also asks members for others more often.
+//! - **Challenge.** A node that suspects a member notifies it immediately with a probe, and
+//!   again every probe timeout until the suspicion expires. One round trip thus refutes a
+//!   false suspicion, without relying on gossip reaching the suspect. Each node suspects at
+//!   most one member per probe period, so the cost is bounded regardless of cluster size.
+//!   This follows Lifeguard's buddy system (Dadgar et al. 2018). Members suspected by other
+//!   nodes are challenged occasionally.
+//! - **Rejoining.** A node declared dead continues under a renewed identity and retracts
+//!   its own failure verdicts, because it was the isolated one. Otherwise it would gossip
+//!   them and force each of those members to renew too. It contacts those members like
+//!   seeds. Likewise, a node that has lost all peers does not gossip its verdicts.
+//! - **Pause compensation.** Time during which the node was paused does not count against
+//!   its peers; see [`Alarms::forgive`].
+//! - **Lower incarnation numbers.** A node that announces an earlier incarnation than one
+//!   seen up receives the later incarnation's state in response. Once the later one is
+//!   gone, the earlier one replaces it under an identity of the next
+//!   [epoch](Identity::epoch); until then it has no peers and keeps announcing. Of two
+//!   nodes with the same ID, the later incarnation is thus the member, and the other
+//!   rejoins soon after it is gone.
+//! - **Seeking.** Missing seeds and dead members are contacted periodically, each by a
+//!   roughly constant number of nodes regardless of cluster size, and also by a node
+//!   without peers. A new node also requests member lists more often.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::{NonZeroU8, NonZeroUsize};
@@ -40,18 +40,18 @@ use super::packet::Packet;
 use super::rng::Rng;
 use crate::runtime::{EntropyStream, NodeId, Timestamp};
 
-/// What a step has led to.
+/// The output of a protocol step.
 #[derive(Debug, Default)]
 pub(super) struct Effects {
-    /// What is to be sent, in order.
+    /// Packets to send, in order.
     pub(super) sends: Vec<(NodeId, Vec<u8>)>,
-    /// The identity that this node has taken on.
+    /// The new identity, if it was renewed.
     pub(super) renewed: Option<Identity>,
-    /// Whether the node had not run for a while.
+    /// Whether the node was found to have been paused.
     pub(super) stood_still: bool,
-    /// Whether this node was taken for dead.
+    /// Whether this node was declared dead.
     defunct: bool,
-    /// Whether nobody is left.
+    /// Whether no active peer remains.
     idle: bool,
     timers: Vec<(Timer<Identity>, Duration)>,
 }
@@ -62,8 +62,8 @@ impl foca::Runtime<Identity> for Effects {
             Notification::Defunct => self.defunct = true,
             Notification::Idle => self.idle = true,
             Notification::Active => self.idle = false,
-            // Identities do not renew themselves; the rest follows from the table,
-            // which tells more.
+            // Identities do not renew automatically, and the other changes are derived from
+            // the more detailed member table.
             Notification::Rejoin(_)
             | Notification::MemberUp(_)
             | Notification::MemberDown(_)
@@ -80,7 +80,7 @@ impl foca::Runtime<Identity> for Effects {
     }
 }
 
-/// The numbers that the protocol works with.
+/// The protocol's timing parameters and limits.
 #[derive(Debug, Clone)]
 struct Pace {
     settings: Config,
@@ -93,25 +93,24 @@ struct Pace {
     members_max: usize,
 }
 
-/// One node's part in the protocol, under one identity after the other.
+/// One node's protocol state across its successive identities.
 pub(super) struct Protocol {
     foca: Foca<Identity, FixedCodec, Rng, NoCustomBroadcast>,
     alarms: Alarms,
     pace: Pace,
-    /// Whom to look for although they are not known as dead, and until when.
+    /// Nodes to contact in addition to known dead members, each with an expiry time.
     wanted: BTreeMap<NodeId, Timestamp>,
-    /// How many times it still asks a member for others because it is new.
+    /// Remaining extra member list requests after joining.
     questions: u8,
     chance: EntropyStream,
 }
 
-/// How many times a node that is new asks a member for others. News may pass a node by,
-/// most of all while many join at once.
+/// Number of extra member list requests that a new node sends. Gossip can miss a node,
+/// especially while many join at once.
 const QUESTIONS: u8 = 8;
 
 impl Protocol {
-    /// A node that begins as `identity`, knowing what `table` says. `message_len_max` is
-    /// the network's limit.
+    /// Creates the protocol state for `identity`. `message_len_max` is the network's limit.
     pub(super) fn new(
         identity: Identity,
         config: &MembershipConfig,
@@ -140,11 +139,11 @@ impl Protocol {
         }
     }
 
-    /// Begins: takes over what was known before, and looks for others.
+    /// Starts the protocol: restores the previous member table and starts contacting seeds.
     ///
     /// # Errors
     ///
-    /// As [`receive`](Self::receive).
+    /// Same as [`receive`](Self::receive).
     pub(super) fn begin(
         &mut self,
         table: Vec<foca::Member<Identity>>,
@@ -157,10 +156,10 @@ impl Protocol {
         result
     }
 
-    /// Takes over what was known, and tells some members under which identity.
+    /// Restores a member table and gossips this node's identity to some members.
     ///
-    /// Who was suspected is not any more: nobody here would judge, and the suspicion would
-    /// last until the member happened to hear of it.
+    /// Suspects are reset to alive. No local timer would resolve their suspicion, so it
+    /// would persist until the member happened to receive it.
     fn introduce(
         &mut self,
         table: Vec<foca::Member<Identity>>,
@@ -171,11 +170,11 @@ impl Protocol {
             State::Alive | State::Down => member,
         });
         let known = self.foca.apply_many(table, false, &mut *effects);
-        // Nothing is sent if nobody is known.
+        // Nothing is sent if no member is known.
         known.and(self.foca.gossip(&mut *effects))
     }
 
-    /// Goes on as `identity` with what is left of the table, and with nothing to pass on.
+    /// Restarts the protocol under `identity` with the given table and no pending gossip.
     fn restart(
         &mut self,
         identity: Identity,
@@ -189,8 +188,9 @@ impl Protocol {
         self.introduce(table, effects)
     }
 
-    /// Comes back under another identity after it was taken for dead; `None` after four
-    /// thousand million of them: nobody will believe this node again before its next start.
+    /// Rejoins under a new identity after being declared dead. `identity` is `None` once
+    /// about four billion generations are exhausted; the node then cannot rejoin until it
+    /// restarts.
     fn come_back(
         &mut self,
         identity: Option<Identity>,
@@ -216,22 +216,22 @@ impl Protocol {
         self.restart(identity, table, effects)
     }
 
-    /// Who this node is.
+    /// Returns this node's current identity.
     pub(super) const fn identity(&self) -> Identity {
         *self.foca.identity()
     }
 
-    /// All that is known, the dead included.
+    /// Returns all known members, including dead ones.
     pub(super) fn table(&self) -> impl ExactSizeIterator<Item = &foca::Member<Identity>> {
         self.foca.iter_membership_state()
     }
 
-    /// When [`wake`](Self::wake) is to be called next.
+    /// Returns when [`wake`](Self::wake) must be called next.
     pub(super) fn due(&self) -> Option<Timestamp> {
         self.alarms.next()
     }
 
-    /// Looks for a node from now on.
+    /// Adds a node to contact as a seed.
     pub(super) fn want(&mut self, node: NodeId, now: Timestamp) {
         if node != self.identity().node {
             self.wanted.insert(node, Timestamp::MAX);
@@ -239,8 +239,8 @@ impl Protocol {
         }
     }
 
-    /// Leaves out of a packet the nodes that there is no room for. Answers the first of
-    /// them.
+    /// Removes the nodes beyond the member limit from a packet. Returns the first one
+    /// removed.
     pub(super) fn admit(&self, packet: &mut Packet) -> Option<NodeId> {
         let mut known: BTreeSet<NodeId> = self.table().map(|member| member.id().node).collect();
         known.insert(self.identity().node);
@@ -248,7 +248,7 @@ impl Protocol {
         let members_max = self.pace.members_max;
         packet.members.retain(|member| {
             let node = member.id().node;
-            // The own node takes no place.
+            // The local node does not count towards the limit.
             let admitted = known.contains(&node) || known.len() <= members_max;
             if admitted {
                 known.insert(node);
@@ -260,7 +260,7 @@ impl Protocol {
         refused
     }
 
-    /// Whether the sender of a packet is known, or there is room for it.
+    /// Returns `true` if the node is known or the member limit is not reached.
     pub(super) fn admits(&self, node: NodeId) -> bool {
         self.has_room() || self.table().any(|member| member.id().node == node)
     }
@@ -269,11 +269,12 @@ impl Protocol {
         self.table().len() < self.pace.members_max
     }
 
-    /// Takes a packet in.
+    /// Processes a received packet.
     ///
     /// # Errors
     ///
-    /// [`foca::Error`] says what the protocol could not make sense of; it goes on.
+    /// Returns [`foca::Error`] if the protocol rejects the input. The protocol remains
+    /// usable.
     pub(super) fn receive(
         &mut self,
         packet: &[u8],
@@ -288,7 +289,7 @@ impl Protocol {
         result
     }
 
-    /// Whoever told this node that it is dead is to know that it is back, if it is.
+    /// If the identity was renewed, announces it to the peer that reported this node dead.
     fn return_to(&mut self, from: NodeId, effects: &mut Effects) -> Result<(), foca::Error> {
         match effects.renewed {
             Some(_) => self.foca.announce(Identity::whoever(from), &mut *effects),
@@ -296,11 +297,11 @@ impl Protocol {
         }
     }
 
-    /// Takes the place of another start of this node, which `from` has told of.
+    /// Supersedes another incarnation of this node, which `from` reported.
     ///
     /// # Errors
     ///
-    /// As [`receive`](Self::receive).
+    /// Same as [`receive`](Self::receive).
     pub(super) fn replace(
         &mut self,
         other: Identity,
@@ -314,12 +315,12 @@ impl Protocol {
         result
     }
 
-    /// Leaves the place to another start of this node: forgets all members, and looks for
-    /// them.
+    /// Yields to another incarnation of this node: clears the member table and keeps
+    /// contacting the former members.
     ///
     /// # Errors
     ///
-    /// As [`receive`](Self::receive).
+    /// Same as [`receive`](Self::receive).
     pub(super) fn stand_aside(
         &mut self,
         now: Timestamp,
@@ -340,8 +341,7 @@ impl Protocol {
         result
     }
 
-    /// Does what the protocol leaves to us after it was taken for dead or has lost
-    /// everyone.
+    /// Restarts the protocol if this node was declared dead or has lost all peers.
     fn follow(&mut self, now: Timestamp, effects: &mut Effects) -> Result<(), foca::Error> {
         if std::mem::take(&mut effects.defunct) {
             effects.idle = false;
@@ -354,11 +354,11 @@ impl Protocol {
         Ok(())
     }
 
-    /// Does what is due.
+    /// Fires the alarms that are due.
     ///
     /// # Errors
     ///
-    /// As [`receive`](Self::receive).
+    /// Same as [`receive`](Self::receive).
     pub(super) fn wake(
         &mut self,
         now: Timestamp,
@@ -384,7 +384,7 @@ impl Protocol {
         result
     }
 
-    /// Sets the timers that the protocol has asked for.
+    /// Schedules the timers that the protocol requested.
     fn settle(&mut self, now: Timestamp, effects: &mut Effects) {
         for (timer, after) in effects.timers.drain(..) {
             let is_accusation = matches!(timer, Timer::ChangeSuspectToDown { .. });
@@ -395,7 +395,7 @@ impl Protocol {
         }
     }
 
-    /// Asks those whom this node has accused whether they live.
+    /// Challenges the members that this node suspects.
     fn challenge(&mut self, now: Timestamp, effects: &mut Effects) {
         let is_open = |accused: &(Identity, u16)| {
             self.table().any(|member| {
@@ -412,8 +412,8 @@ impl Protocol {
         }
     }
 
-    /// Asks one of those whom others have accused whether it lives. The accuser may have
-    /// gone or changed its mind since, and the news of that may have passed this node by.
+    /// Challenges one member suspected by another node. That node may have failed or
+    /// withdrawn the suspicion since, and this node may have missed the update.
     fn doubt(&mut self, effects: &mut Effects) {
         let judged: BTreeSet<(Identity, u16)> = self.alarms.verdicts().collect();
         let suspects = self
@@ -431,7 +431,7 @@ impl Protocol {
         effects.sends.push(self.question(identity, refutations));
     }
 
-    /// A question that says of what a member is accused, so that it takes that back.
+    /// Builds a probe that carries the suspicion, so that the suspect refutes it.
     fn question(&self, accused: Identity, refutations: u16) -> (NodeId, Vec<u8>) {
         let suspicion = foca::Member::new(accused, refutations, State::Suspect);
         let question = Packet::new(self.identity(), accused, Message::Ping(0)).with(suspicion);
@@ -440,7 +440,7 @@ impl Protocol {
         (accused.node, question)
     }
 
-    /// Introduces this node to some of those who should be members and are not.
+    /// Announces this node to some of the missing seeds and members.
     pub(super) fn seek(
         &mut self,
         now: Timestamp,
@@ -454,7 +454,7 @@ impl Protocol {
             .collect();
         let own = self.identity().node;
         let dead = self.table().map(foca::Member::id).filter(|identity| {
-            // Who has left is not missing.
+            // A node that left gracefully is not missing.
             !identity.departing && identity.node != own
         });
         let known = dead.map(|identity| identity.node);
@@ -491,7 +491,7 @@ impl Protocol {
     }
 }
 
-/// A generator of its own, drawn from `chance`.
+/// Returns an independent generator seeded from `chance`.
 fn rng(chance: &mut EntropyStream) -> Rng {
     let mut seed = [0; 32];
     for word in seed.chunks_exact_mut(8) {
@@ -500,7 +500,7 @@ fn rng(chance: &mut EntropyStream) -> Rng {
     Rng(EntropyStream::from_seed(seed))
 }
 
-/// Our configuration in the protocol's words.
+/// Converts the configuration to `foca`'s.
 fn settings(config: &MembershipConfig, packet_len_max: usize) -> Config {
     let count = |count: u8| NonZeroUsize::new(usize::from(count)).unwrap_or(NonZeroUsize::MIN);
     Config {
@@ -516,7 +516,7 @@ fn settings(config: &MembershipConfig, packet_len_max: usize) -> Config {
             frequency: config.announce_period,
             num_members: NonZeroUsize::MIN,
         }),
-        // The protocol stops to look once nobody is left; see `Protocol::seek`.
+        // `foca` stops announcing once no peer remains; `Protocol::seek` is used instead.
         periodic_announce_to_down_members: None,
         periodic_gossip: Some(PeriodicParams {
             frequency: config.gossip_period,

@@ -1,14 +1,13 @@
-//! The limit of messages per second.
+//! The send rate limiter.
 //!
-//! Pure: a bucket of one second's worth of sends that fills up evenly.
+//! A token bucket that holds one second's worth of sends and refills continuously.
 
 use super::packet::Urgency;
 use crate::runtime::Timestamp;
 
 const SECOND: u64 = 1_000_000_000;
 
-/// The bucket. Its content is counted in sends times nanoseconds, so that no time is
-/// lost in rounding.
+/// A token bucket. Tokens are scaled by nanoseconds per second to avoid rounding losses.
 #[derive(Debug)]
 pub(super) struct RateLimiter {
     per_second: u64,
@@ -17,7 +16,7 @@ pub(super) struct RateLimiter {
 }
 
 impl RateLimiter {
-    /// A full bucket.
+    /// Creates a full bucket.
     pub(super) fn new(per_second: u32, now: Timestamp) -> Self {
         let per_second = u64::from(per_second);
         Self {
@@ -27,13 +26,13 @@ impl RateLimiter {
         }
     }
 
-    /// Whether it is full, give or take two sends.
+    /// Returns `true` if the bucket is within two sends of full.
     pub(super) const fn is_full(&self) -> bool {
         self.content + 2 * SECOND >= self.per_second * SECOND
     }
 
-    /// Takes one send out. `false` if there is none, or if only the half that is kept
-    /// for what is vital is left.
+    /// Takes one token. Returns `false` if none is left, or if a low-priority packet would
+    /// use the half reserved for vital packets.
     pub(super) fn take(&mut self, now: Timestamp, urgency: Urgency) -> bool {
         let since = u64::try_from(now.since(self.filled).as_nanos()).unwrap_or(u64::MAX);
         self.filled = self.filled.max(now);

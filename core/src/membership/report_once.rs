@@ -1,4 +1,4 @@
-//! Reports each problem once, and once more after it was over.
+//! Deduplication of problem reports. A problem is reported again only after it has cleared.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,37 +8,37 @@ use crate::runtime::{NodeId, Timestamp};
 /// A problem that is reported once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Problem {
-    /// The peer is of another cluster. Over when it sends a message of ours.
+    /// The peer belongs to another cluster. Cleared by a valid message from it.
     Foreign(NodeId),
-    /// The peer speaks another version. Over when it speaks ours.
+    /// The peer uses another protocol version. Cleared by a valid message from it.
     OtherVersion(NodeId),
-    /// Members were refused. Over when there is room again.
+    /// Members were rejected. Cleared when there is capacity again.
     TooManyMembers,
-    /// The rate limit was exceeded. Over when the whole rate is available again.
+    /// The rate limit was exceeded. Cleared when the budget has fully recovered.
     RateLimited,
-    /// A later start of this node takes part. Over when this one does again.
+    /// A later incarnation of this node is a member. Cleared when this one rejoins.
     Superseded,
 }
 
-/// The problems that were reported and are not over.
+/// The reported problems that have not cleared.
 #[derive(Debug, Default)]
 pub(super) struct ReportOnce {
     reported: BTreeSet<Problem>,
-    /// The peers to which the network refused a message, and when it last did.
+    /// The time of the last send failure, per peer.
     refused: BTreeMap<NodeId, Timestamp>,
 }
 
 impl ReportOnce {
-    /// How many are remembered; further ones are not reported. More peers than this are no
-    /// cluster of ours.
+    /// Maximum number of tracked problems. Further ones are not reported; this exceeds any
+    /// supported cluster size.
     const REPORTED_MAX: usize = 4_096;
 
-    /// Whether the problem is new, and so should be reported.
+    /// Records a problem. Returns `true` if it is new and should be reported.
     pub(super) fn is_new(&mut self, problem: Problem) -> bool {
         self.reported.len() < Self::REPORTED_MAX && self.reported.insert(problem)
     }
 
-    /// The network refused a message to a peer. Whether that is new, and so should be
+    /// Records a send failure to a peer. Returns `true` if it is new and should be
     /// reported.
     pub(super) fn refuse(&mut self, peer: NodeId, now: Timestamp) -> bool {
         if let Some(last) = self.refused.get_mut(&peer) {
@@ -52,14 +52,14 @@ impl ReportOnce {
         is_new
     }
 
-    /// The problem is over: the next time it is new again.
+    /// Clears a problem, so that its next occurrence is reported.
     pub(super) fn is_over(&mut self, problem: Problem) {
         self.reported.remove(&problem);
     }
 
-    /// A message of our cluster and version has come from the peer. Whether the peer can be
-    /// reached as well: the network has refused nothing for `rest`. Of some peers one hears
-    /// although they cannot be reached.
+    /// Records a valid message from the peer. Returns `true` if the peer is also reachable,
+    /// meaning that no send has failed for `rest`. In an asymmetric partition, messages
+    /// arrive from unreachable peers.
     pub(super) fn heard_from(&mut self, peer: NodeId, now: Timestamp, rest: Duration) -> bool {
         if !self.reported.is_empty() {
             self.is_over(Problem::Foreign(peer));

@@ -1,4 +1,4 @@
-//! Our randomness in the shape that the protocol asks for.
+//! Adapts the runtime's entropy to the RNG trait that `foca` requires.
 
 use std::convert::Infallible;
 
@@ -6,7 +6,7 @@ use rand_chacha::rand_core::TryRng;
 
 use crate::runtime::EntropyStream;
 
-/// A stream as a generator.
+/// An entropy stream as a random number generator.
 #[derive(Debug)]
 pub(super) struct Rng(pub(super) EntropyStream);
 
@@ -14,7 +14,7 @@ impl TryRng for Rng {
     type Error = Infallible;
 
     fn try_next_u32(&mut self) -> Result<u32, Infallible> {
-        // The high half, as good as the low one.
+        // Either half is equally random.
         Ok((self.0.next_u64() >> 32) as u32)
     }
 

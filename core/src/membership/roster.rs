@@ -1,8 +1,8 @@
-//! Who is a member, as this node tells it.
+//! The member list that this node reports to users.
 //!
-//! Pure: takes in the protocol's whole table after each step, and returns what has
-//! changed for those who look. The protocol itself keeps silent about suspicion, and
-//! knows of no departures; both follow from the table.
+//! Performs no I/O. It diffs the protocol's full table after each step and returns the
+//! changes. `foca` reports neither suspicions nor graceful leaves, so both are derived from
+//! the table.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use super::subscription::MemberChange;
 use crate::runtime::NodeId;
 use crate::types::Member;
 
-/// What is known of one other node.
+/// The state of one other node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Entry {
     identity: Identity,
@@ -31,12 +31,12 @@ impl Entry {
         }
     }
 
-    /// What it was made of.
+    /// Converts the entry back to a `foca` member.
     const fn member(&self) -> foca::Member<Identity> {
         foca::Member::new(self.identity, self.refutations, self.state)
     }
 
-    /// How users see it; `None` if it is gone.
+    /// Returns the user-visible state, or `None` if the member is down.
     const fn seen(&self) -> Option<PeerState> {
         match self.state {
             State::Alive => Some(PeerState::Alive),
@@ -46,14 +46,14 @@ impl Entry {
     }
 }
 
-/// All nodes that are or were members, the own one not among them.
+/// All current and former members, excluding the local node.
 #[derive(Debug)]
 pub(super) struct Roster {
     own: NodeId,
     entries: BTreeMap<NodeId, Entry>,
-    /// The latest start of each node that was ever up.
+    /// The highest rank of each node that was ever seen up.
     latest: BTreeMap<NodeId, Rank>,
-    /// Starts with a lower number than one that was up before; with that one.
+    /// Incarnations with a lower number than their predecessor, paired with it.
     stepped_back: Vec<(Member, Member)>,
 }
 
@@ -67,7 +67,7 @@ impl Roster {
         }
     }
 
-    /// Takes in the table of the protocol. Answers what has changed, by node.
+    /// Updates the roster from the protocol's table and returns the changes.
     pub(super) fn update(&mut self, table: &[&foca::Member<Identity>]) -> Vec<MemberChange> {
         let others = table.iter().filter(|member| member.id().node != self.own);
         let rows = others.map(|member| (member.id().node, Entry::of(member)));
@@ -82,7 +82,7 @@ impl Roster {
         let table: BTreeMap<NodeId, Entry> = rows.collect();
         let mut changes = Vec::new();
         for (node, before) in &self.entries {
-            // The protocol forgets only the dead.
+            // The protocol forgets only dead members.
             if !table.contains_key(node) {
                 compare(Some(before), None, &mut changes);
             }
@@ -106,30 +106,30 @@ impl Roster {
         changes
     }
 
-    /// Forgets everyone, but not which of their starts are over.
+    /// Removes all members, but remembers which incarnations are superseded.
     pub(super) fn clear(&mut self) {
         self.entries.clear();
     }
 
-    /// Takes out which starts have come up since with a lower number than one before them,
-    /// each with that one.
+    /// Takes the incarnations that came up with a lower number than their predecessor,
+    /// paired with it.
     pub(super) fn take_stepped_back(&mut self) -> Vec<(Member, Member)> {
         std::mem::take(&mut self.stepped_back)
     }
 
-    /// The later start of a node that was up, if there was one: all news of `identity` is
-    /// old then. Answers what is known of it now.
+    /// Returns the current state of a later incarnation of the node, if one was seen up.
+    /// All updates about `identity` are then stale.
     pub(super) fn later_than(&self, identity: Identity) -> Option<foca::Member<Identity>> {
         let node = identity.node;
         let latest = self.latest.get(&node).copied();
         let latest = latest.filter(|latest| identity.rank() < *latest)?;
         let entry = self.entries.get(&node);
         let entry = entry.filter(|entry| entry.identity.rank() >= latest);
-        // Nobody misses one that was forgotten.
+        // A forgotten incarnation is reported as down.
         Some(entry.map_or_else(|| foca::Member::down(latest.identity(node)), Entry::member))
     }
 
-    /// The other members, by node.
+    /// Returns the other members, sorted by node.
     pub(super) fn peers(&self) -> Vec<Peer> {
         let peers = self.entries.values().filter_map(|entry| {
             let member = entry.identity.member();
@@ -144,19 +144,19 @@ impl Roster {
         entry.seen().map(|state| Peer { member, state })
     }
 
-    /// The identities of the other members, by node.
+    /// Returns the identities of the other members, sorted by node.
     pub(super) fn identities(&self) -> Vec<Identity> {
         let members = self.entries.values().filter(|entry| entry.seen().is_some());
         members.map(|entry| entry.identity).collect()
     }
 
-    /// The table of the protocol as it was last taken in.
+    /// Returns the protocol's table as of the last update.
     pub(super) fn table(&self) -> Vec<foca::Member<Identity>> {
         self.entries.values().map(Entry::member).collect()
     }
 }
 
-/// What one node's entry has become.
+/// Appends the changes between two versions of a node's entry.
 fn compare(before: Option<&Entry>, after: Option<&Entry>, changes: &mut Vec<MemberChange>) {
     let was = before.and_then(|entry| Some((entry.identity.member(), entry.seen()?)));
     let is = after.and_then(|entry| Some((entry.identity.member(), entry.seen()?)));
@@ -209,7 +209,7 @@ mod tests {
         foca::Member::new(identity, 0, state)
     }
 
-    /// What each table of the list changes, one after the other.
+    /// Applies the tables in order and returns the changes of each.
     fn story(tables: &[&[foca::Member<Identity>]]) -> Vec<Vec<MemberChange>> {
         let mut roster = Roster::new(OWN);
         let changes = tables

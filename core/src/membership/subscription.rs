@@ -1,4 +1,4 @@
-//! Changes of the membership, for those who follow it.
+//! Subscriptions to membership changes.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -13,29 +13,29 @@ use super::peer::Peer;
 use crate::runtime::{AnyRuntime, Runtime};
 use crate::types::Member;
 
-/// A change of the membership, or a snapshot of it. About other nodes only.
+/// A membership change or snapshot. It never refers to the local node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemberChange {
-    /// All other members at this point; what follows has happened since. Always the
-    /// first thing that a subscription tells.
+    /// All other members at this point. Later items are changes since the snapshot. A
+    /// subscription always starts with one.
     Snapshot {
-        /// The members, by node.
+        /// The members, sorted by node.
         peers: Vec<Peer>,
-        /// Whether changes before it were not told: the queue of the subscription was
-        /// full, or this node has left. Compare with what you know.
+        /// Whether earlier changes were dropped, because the subscription's queue
+        /// overflowed or this node left. If so, diff the snapshot against your own state.
         resync: bool,
     },
-    /// Another node is a member from here on.
+    /// Another node became a member.
     Up(Member),
     /// A member failed a probe and may be dead. It is still a member.
     Suspected(Member),
-    /// A suspected member has answered and is alive.
+    /// A suspected member refuted the suspicion.
     Refuted(Member),
     /// A member was declared dead, or a newer incarnation has replaced it.
     ///
-    /// It may be alive, and come back under the same incarnation.
+    /// It may still be alive and rejoin under the same incarnation.
     Down(Member),
-    /// A member has left of its own accord.
+    /// A member left gracefully.
     Left(Member),
 }
 
@@ -47,7 +47,8 @@ pub(super) struct Queue {
 }
 
 impl Queue {
-    /// A queue for up to `capacity` changes, at least one, that begins with `snapshot`.
+    /// Creates a queue for up to `capacity` changes (at least 1) that starts with
+    /// `snapshot`.
     pub(super) fn new(capacity: usize, snapshot: MemberChange) -> Self {
         Self {
             changes: VecDeque::from([snapshot]),
@@ -56,9 +57,8 @@ impl Queue {
         }
     }
 
-    /// Adds changes that have led to the state of `peers`. If there is no room for them
-    /// all, a snapshot of that state stands for everything that is queued. Answers the
-    /// reader to wake.
+    /// Queues the changes that led to the state `peers`. On overflow, replaces the queue
+    /// with a snapshot of that state. Returns the reader to wake.
     pub(super) fn push(
         &mut self,
         changes: &[MemberChange],
@@ -71,7 +71,7 @@ impl Queue {
         self.restart(peers())
     }
 
-    /// A snapshot of `peers` stands for everything that is queued.
+    /// Replaces the queue's contents with a snapshot of `peers`.
     pub(super) fn restart(&mut self, peers: Vec<Peer>) -> Option<Waker> {
         self.changes.clear();
         let resync = true;
@@ -84,7 +84,7 @@ impl Queue {
         self.changes.pop_front()
     }
 
-    /// The next change, or `waker` is woken once there is one.
+    /// Polls for the next change.
     pub(super) fn poll(&mut self, waker: &Waker) -> Poll<MemberChange> {
         if let Some(change) = self.take() {
             return Poll::Ready(change);
@@ -97,11 +97,10 @@ impl Queue {
     }
 }
 
-/// Reports every change of the membership from one point on, in order and once. Dropping it
-/// ends it.
+/// A subscription that delivers every later membership change once and in order. Dropping
+/// it unsubscribes.
 ///
-/// It outlives its driver: while the driver is being restarted it only has nothing new
-/// to tell.
+/// It survives driver restarts, during which it delivers no new changes.
 pub struct Subscription<R: Runtime = AnyRuntime> {
     hub: Arc<Hub>,
     number: u64,
@@ -109,7 +108,7 @@ pub struct Subscription<R: Runtime = AnyRuntime> {
 }
 
 impl<R: Runtime> Subscription<R> {
-    /// How many changes wait at most to be read, unless asked for otherwise.
+    /// The default number of buffered changes.
     pub const CAPACITY: usize = 1_024;
 
     pub(super) const fn new(hub: Arc<Hub>, number: u64) -> Self {
@@ -120,21 +119,21 @@ impl<R: Runtime> Subscription<R> {
         }
     }
 
-    /// Waits for the next change, for as long as nothing changes.
+    /// Waits for the next change, without a timeout.
     ///
     /// # Cancel safety
     ///
-    /// Cancel-safe: a dropped call takes no change.
+    /// This method is cancel safe. Dropping the future loses no change.
     pub async fn next(&mut self) -> MemberChange {
         std::future::poll_fn(|context| self.poll_next(context)).await
     }
 
-    /// The next change if one is waiting.
+    /// Returns the next change if one is available, without waiting.
     pub fn try_next(&mut self) -> Option<MemberChange> {
         self.hub.with_queue(self.number, Queue::take).flatten()
     }
 
-    /// The next change, for those who wait for several things at once.
+    /// Polls for the next change, for use in manual `Future` implementations.
     pub fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<MemberChange> {
         let polled = self
             .hub

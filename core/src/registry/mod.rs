@@ -15,7 +15,7 @@
 //! use steadfast::runtime::{NodeId, Runtime, tokio::TokioRuntime};
 //! use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 //!
-//! /// A message, and where its answer goes.
+//! /// A request and its reply channel.
 //! type Question = (u32, Reply<u32>);
 //!
 //! async fn double<R: Runtime>(context: Context<R>, registry: Registry<R>) {

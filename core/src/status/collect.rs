@@ -1,4 +1,4 @@
-//! Collecting the status of a node from its parts.
+//! Collects the status of a node from its components.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,13 +18,13 @@ use crate::runtime::{Clock as _, Identity as _, NodeId, Timestamp, timeout};
 use crate::supervision::SupervisorRef;
 use crate::telemetry::{PeerView, Presence};
 
-/// How long each part has to answer. The others are shown all the same.
+/// Timeout for each component. The others are still reported if one times out.
 const LIMIT: Duration = Duration::from_secs(1);
 
 /// Scopes with more registrations are not listed, only counted.
 const LISTED_MAX: usize = 10_000;
 
-/// Asks all parts. Takes a few seconds at most.
+/// Returns the full status. Takes at most a few seconds.
 pub(super) async fn status(parts: &Parts) -> Status {
     let mut status = summary(parts).await;
     status.trees = trees(parts, &mut status.missing).await;
@@ -36,7 +36,7 @@ pub(super) async fn status(parts: &Parts) -> Status {
     status
 }
 
-/// The status without supervision trees and names, which may be many.
+/// Returns the status without supervision trees and names, which can be large.
 pub(super) async fn summary(parts: &Parts) -> Status {
     let (node, runtime) = (&parts.node, parts.node.runtime());
     let mut missing = Vec::new();
@@ -67,7 +67,7 @@ pub(super) async fn summary(parts: &Parts) -> Status {
     }
 }
 
-/// Without what a whole number of milliseconds cannot say.
+/// Truncates a duration to whole milliseconds.
 fn whole(duration: Duration) -> Duration {
     Duration::from_millis(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
 }
@@ -205,7 +205,7 @@ fn names(registry: &Registry, scope: &ScopeStatus) -> Vec<NameStatus> {
     if scope.entries > LISTED_MAX {
         return Vec::new();
     }
-    // A scope that was closed meanwhile has no names.
+    // A scope closed in the meantime has no names.
     let entries = registry.list(&scope.scope).unwrap_or_default();
     let names = entries.into_iter().take(Status::NAMES_MAX);
     let name = names.map(|entry| NameStatus {
@@ -215,7 +215,7 @@ fn names(registry: &Registry, scope: &ScopeStatus) -> Vec<NameStatus> {
     name.collect()
 }
 
-/// `now` is the instant that other nodes call `time`.
+/// Returns the recent incidents. `time` is the Unix time that corresponds to `now`.
 fn incidents(parts: &Parts, now: Timestamp, time: Duration) -> Vec<IncidentStatus> {
     let incidents = parts.node.reporter().incidents().into_iter();
     let incidents = incidents.map(|incident| IncidentStatus {

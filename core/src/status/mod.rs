@@ -1,15 +1,15 @@
-//! What operators see of a node: its status as data and, if it is asked for, over HTTP.
+//! The status of a node for operators, as data and optionally over HTTP.
 //!
-//! [`System::status`](crate::System::status) answers a [`Status`].
-//! [`SystemBuilder::http`](crate::SystemBuilder::http) serves the same to browsers, to probes
-//! and to Prometheus; it needs the feature `http`.
+//! [`System::status`](crate::System::status) returns a [`Status`].
+//! [`SystemBuilder::http`](crate::SystemBuilder::http) serves it to browsers, health probes
+//! and Prometheus, and requires the `http` feature.
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
-//! | `report.rs` | the status as data |
-//! | `sources.rs` | the parts of a node that are asked |
-//! | `collect.rs`, `tree.rs`, `queues.rs` | asking them |
-//! | `probes.rs` | whether the node is ready, and whether it is alive |
+//! | `report.rs` | the status types |
+//! | `sources.rs` | the components that the status is read from |
+//! | `collect.rs`, `tree.rs`, `queues.rs` | collecting the status |
+//! | `probes.rs` | readiness and liveness probes |
 //! | `http/` | the server, the metrics and the page |
 
 mod collect;

@@ -1,4 +1,4 @@
-//! Whether a node is ready, and whether it is alive.
+//! Readiness and liveness probes.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -11,13 +11,14 @@ use crate::process::{Node, ProcessSpec};
 use crate::runtime::{Clock as _, Timestamp, timeout};
 use crate::types::ProcessId;
 
-/// How long the store has to answer.
+/// Timeout for the store check.
 const STORE_LIMIT: Duration = Duration::from_secs(1);
 
-/// How long a probe waits for a process to run. Then the node is busy.
+/// Time that the liveness probe waits for a process to run before reporting the node as
+/// busy.
 const BUSY_AFTER: Duration = Duration::from_millis(200);
 
-/// How long no process can run before the node counts as hung.
+/// Time without a scheduled process after which the node counts as hung.
 const HUNG_AFTER: Duration = Duration::from_secs(30);
 
 impl ProbeResult {
@@ -34,13 +35,13 @@ impl ProbeResult {
     }
 }
 
-/// Whether the parts that were asked for can be used now.
+/// Checks whether all configured components are usable.
 pub(super) async fn ready(parts: &Parts) -> ProbeResult {
     let reasons = [store(parts).await, registry(parts), application(parts)];
     ProbeResult::of(reasons.into_iter().flatten().collect())
 }
 
-/// Whether the node runs processes at all. One that is merely busy is alive.
+/// Checks whether the node still schedules processes. A busy node counts as alive.
 pub(super) async fn alive(parts: &Parts) -> ProbeResult {
     let Parts { node, pulse, .. } = parts;
     let Some((since, process)) = pulse.begin(node) else {
@@ -53,7 +54,7 @@ pub(super) async fn alive(parts: &Parts) -> ProbeResult {
     judge(node.runtime().now().since(since))
 }
 
-/// What it means that no process has run for so long.
+/// Returns the liveness result for a probe process that has waited this long.
 fn judge(waited: Duration) -> ProbeResult {
     let reason = format!(
         "the threads of the application have been busy for {:.1} s",
@@ -101,13 +102,13 @@ fn application(parts: &Parts) -> Option<Label> {
     }
 }
 
-/// The last probe of the node: a process that ends as soon as it runs.
+/// The node's latest liveness probe: a process that exits as soon as it runs.
 #[derive(Default)]
 pub(super) struct Pulse(Mutex<Option<(Timestamp, ProcessId)>>);
 
 impl Pulse {
-    /// The probe that has not run yet, or a new one. `None` if the node takes no processes
-    /// any more.
+    /// Returns the pending probe or starts a new one. Returns `None` if the node rejects
+    /// new processes.
     fn begin(&self, node: &Node) -> Option<(Timestamp, ProcessId)> {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, process)) = *last

@@ -1,4 +1,4 @@
-//! Locks, elections and sessions, with who has them.
+//! The status of locks, elections and sessions, with their owners.
 
 use std::collections::BTreeMap;
 
@@ -6,12 +6,12 @@ use super::report::{ElectionStatus, LockStatus, QueuePlace, SessionStatus, Statu
 use crate::coordination::{Overview, PlaceView, QueueView, SessionView};
 use crate::store::LeaseId;
 
-/// The lists of a status that come from the store.
+/// The status lists that are read from the store.
 pub(super) struct Queues {
     pub(super) locks: Vec<LockStatus>,
     pub(super) elections: Vec<ElectionStatus>,
     pub(super) sessions: Vec<SessionStatus>,
-    /// Whether some were left out.
+    /// Whether any list was truncated.
     pub(super) more: bool,
 }
 
@@ -66,7 +66,7 @@ impl Queues {
                 });
             }
         }
-        // Those that somebody waits for first: they are what people look for.
+        // List contended locks first, since they matter most to operators.
         locks.sort_by_key(|lock| std::cmp::Reverse(lock.waiting.len()));
         let longest = locks.len().max(elections.len()).max(sessions.len());
         locks.truncate(Status::QUEUES_MAX);

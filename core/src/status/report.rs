@@ -1,4 +1,4 @@
-//! The status of a node as data.
+//! The types that describe a node's status.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,91 +11,92 @@ use crate::runtime::{Incarnation, NodeId};
 use crate::supervision::{ChildKind, ChildStatus};
 use crate::types::{FencingToken, Keys, LeaseId, ProcessId};
 
-/// What one node knows of itself and of its cluster. Lists are cut to the lengths that
-/// [`Status`] names.
+/// One node's view of itself and its cluster. Lists are truncated to the limits in the
+/// associated constants of [`Status`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Status {
     /// The node.
     pub node: NodeId,
-    /// Which start of it.
+    /// The incarnation of the node.
     pub incarnation: Incarnation,
     /// The name of the cluster.
     pub cluster: Label,
-    /// The release of this library.
+    /// The version of this library.
     pub version: Label,
-    /// When this was collected, since 1970.
+    /// The collection time, since the Unix epoch.
     #[serde(rename = "time_ms", with = "crate::milliseconds")]
     pub time: Duration,
-    /// For how long the node has run.
+    /// The uptime of the node.
     #[serde(rename = "uptime_ms", with = "crate::milliseconds")]
     pub uptime: Duration,
-    /// Whether the parts that were asked for can be used now.
+    /// Readiness: whether all configured components are usable.
     pub ready: ProbeResult,
-    /// Whether the node does anything at all.
+    /// Liveness: whether the node still schedules processes.
     pub alive: ProbeResult,
-    /// How many processes the node has.
+    /// Number of processes on the node.
     pub processes: usize,
-    /// The nodes of the cluster, this one included.
+    /// The nodes of the cluster, including this one.
     pub members: Vec<MemberStatus>,
-    /// The supervision trees: the application, then the parts of the system.
+    /// The supervision trees of the application and of the system components, in that
+    /// order.
     pub trees: Vec<TreeStatus>,
-    /// The scopes of names, if there is a registry.
+    /// The registry's scopes. Empty if there is no registry.
     pub names: Vec<ScopeStatus>,
     /// The store, if there is one.
     pub store: Option<StoreStatus>,
-    /// The locks that are held or waited for, in the whole cluster.
+    /// The held or awaited locks in the whole cluster.
     pub locks: Vec<LockStatus>,
     /// The elections that have a candidate, in the whole cluster.
     pub elections: Vec<ElectionStatus>,
     /// The sessions of the whole cluster.
     pub sessions: Vec<SessionStatus>,
-    /// What became of messages from other nodes, if the network counts them.
+    /// Message counters, if the network provides them.
     pub network: Option<NetworkStatus>,
-    /// The last events that an operator should know of, oldest first.
+    /// Recent events that need an operator's attention, oldest first.
     pub incidents: Vec<IncidentStatus>,
-    /// What could not be found out, and why; or what was left out.
+    /// Descriptions of data that could not be collected or was truncated.
     pub missing: Vec<Label>,
 }
 
 impl Status {
-    /// The longest list of names of a scope.
+    /// Maximum number of names listed per scope.
     pub const NAMES_MAX: usize = 200;
-    /// The most processes in the supervision trees.
+    /// Maximum number of processes listed in the supervision trees.
     pub const PROCESSES_MAX: usize = 1_000;
-    /// The longest lists of locks, elections and sessions.
+    /// Maximum length of each list of locks, elections and sessions.
     pub const QUEUES_MAX: usize = 200;
 }
 
-/// The answer of a probe.
+/// The result of a readiness or liveness probe.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ProbeResult {
-    /// Whether all is well.
+    /// Whether the probe passed.
     pub ok: bool,
-    /// What is not, or what is worth knowing although it is.
+    /// The reasons for a failure, or warnings if the probe passed.
     pub reasons: Vec<Label>,
 }
 
-/// How one node sees another.
+/// The state of a node, as seen by the reporting node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum MemberState {
-    /// The node that answers.
+    /// The reporting node itself.
     Itself,
-    /// It is a member, or there is a connection to it.
+    /// The node is a member or is connected.
     Up,
-    /// It does not answer, and may still refute that it is dead.
+    /// The node failed a probe, but may still refute the suspicion.
     Suspect,
-    /// Messages to it are refused.
+    /// Sends to the node fail.
     Unreachable,
-    /// It is taken for dead.
+    /// The node was declared dead.
     Down,
-    /// It has left.
+    /// The node left gracefully.
     Left,
-    /// Nothing is known of it: this node has had nothing to tell it. Nodes that share names
-    /// know all others.
+    /// The state is unknown, because this node has not communicated with it. Nodes with a
+    /// replicated registry monitor all other nodes.
     Unknown,
 }
 
@@ -105,48 +106,48 @@ pub enum MemberState {
 pub struct MemberStatus {
     /// The node.
     pub node: NodeId,
-    /// Its address, if it is configured.
+    /// The node's address, if configured.
     pub address: Option<Label>,
-    /// Which start of it, if that is known.
+    /// The node's incarnation, if known.
     pub incarnation: Option<Incarnation>,
-    /// How it is doing.
+    /// The node's state.
     pub state: MemberState,
-    /// For how long it could not be reached.
+    /// Time for which the node has been unreachable.
     #[serde(rename = "unreachable_ms", with = "optional")]
     pub unreachable: Option<Duration>,
 }
 
-/// A process in a supervision tree, with those below it.
+/// A process in a supervision tree, with its descendants.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct TreeStatus {
-    /// Its id within its supervisor.
+    /// The child ID within its supervisor.
     pub name: Label,
-    /// Its process, if it has one.
+    /// The child's process, if it has one.
     pub process: Option<ProcessId>,
-    /// Whether it is a supervisor.
+    /// Whether the child is a worker or a supervisor.
     pub kind: ChildKind,
-    /// What it is doing.
+    /// The child's state.
     pub status: ChildStatus,
-    /// How often it has started.
+    /// Number of times the child has started.
     pub starts: u64,
-    /// What it supervises, in start order.
+    /// The children, in start order.
     pub children: Vec<Self>,
-    /// How many more it supervises.
+    /// Number of children omitted from the list.
     pub omitted: usize,
 }
 
-/// A scope of names.
+/// A registry scope.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ScopeStatus {
     /// The scope.
     pub scope: Label,
-    /// Whether its names have one holder or any number.
+    /// Whether names are unique or are groups.
     pub keys: Keys,
-    /// How many registrations there are.
+    /// Number of registrations.
     pub entries: usize,
-    /// The first of them, in the order of their names; none if there are very many.
+    /// The first registrations, sorted by name. Empty if the scope is very large.
     pub names: Vec<NameStatus>,
 }
 
@@ -166,47 +167,47 @@ pub struct NameStatus {
 pub struct StoreStatus {
     /// `local`, `raft` or `etcd`.
     pub engine: Label,
-    /// The node that leads a replicated store, as far as this one knows.
+    /// The leader of a replicated store, as known to this node.
     pub leader: Option<NodeId>,
     /// The term of the leader.
     pub term: u64,
-    /// The nodes that vote.
+    /// The voting members.
     pub voters: BTreeSet<NodeId>,
-    /// The nodes that have a copy and do not vote.
+    /// The non-voting replicas.
     pub learners: BTreeSet<NodeId>,
-    /// The last entry of this node's log.
+    /// The index of the last entry in this node's log.
     pub last_index: u64,
-    /// The last entry that this node has applied.
+    /// The index of the last entry that this node has applied.
     pub applied_index: u64,
-    /// On the leader: how many entries each other member is behind.
+    /// The replication lag of each other member, in entries. Reported only by the leader.
     pub lag: BTreeMap<NodeId, u64>,
 }
 
-/// A place in the queue of a lock or an election.
+/// An entry in the queue of a lock or an election.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct QueuePlace {
-    /// The session that has it.
+    /// The session that owns the entry.
     pub session: Option<LeaseId>,
-    /// The node of that session, if it is known.
+    /// The node of that session, if known.
     pub node: Option<NodeId>,
-    /// The path of the process that opened the session, if it is known.
+    /// The path of the process that opened the session, if known.
     pub process: Option<Label>,
-    /// Its fencing token.
+    /// The entry's fencing token.
     pub token: FencingToken,
 }
 
-/// A lock that is held or waited for.
+/// A held or awaited lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LockStatus {
-    /// The lock.
+    /// The name of the lock.
     pub name: Label,
     /// `mutex`, `read-write lock` or `semaphore`.
     pub kind: Label,
-    /// Who holds it.
+    /// The current holders.
     pub holders: Vec<QueuePlace>,
-    /// Who waits, the next one first.
+    /// The waiters, in queue order.
     pub waiting: Vec<QueuePlace>,
 }
 
@@ -214,13 +215,13 @@ pub struct LockStatus {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ElectionStatus {
-    /// The election.
+    /// The name of the election.
     pub name: Label,
-    /// Who leads. Its token is the term.
+    /// The current leader. Its token is the term.
     pub leader: Option<QueuePlace>,
-    /// What the leader says of itself, shortened.
+    /// The value that the leader published, truncated.
     pub value: Label,
-    /// The other candidates, the next one first.
+    /// The other candidates, in queue order.
     pub candidates: Vec<QueuePlace>,
 }
 
@@ -230,42 +231,42 @@ pub struct ElectionStatus {
 pub struct SessionStatus {
     /// The session.
     pub session: LeaseId,
-    /// Its node, if it is known.
+    /// The session's node, if known.
     pub node: Option<NodeId>,
-    /// The path of the process that opened it, if it is known.
+    /// The path of the process that opened the session, if known.
     pub process: Option<Label>,
 }
 
-/// What became of messages from other nodes since this one started.
+/// Message counters since the node started.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct NetworkStatus {
-    /// Those that arrived.
+    /// Messages received from other nodes.
     pub received: u64,
-    /// Those that were dropped because their inbox was full.
+    /// Incoming messages dropped because the inbox was full.
     pub inbox_full: u64,
-    /// Those that were dropped because nobody had their port.
+    /// Incoming messages dropped because the port was not bound.
     pub unbound: u64,
-    /// Those to other nodes that were lost with their connection.
+    /// Outgoing messages lost with their connection.
     pub link_lost: u64,
 }
 
-/// An event that an operator should know of.
+/// An event that needs an operator's attention.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct IncidentStatus {
-    /// When it happened, since 1970.
+    /// The time of the event, since the Unix epoch.
     #[serde(rename = "time_ms", with = "crate::milliseconds")]
     pub time: Duration,
-    /// How bad it is.
+    /// The severity.
     pub severity: Severity,
     /// The name of the event in the log.
     pub event: Label,
-    /// What happened.
+    /// A description of the event.
     pub what: Label,
 }
 
-/// A duration that may be missing, in milliseconds.
+/// Serializes an optional duration as milliseconds.
 mod optional {
     use std::time::Duration;
 

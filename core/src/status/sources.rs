@@ -1,4 +1,4 @@
-//! The parts of a node that its status is read from.
+//! The components that a node's status is read from.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -15,30 +15,30 @@ use crate::runtime::{BoxFuture, Clock as _, NodeId, Timestamp};
 use crate::store::RaftStore;
 use crate::supervision::SupervisorRef;
 
-/// What a node was asked to be.
+/// The node's configuration, as far as the status depends on it.
 pub(crate) struct Asked {
     /// The name of the cluster.
     pub(crate) cluster: Label,
-    /// The addresses of its nodes, as far as they are configured.
+    /// The configured addresses of the cluster's nodes.
     pub(crate) addresses: BTreeMap<NodeId, Label>,
-    /// Whether it has a store.
+    /// Whether a store is configured.
     pub(crate) store: bool,
-    /// Whether it has names.
+    /// Whether a registry is configured.
     pub(crate) registry: bool,
-    /// What became of its messages, if its network counts them.
+    /// Returns the message counters, if the network provides them.
     pub(crate) network: fn(&Node) -> Option<NetworkStatus>,
-    /// What its network knows of other nodes.
+    /// Returns the network's links to other nodes.
     pub(crate) links: fn(&Node) -> BTreeMap<NodeId, Link>,
 }
 
-/// How another node is reached.
+/// The link to another node.
 pub(crate) struct Link {
     pub(crate) address: Label,
-    /// Whether there is a connection to it now.
+    /// Whether the link is currently connected.
     pub(crate) connected: bool,
 }
 
-/// The parts of a node. Each is set once it has started. Cheap to clone.
+/// The components of a node, each set once it has started. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Sources(Arc<Parts>);
 
@@ -47,7 +47,7 @@ pub(super) struct Parts {
     pub(super) asked: Asked,
     pub(super) began: Timestamp,
     pub(super) pulse: Pulse,
-    /// The supervisor of the parts themselves.
+    /// The supervisor of the system components.
     pub(super) system: SupervisorRef,
     pub(super) coordinator: OnceLock<Coordinator>,
     #[cfg(feature = "raft")]
@@ -78,44 +78,44 @@ impl Sources {
         &self.0
     }
 
-    /// What the node knows of itself and of its cluster.
+    /// Collects the full status.
     pub(crate) fn status(&self) -> BoxFuture<'_, Status> {
         Box::pin(collect::status(&self.0))
     }
 
-    /// The same without supervision trees and names.
+    /// Collects the status without supervision trees and names.
     #[cfg(feature = "http")]
     pub(super) fn summary(&self) -> BoxFuture<'_, Status> {
         Box::pin(collect::summary(&self.0))
     }
 
-    /// Whether the parts that were asked for can be used now.
+    /// Runs the readiness probe.
     pub(crate) fn ready(&self) -> BoxFuture<'_, ProbeResult> {
         Box::pin(probes::ready(&self.0))
     }
 
-    /// Whether the node runs processes at all.
+    /// Runs the liveness probe.
     pub(crate) fn alive(&self) -> BoxFuture<'_, ProbeResult> {
         Box::pin(probes::alive(&self.0))
     }
 
-    /// The store can be used.
+    /// Records that the store is usable.
     pub(crate) fn has_coordinator(&self, coordinator: &Coordinator) {
         self.0.coordinator.get_or_init(|| coordinator.clone());
     }
 
-    /// The replicated store runs, and perhaps waits for others.
+    /// Records that the replicated store is running, though it may still await a quorum.
     #[cfg(feature = "raft")]
     pub(crate) fn has_raft(&self, raft: &RaftStore) {
         self.0.raft.get_or_init(|| raft.clone());
     }
 
-    /// Names can be used.
+    /// Records that the registry is usable.
     pub(crate) fn has_registry(&self, registry: &Registry) {
         self.0.registry.get_or_init(|| registry.clone());
     }
 
-    /// The application runs.
+    /// Records that the application is running.
     pub(crate) fn has_application(&self, application: &SupervisorRef) {
         self.0.application.get_or_init(|| application.clone());
     }

@@ -1,4 +1,4 @@
-//! Asking supervisors for what is below them.
+//! Collects supervision trees by querying supervisors.
 
 use super::report::TreeStatus;
 use crate::label::Label;
@@ -8,10 +8,10 @@ use crate::supervision::{
     ChildInfo, ChildKind, ChildStatus, NestedRef, SupervisorCallError, SupervisorRef,
 };
 
-/// Dynamic supervisors with more children are not asked for them: the answer would be long.
+/// The children of larger dynamic supervisors are counted but not listed.
 const LISTED_MAX: usize = 10_000;
 
-/// Asks a supervisor and those below it, for `left` processes at most.
+/// Returns the tree below a supervisor, with at most `left` processes.
 pub(super) async fn tree(
     supervisor: &SupervisorRef,
     left: &mut usize,
@@ -41,7 +41,7 @@ fn child(info: ChildInfo) -> TreeStatus {
     }
 }
 
-/// Adds what a supervisor supervises.
+/// Adds a supervisor's children recursively.
 fn below<'a>(
     supervisor: &'a SupervisorRef,
     above: &'a mut TreeStatus,
@@ -54,7 +54,7 @@ fn below<'a>(
         for child in &mut above.children {
             if child.kind == ChildKind::Supervisor && child.process.is_some() {
                 let info = supervisor.child_info(child.name.clone()).await?;
-                // One that has ended meanwhile is shown without children.
+                // A supervisor that has exited in the meantime is shown without children.
                 let found = info.as_ref().and_then(NestedRef::find);
                 nested(found, child, left).await.unwrap_or(());
             }
@@ -95,7 +95,7 @@ async fn nested(
     Ok(())
 }
 
-/// Adds as many children as there is room for, and counts the others.
+/// Adds children up to the remaining budget, and counts the rest as omitted.
 fn add(
     above: &mut TreeStatus,
     mut children: impl ExactSizeIterator<Item = TreeStatus>,

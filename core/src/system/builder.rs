@@ -1,4 +1,4 @@
-//! How a whole node is set up and started, in code.
+//! The builder that configures and starts a node.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -28,13 +28,13 @@ type MakeStore = Arc<dyn Fn(&Node) -> Store + Send + Sync>;
 /// The name of the supervisor above the application.
 pub(super) const APPLICATION: &str = "app";
 
-/// Sets up a whole node. Nothing is started before [`start`](Self::start),
+/// A builder for a complete node. Nothing is started until [`start`](Self::start),
 /// [`run`](Self::run) or [`start_on`](Self::start_on) is called.
 #[must_use = "a builder does nothing until it is started"]
 #[derive(Clone)]
 pub struct SystemBuilder {
     pub(super) config: SystemConfig,
-    /// The nodes of the cluster, where they are not known by their addresses.
+    /// Cluster nodes configured without an address.
     nodes: BTreeSet<NodeId>,
     store: Option<MakeStore>,
     tree: SupervisorSpec,
@@ -52,14 +52,14 @@ impl SystemBuilder {
         }
     }
 
-    /// The number of this node, which no other node of the cluster has. 1 unless set.
+    /// Sets the ID of this node, which must be unique in the cluster. Defaults to 1.
     pub const fn id(mut self, id: u32) -> Self {
         self.config.id = NodeId(id);
         self
     }
 
-    /// The number and the address (`host:port`) of every node of the cluster, this one
-    /// included. It listens on its own address.
+    /// Sets the ID and address (`host:port`) of every node in the cluster, including this
+    /// one. The node listens on its own address.
     pub fn peers<A: Into<String>>(mut self, peers: impl IntoIterator<Item = (u32, A)>) -> Self {
         let peers = peers.into_iter();
         self.config.peers = peers
@@ -68,57 +68,57 @@ impl SystemBuilder {
         self
     }
 
-    /// The numbers of the nodes of the cluster, for [`start_on`](Self::start_on), where the
-    /// runtime has their addresses.
+    /// Sets the IDs of the cluster's nodes, for [`start_on`](Self::start_on), where the
+    /// runtime provides the addresses.
     pub fn nodes(mut self, nodes: impl IntoIterator<Item = u32>) -> Self {
         self.nodes = nodes.into_iter().map(NodeId).collect();
         self
     }
 
-    /// The directory of this node's files.
+    /// Sets this node's data directory.
     pub fn data(mut self, directory: impl Into<PathBuf>) -> Self {
         self.config.data = Some(directory.into());
         self
     }
 
-    /// Lets this node join a cluster that exists. It founds none, so that a lost disk never
-    /// leads to a second cluster. `peers` needs this node and one that is up.
+    /// Makes this node join an existing cluster. It never bootstraps one, so a lost disk
+    /// cannot create a second cluster. `peers` must include this node and one running
+    /// member.
     ///
-    /// While it has no data, it becomes a member by itself, gets a copy of the store, and
-    /// votes if fewer than five do and their number remains odd. The first node gets its
-    /// data from [`bootstrap`](Self::bootstrap).
+    /// A node without data is added as a member automatically and receives a copy of the
+    /// store. It becomes a voter if there are fewer than five and their number stays odd.
+    /// The first node's data is created by [`bootstrap`](Self::bootstrap).
     pub fn join(mut self) -> Self {
         self.config.start = StartMode::Join;
         self.store()
     }
 
-    /// Adds names for processes: a scope in which a name has one holder at most. The nodes
-    /// of a cluster share it.
+    /// Adds a cluster-wide registry scope in which each name has at most one holder.
     pub fn names(mut self, scope: impl Into<Label>) -> Self {
         self.config.scopes.insert(scope.into(), Keys::Unique);
         self
     }
 
-    /// Adds groups of processes: a scope in which a name can have any number of holders.
-    /// The nodes of a cluster share it.
+    /// Adds a cluster-wide registry scope of process groups, in which a name can have any
+    /// number of holders.
     pub fn groups(mut self, scope: impl Into<Label>) -> Self {
         self.config.scopes.insert(scope.into(), Keys::Duplicate);
         self
     }
 
-    /// Adds a registry that works as this says.
+    /// Adds a registry with the given configuration.
     pub fn registry(mut self, config: RegistryConfig) -> Self {
         self.config.registry = Some(config);
         self
     }
 
-    /// Adds a store for locks, elections and other coordination: replicated between the
-    /// nodes of the cluster, or in memory if this node is alone.
+    /// Adds a store for locks, elections and other coordination. It is replicated across
+    /// the cluster, or in memory for a standalone node.
     pub fn store(mut self) -> Self {
         let alone = self.config.peers.is_empty() && self.nodes.is_empty();
         let replicated = matches!(self.config.store, Some(StoreSettings::Raft { .. }));
         if self.config.start == StartMode::Join {
-            // What the configuration says of it remains.
+            // Keep any existing Raft settings.
             if !replicated {
                 self.config.store = Some(StoreSettings::raft());
             }
@@ -132,36 +132,36 @@ impl SystemBuilder {
         self
     }
 
-    /// Adds coordination through an etcd cluster, given by its members as
-    /// `http://host:2379`. Needs the feature `etcd`.
+    /// Adds coordination through an etcd cluster, with endpoints of the form
+    /// `http://host:2379`. Requires the `etcd` feature.
     pub fn etcd<E: Into<String>>(mut self, endpoints: impl IntoIterator<Item = E>) -> Self {
         let endpoints = endpoints.into_iter().map(Into::into).collect();
         self.config.store = Some(StoreSettings::Etcd { endpoints });
         self
     }
 
-    /// Adds coordination over a store of the caller's making, such as an etcd cluster with
-    /// users and TLS. `make` is called when the node starts.
+    /// Adds coordination over a custom store, such as an etcd cluster with authentication
+    /// and TLS. `make` is called when the node starts.
     pub fn store_from(mut self, make: impl Fn(&Node) -> Store + Send + Sync + 'static) -> Self {
         self.store = Some(Arc::new(make));
         self
     }
 
-    /// Serves the status of the node over HTTP: `/` is a page for people, `/status` the same as
-    /// JSON, `/metrics` is for Prometheus, `/ready` and `/alive` are for probes. Nothing can be
-    /// changed there.
+    /// Serves the node's status over read-only HTTP: `/` is the status page, `/status`
+    /// returns the same data as JSON, `/metrics` is for Prometheus, and `/ready` and
+    /// `/alive` are the readiness and liveness probes.
     ///
-    /// `address` is `host:port`, or a port of this machine's loopback such as `"7180"`; with
-    /// port 0, [`System::http_address`] says which one it is. Nobody is asked who they are, so
-    /// use another address than loopback only in a private network. Needs the feature `http`;
-    /// simulated nodes do without.
+    /// `address` is `host:port`, or a port on the loopback interface such as `"7180"`. With
+    /// port 0, [`System::http_address`] returns the assigned port. There is no
+    /// authentication, so bind a non-loopback address only on a private network. Requires
+    /// the `http` feature. Simulated nodes ignore this setting.
     pub fn http(mut self, address: impl Into<String>) -> Self {
         self.config.http = Some(address.into());
         self
     }
 
-    /// Adds a worker to the application's supervision tree: `body` is called at the start
-    /// and at every restart.
+    /// Adds a worker to the application's supervision tree. `body` is called on every start
+    /// and restart.
     pub fn worker<B, F>(self, id: impl Into<Label>, body: B) -> Self
     where
         B: Fn(Context) -> F + Send + Sync + 'static,
@@ -177,51 +177,53 @@ impl SystemBuilder {
         self
     }
 
-    /// The top of the application's supervision tree: strategy, restart limit, and first
-    /// children. `one_for_one` with at most 3 restarts in 5 seconds unless set.
+    /// Sets the application's top supervisor: its strategy, restart intensity and first
+    /// children. Defaults to `one_for_one` with at most 3 restarts in 5 seconds.
     pub fn supervisor(mut self, spec: SupervisorSpec) -> Self {
         self.tree = spec;
         self
     }
 
-    /// Starts the parts that were asked for on a node that has a runtime, and waits until
-    /// they can be used. Addresses and directory are the runtime's.
+    /// Starts the configured components on an existing node and waits until they are ready.
+    /// The node's runtime provides the addresses and the storage.
     ///
     /// # Errors
     ///
-    /// See [`SystemError`]. What was started is stopped again.
+    /// Returns [`SystemError`] if a setting is invalid or a component fails to start.
+    /// Components already started are stopped.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future kills what was started.
+    /// Dropping the future kills the components already started.
     pub async fn start_on<R: Runtime>(self, node: &Node<R>) -> Result<System, SystemError> {
         self.start_parts(node.erased()).await
     }
 
-    /// Founds a cluster on the data directory of this node, which must be empty, and answers
-    /// its identity. Nothing is started. This is done once in the life of a cluster, on one
-    /// node; afterwards all nodes, this one included, start with [`join`](Self::join).
+    /// Bootstraps a cluster in this node's data directory, which must be empty, and returns
+    /// the cluster ID. Does not start the node. Call it once per cluster, on one node; then
+    /// start all nodes, including this one, with [`join`](Self::join).
     ///
     /// # Errors
     ///
-    /// [`SystemError::Found`] if the directory has data, with the cluster that they are of.
+    /// Returns [`SystemError::Found`], with the existing cluster's ID, if the directory
+    /// already has data.
     #[cfg(all(feature = "tokio", feature = "raft"))]
     pub async fn bootstrap(self) -> Result<ClusterId, SystemError> {
         super::offline::found(&self.config, None).await
     }
 
-    /// Founds a cluster as [`bootstrap`](Self::bootstrap) does, with the data of a backup that
-    /// [`System::backup`] made, or of the data directory of a stopped node. Nothing is
-    /// started.
+    /// Like [`bootstrap`](Self::bootstrap), but restores the data from a backup written by
+    /// [`System::backup`], or from the data directory of a stopped node. Does not start the
+    /// node.
     ///
-    /// The cluster has a new identity: the other nodes join it on empty directories. Fencing
-    /// tokens go on 10^12 above those in the backup, so that what was given after the backup
-    /// is not given again.
+    /// The restored cluster has a new ID, and the other nodes must join it with empty
+    /// directories. Fencing tokens resume 10^12 above those in the backup, so that tokens
+    /// issued after the backup are not reused.
     ///
     /// # Errors
     ///
-    /// [`SystemError::Found`] if the directory of this node has data, or the backup cannot be
-    /// read.
+    /// Returns [`SystemError::Found`] if this node's directory already has data, or the
+    /// backup cannot be read.
     #[cfg(all(feature = "tokio", feature = "raft"))]
     pub async fn restore(self, backup: impl AsRef<Path>) -> Result<ClusterId, SystemError> {
         super::offline::found(&self.config, Some(backup.as_ref())).await
@@ -233,7 +235,7 @@ impl SystemBuilder {
             let mut started = Started(node.clone(), None);
             let result = self.start_each(&node, &mut started).await;
             if let (Err(_), Some(supervisor)) = (&result, &started.1) {
-                // Killed if it does not stop in time.
+                // The supervisor is killed if it does not stop in time.
                 drop(supervisor.stop(limit).await);
             }
             started.1 = None;
@@ -258,7 +260,7 @@ impl SystemBuilder {
         Ok(system)
     }
 
-    /// The nodes of the cluster, this one included.
+    /// Returns the nodes of the cluster, including this one.
     fn cluster(&self, own: NodeId) -> BTreeSet<NodeId> {
         let mut cluster: BTreeSet<_> = self.config.peers.keys().copied().collect();
         cluster.extend(&self.nodes);
@@ -276,7 +278,7 @@ impl fmt::Debug for SystemBuilder {
     }
 }
 
-/// The supervisor that runs already; killed if the start is given up.
+/// A guard that kills the system supervisor if the start is cancelled.
 pub(super) struct Started(Node, Option<SupervisorRef>);
 
 impl Started {

@@ -1,4 +1,4 @@
-//! How a whole node is set up, as data.
+//! The serializable configuration of a node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -12,8 +12,8 @@ use crate::label::Label;
 use crate::registry::RegistryConfig;
 use crate::types::{Keys, NodeId};
 
-/// How a whole node is set up: the section of a service's configuration file that is
-/// Steadfast's.
+/// The configuration of a complete node, intended as Steadfast's section of a service's
+/// configuration file.
 ///
 /// ```toml
 /// id = 1
@@ -30,46 +30,46 @@ use crate::types::{Keys, NodeId};
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
 pub struct SystemConfig {
-    /// The number of this node, which no other node of the cluster has. 1 unless set.
+    /// The ID of this node, which must be unique in the cluster. Defaults to 1.
     pub id: NodeId,
-    /// The name of the cluster. Nodes of different clusters do not share names, and a data
-    /// directory belongs to one. `steadfast` unless set.
+    /// The cluster name. Nodes of different clusters do not share registry names, and a
+    /// data directory belongs to one cluster. Defaults to `steadfast`.
     pub cluster: Label,
-    /// How this node comes into its cluster while it has no data. Only for a replicated
-    /// `store`. `found` unless set.
+    /// Whether a node without data bootstraps a cluster or joins one. Applies only to a
+    /// replicated `store`. Defaults to `found`.
     pub start: StartMode,
-    /// The address of every node of the cluster, this one included, as `host:port`. None
-    /// unless set: the node is alone. If `start` is `join`, this node and one that is up are
-    /// enough.
+    /// The `host:port` address of every node in the cluster, including this one. Empty by
+    /// default, for a standalone node. If `start` is `join`, this node and one running
+    /// member suffice.
     #[serde(with = "peers")]
     pub peers: BTreeMap<NodeId, String>,
-    /// Where this node listens. Its own address in `peers` unless set.
+    /// The listen address. Defaults to this node's address in `peers`.
     pub listen: Option<String>,
-    /// Whether the nodes reach each other over TLS: the files of the certificates, or `"off"`.
-    /// Without either they do not, and a node that others reach from elsewhere warns of it.
+    /// TLS between nodes: the certificate files, or `"off"`. If unset, TLS is disabled, and
+    /// a node that is reachable from other hosts logs a warning.
     pub tls: Option<TlsSettings>,
-    /// The directory of this node's files. A store that is replicated needs it.
+    /// This node's data directory. Required for a replicated store.
     pub data: Option<PathBuf>,
-    /// The scopes of the registry, each with `unique` names or `duplicate` ones, which are
-    /// groups. All nodes of the cluster share them.
+    /// The cluster-wide registry scopes, each with `unique` names or `duplicate` names
+    /// (groups).
     pub scopes: BTreeMap<Label, Keys>,
-    /// How the registry works, where `scopes` do not say enough. A registry is started if
-    /// this is set or there are `scopes`. In a cluster its backend is `replicated` unless it
-    /// is set to another one than `memory`; `consistent` uses the `store` of the cluster.
+    /// Advanced registry settings. A registry is started if this is set or `scopes` is not
+    /// empty. In a cluster, the default `memory` backend is replaced by `replicated`, and
+    /// `consistent` uses the cluster's `store`.
     pub registry: Option<RegistryConfig>,
-    /// The store for locks, elections and other coordination. None unless set.
+    /// The store for locks, elections and other coordination. Disabled by default.
     pub store: Option<StoreSettings>,
-    /// Where the status of the node is served over HTTP, as `host:port`, or as a port of this
-    /// machine's loopback. Nowhere unless set. Needs the feature `http`.
+    /// The address of the HTTP status server: `host:port`, or a port on the loopback
+    /// interface. Disabled by default. Requires the `http` feature.
     pub http: Option<String>,
-    /// For how long a session outlives its node: locks and leaderships of a node that is
-    /// gone are free after this time. 10 seconds unless set.
+    /// The session TTL, after which the locks and leaderships of a failed node are
+    /// released. Defaults to 10 seconds.
     #[serde(rename = "session_ttl_ms", with = "crate::milliseconds")]
     pub session_ttl: Duration,
-    /// How long the start waits for a store that answers. A minute unless set.
+    /// Timeout for the store to become available at startup. Defaults to 60 seconds.
     #[serde(rename = "start_limit_ms", with = "crate::milliseconds")]
     pub start_limit: Duration,
-    /// How long each part may take to stop before it is killed. 10 seconds unless set.
+    /// Timeout for each component to stop before it is killed. Defaults to 10 seconds.
     #[serde(rename = "stop_limit_ms", with = "crate::milliseconds")]
     pub stop_limit: Duration,
 }
@@ -95,34 +95,35 @@ impl Default for SystemConfig {
     }
 }
 
-/// How a node comes into the cluster of a replicated store while it has no data.
+/// The way a node without data enters the cluster of a replicated store.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum StartMode {
-    /// Voters without data found a cluster together, once all of them are up.
+    /// Voters without data bootstrap a cluster together, once all of them are running.
     #[default]
     Found,
-    /// It joins a cluster that exists, and founds none. The first node gets its data from
-    /// [`SystemBuilder::bootstrap`](super::SystemBuilder::bootstrap).
+    /// The node joins an existing cluster and never bootstraps one. The first node's data
+    /// is created by [`SystemBuilder::bootstrap`](super::SystemBuilder::bootstrap).
     Join,
 }
 
-/// Which store the nodes coordinate through.
+/// The store that the nodes use for coordination.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "engine", rename_all = "snake_case", deny_unknown_fields)]
 #[non_exhaustive]
 pub enum StoreSettings {
-    /// In the memory of this node, for a node that is alone.
+    /// An in-memory store, for a standalone node.
     Memory {},
-    /// Replicated by Raft between the nodes of the cluster. Needs the feature `raft`.
+    /// A store replicated across the cluster with Raft. Requires the `raft` feature.
     Raft {
-        /// The nodes that vote, the same at the first start of each. All `peers` unless
-        /// set. If `start` is `join`: those that may become voters; any unless set.
+        /// The voters. Must be the same on every node at its first start. Defaults to all
+        /// `peers`. If `start` is `join`, the nodes eligible to become voters, by default
+        /// all.
         #[serde(default)]
         voters: BTreeSet<NodeId>,
-        /// How long nobody leads after a leader is gone, at least. Longer than the slowest
-        /// round trip and disk write. 200 ms unless set.
+        /// The election timeout: the minimum time without a leader after one fails. Must
+        /// exceed the slowest round trip and disk write. Defaults to 200 ms.
         #[serde(
             default = "election",
             rename = "election_ms",
@@ -130,9 +131,9 @@ pub enum StoreSettings {
         )]
         election: Duration,
     },
-    /// An etcd cluster. Needs the feature `etcd`.
+    /// An etcd cluster. Requires the `etcd` feature.
     Etcd {
-        /// Its members, as `http://host:2379`.
+        /// The member endpoints, as `http://host:2379`.
         endpoints: Vec<String>,
     },
 }
@@ -142,7 +143,7 @@ const fn election() -> Duration {
 }
 
 impl StoreSettings {
-    /// Replicated by Raft between all nodes of the cluster.
+    /// Returns the default settings for a store replicated across all nodes with Raft.
     #[must_use]
     pub const fn raft() -> Self {
         Self::Raft {
@@ -153,11 +154,11 @@ impl StoreSettings {
 }
 
 impl SystemConfig {
-    /// Whether the settings go together.
+    /// Validates the configuration.
     ///
     /// # Errors
     ///
-    /// [`SystemError::Config`] with the name of the first field that is wrong.
+    /// Returns [`SystemError::Config`] with the first invalid field.
     pub fn validate(&self) -> Result<(), SystemError> {
         let alone = self.peers.is_empty();
         let raft = matches!(self.store, Some(StoreSettings::Raft { .. }));
@@ -193,7 +194,7 @@ impl SystemConfig {
     }
 }
 
-/// Numbers of nodes as keys: those of some formats are always text.
+/// Serializes node IDs as string keys, because some formats allow no other keys.
 mod peers {
     use std::collections::BTreeMap;
 

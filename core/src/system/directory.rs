@@ -1,7 +1,7 @@
-//! To which node a data directory belongs: the file `identity`.
+//! The `identity` file, which records the owner of a data directory.
 //!
-//! It has the node and the name of its cluster, in the format of `runtime/file_format.rs`. A
-//! directory without it gets one.
+//! It contains the node ID and the cluster name, in the format of `runtime/file_format.rs`.
+//! It is created if missing.
 
 use super::config::SystemConfig;
 use crate::label::Label;
@@ -35,7 +35,7 @@ pub(super) enum DirectoryError {
     Version { found: u32 },
 }
 
-/// Checks that the directory belongs to this node, or to none yet.
+/// Checks that the directory belongs to this node, and claims it if it has no owner.
 pub(super) async fn claim(
     storage: &AnyRuntime,
     config: &SystemConfig,

@@ -1,4 +1,4 @@
-//! What can go wrong with a whole node.
+//! Errors from starting and using a system.
 
 use std::error::Error;
 use std::fmt;
@@ -11,71 +11,73 @@ use crate::registry::RegistryError;
 use crate::store::{ChangeMembersError, FoundError};
 use crate::types::{ErrorCause, ExitReason};
 
-/// A system could not be started, or something was asked of it that it could not do.
+/// An error from starting a system or from one of its operations.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum SystemError {
-    /// A setting is wrong. Nothing was started; a retry with the same settings cannot help.
+    /// A setting is invalid. Nothing was started. Not retryable.
     #[error("the setting `{field}` {problem}")]
     Config {
-        /// Its name in [`SystemConfig`](super::SystemConfig).
+        /// The name of the field in [`SystemConfig`](super::SystemConfig).
         field: &'static str,
-        /// What is wrong with it.
+        /// A description of the problem.
         problem: Label,
     },
-    /// A part did not start. What had been started was stopped again.
+    /// A component failed to start. Components already started were stopped.
     #[error("the {part} did not start")]
     Start {
-        /// Which: `runtime`, `store`, `registry`, `system` or `application`.
+        /// The component, such as `runtime`, `store`, `registry`, `system` or
+        /// `application`.
         part: &'static str,
-        /// Why.
+        /// The cause.
         #[source]
         source: Box<dyn Error + Send + Sync>,
     },
-    /// The system was started without this part.
+    /// The system was started without the required component.
     #[error("this system has no {part}: add `.{method}` to its builder")]
     Missing {
-        /// Which.
+        /// The missing component.
         part: &'static str,
         /// The method of [`SystemBuilder`](super::SystemBuilder) that adds it.
         method: &'static str,
     },
-    /// The process runs on a node that no [`SystemBuilder`](super::SystemBuilder) started.
+    /// The process runs on a node that was not started by a
+    /// [`SystemBuilder`](super::SystemBuilder).
     #[error("this node was not started by `System::builder`")]
     NoSystem,
-    /// A supervision tree gave up, so that the system stopped.
+    /// A supervision tree failed, which stopped the system.
     #[error("the supervision tree `{tree}` gave up: {reason}")]
     GaveUp {
-        /// `app`, or `system` for the parts of the system itself.
+        /// `app`, or `system` for the system components.
         tree: &'static str,
-        /// Why.
+        /// The exit reason of the tree's supervisor.
         reason: ExitReason,
     },
-    /// The registry refused.
+    /// A registry operation failed.
     #[error(transparent)]
     Registry(#[from] RegistryError),
-    /// No session could be had.
+    /// A session could not be opened.
     #[error(transparent)]
     Session(#[from] SessionError),
-    /// A lock could not be had.
+    /// A lock could not be acquired.
     #[error(transparent)]
     Lock(#[from] LockError),
     /// A lock was not released cleanly.
     #[error(transparent)]
     Release(#[from] ReleaseError),
-    /// No cluster was founded, empty or from a backup.
+    /// A cluster could not be bootstrapped or restored.
     #[cfg(feature = "raft")]
     #[error(transparent)]
     Found(#[from] FoundError),
-    /// The members of the cluster were not changed.
+    /// A change to the cluster's members failed.
     #[cfg(feature = "raft")]
     #[error(transparent)]
     Members(#[from] ChangeMembersError),
-    /// No backup was made.
+    /// A backup failed.
     #[cfg(feature = "raft")]
     #[error("no backup was made")]
     Backup {
-        /// Why.
+        /// The cause.
         #[source]
         source: Box<dyn Error + Send + Sync>,
     },
@@ -83,7 +85,8 @@ pub enum SystemError {
 
 ends_a_process!(SystemError);
 
-/// For people, with all causes: it is what a `main` prints that returns the error.
+/// Prints the error and its causes in readable form, because `main` prints a returned error
+/// with `Debug`.
 impl fmt::Debug for SystemError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", ErrorCause::new(self))

@@ -1,4 +1,4 @@
-//! A node that runs, with all its parts.
+//! The handle to a running node and its components.
 
 use std::fmt;
 use std::future::Future;
@@ -32,28 +32,28 @@ pub(super) struct Shared {
     node: Node,
     config: SystemConfig,
     pub(super) parts: Parts,
-    /// The application's supervision tree, once it runs.
+    /// The application's top supervisor, once it is running.
     application: OnceLock<SupervisorRef>,
 }
 
-/// A node that runs, with all parts that were asked for. Cheap to clone.
+/// A running node with its configured components. Cheap to clone.
 ///
-/// Dropping it does not stop the node: call [`stop`](Self::stop).
+/// Dropping the handle does not stop the node; call [`stop`](Self::stop).
 #[derive(Clone)]
 pub struct System(pub(super) Arc<Shared>);
 
 impl System {
-    /// Begins to set up a node.
+    /// Returns a builder with the default configuration.
     pub fn builder() -> SystemBuilder {
         SystemBuilder::new(SystemConfig::default())
     }
 
-    /// Begins to set up a node as a configuration says.
+    /// Returns a builder initialized from `config`.
     pub fn from_config(config: SystemConfig) -> SystemBuilder {
         SystemBuilder::new(config)
     }
 
-    /// Makes it known to the processes of its node.
+    /// Creates the system and makes it accessible to the node's processes.
     pub(super) fn new(node: Node, config: SystemConfig, parts: Parts) -> Self {
         let shared = Arc::new(Shared {
             node,
@@ -66,29 +66,29 @@ impl System {
         Self(shared)
     }
 
-    /// The system that started a node.
+    /// Returns the system that started a node.
     fn of(node: &Node) -> Result<Self, SystemError> {
         let shared = node.extension().and_then(|shared| shared.downcast().ok());
         shared.map(Self).ok_or(SystemError::NoSystem)
     }
 
-    /// How it was set up.
+    /// Returns the configuration.
     #[must_use]
     pub fn config(&self) -> &SystemConfig {
         &self.0.config
     }
 
-    /// The node.
+    /// Returns the node.
     #[must_use]
     pub fn node(&self) -> &Node {
         &self.0.node
     }
 
-    /// The top supervisor of the application, to add children to.
+    /// Returns the application's top supervisor, for example to add children.
     ///
     /// # Errors
     ///
-    /// [`SystemError::Missing`] if the application was never started.
+    /// Returns [`SystemError::Missing`] if the application was never started.
     pub fn supervisor(&self) -> Result<&SupervisorRef, SystemError> {
         self.0.application.get().ok_or(SystemError::Missing {
             part: "supervision tree",
@@ -96,11 +96,11 @@ impl System {
         })
     }
 
-    /// The names and groups of processes.
+    /// Returns the registry of process names and groups.
     ///
     /// # Errors
     ///
-    /// [`SystemError::Missing`] if the system was started without.
+    /// Returns [`SystemError::Missing`] if the system has no registry.
     pub fn registry(&self) -> Result<&Registry, SystemError> {
         self.0.parts.registry.as_ref().ok_or(SystemError::Missing {
             part: "registry",
@@ -108,11 +108,11 @@ impl System {
         })
     }
 
-    /// What sessions, and with them locks and elections, come from.
+    /// Returns the coordinator, which creates the sessions for locks and elections.
     ///
     /// # Errors
     ///
-    /// [`SystemError::Missing`] if the system was started without a store.
+    /// Returns [`SystemError::Missing`] if the system has no store.
     pub fn coordinator(&self) -> Result<&Coordinator, SystemError> {
         self.0
             .parts
@@ -124,20 +124,20 @@ impl System {
             })
     }
 
-    /// The store that the nodes coordinate through.
+    /// Returns the store that the nodes use for coordination.
     ///
     /// # Errors
     ///
-    /// [`SystemError::Missing`] if the system was started without.
+    /// Returns [`SystemError::Missing`] if the system has no store.
     pub fn store(&self) -> Result<&Store, SystemError> {
         Ok(self.coordinator()?.store())
     }
 
-    /// The replicated store itself: its status, its voters and its leader.
+    /// Returns the Raft store, which exposes its status, voters and leader.
     ///
     /// # Errors
     ///
-    /// [`SystemError::Missing`] if the system was started without one.
+    /// Returns [`SystemError::Missing`] if the system has no replicated store.
     #[cfg(feature = "raft")]
     pub fn raft(&self) -> Result<&RaftStore, SystemError> {
         self.0.parts.raft.as_ref().ok_or(SystemError::Missing {
@@ -146,32 +146,34 @@ impl System {
         })
     }
 
-    /// Removes a node from the cluster of the replicated store; also this one, and also the
-    /// leader, which hands over first. Succeeds if it is no member. Waits for
-    /// [`SystemConfig::start_limit`] at most.
+    /// Removes a node from the replicated store's cluster. It may be this node, or the
+    /// leader, which first transfers leadership. Succeeds if the node is not a member.
+    /// Times out after [`SystemConfig::start_limit`].
     ///
-    /// Stop the removed node afterwards: it can still read and write, but its watches end.
+    /// Stop the removed node afterwards. It can still read and write, but its watches end.
     ///
     /// # Errors
     ///
-    /// [`SystemError::Members`], also if the node is the only voter.
+    /// Returns [`SystemError::Members`] if the change fails, for example because the node
+    /// is the only voter.
     ///
     /// # Cancel safety
     ///
-    /// If the future is dropped, the node may be removed or not.
+    /// If the future is dropped, the node may or may not be removed.
     #[cfg(feature = "raft")]
     pub async fn remove_node(&self, id: u32) -> Result<(), SystemError> {
         let limit = self.0.config.start_limit;
         Ok(self.raft()?.remove_node(NodeId(id), limit).await?)
     }
 
-    /// Writes a backup of the replicated store into a file, with all that was confirmed before
-    /// this call. Everything else goes on meanwhile. A file that exists is replaced once the
-    /// backup is complete. [`SystemBuilder::restore`] founds a cluster from it.
+    /// Writes a backup of the replicated store to a file. It contains everything committed
+    /// before this call, and the store stays available meanwhile. An existing file is
+    /// replaced once the backup is complete. [`SystemBuilder::restore`] bootstraps a
+    /// cluster from it.
     ///
     /// # Errors
     ///
-    /// [`SystemError::Backup`].
+    /// Returns [`SystemError::Backup`] if the backup cannot be taken or written.
     #[cfg(all(feature = "tokio", feature = "raft"))]
     pub async fn backup(&self, file: impl AsRef<Path>) -> Result<(), SystemError> {
         let backup = self.raft()?.backup(self.0.config.start_limit).await;
@@ -180,36 +182,36 @@ impl System {
         written.map_err(SystemError::backup)
     }
 
-    /// Begins a session: what locks, elections and barriers are held under. All that is held
-    /// under it is lost together if the store cannot be reached for the time of
+    /// Opens a session, under which locks, elections and barriers are held. Everything held
+    /// under it is lost at once if the store is unreachable for
     /// [`SystemConfig::session_ttl`].
     ///
     /// # Errors
     ///
-    /// See [`SystemError`].
+    /// Returns [`SystemError`] if the system has no store or the session cannot be opened.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future ends a session that has begun already.
+    /// Dropping the future closes the session if it was already opened.
     pub async fn session(&self) -> Result<Session, SystemError> {
         let options = SessionOptions::ttl(self.0.config.session_ttl);
         Ok(self.coordinator()?.session(options).await?)
     }
 
-    /// Waits for the lock of this name, for `within` at most. Nobody else in the cluster
-    /// has it until the guard is released or dropped, or is told that it is
-    /// [lost](LockGuard::lost).
+    /// Acquires the named cluster-wide lock, waiting up to `within`. The lock is exclusive
+    /// until the guard is released, dropped or [lost](LockGuard::lost).
     ///
-    /// Each call has a session of its own. Whoever takes many locks does that faster with a
-    /// [`Mutex`] and one [`session`](Self::session).
+    /// Each call opens its own session. To acquire many locks, a [`Mutex`] with one shared
+    /// [`session`](Self::session) is faster.
     ///
     /// # Errors
     ///
-    /// See [`SystemError`].
+    /// Returns [`SystemError`] if no session can be opened or the lock is not acquired in
+    /// time.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future withdraws the request.
+    /// Dropping the future cancels the request.
     pub async fn lock(
         &self,
         name: impl Into<Label>,
@@ -219,17 +221,17 @@ impl System {
         Ok(Mutex::new(&session, name).lock(within).await?)
     }
 
-    /// Waits for this long by the clock of the node, which is simulated in simulations.
+    /// Sleeps for `duration` on the node's clock, which is virtual in a simulation.
     pub async fn sleep(&self, duration: Duration) {
         self.0.node.runtime().sleep(duration).await;
     }
 
-    /// Waits until the node stops by itself: `Ok` if the application's supervision tree
-    /// ended in good order, an error if a tree gave up.
+    /// Waits until the node stops on its own. Returns `Ok` if the application's supervision
+    /// tree exited normally.
     ///
     /// # Errors
     ///
-    /// [`SystemError::GaveUp`].
+    /// Returns [`SystemError::GaveUp`] if a supervision tree exited abnormally.
     pub async fn ended(&self) -> Result<(), SystemError> {
         let system_ended = self.0.parts.supervisor.ended();
         let Some(application) = self.0.application.get() else {
@@ -246,9 +248,9 @@ impl System {
         .await
     }
 
-    /// Stops everything in the reverse order of the start: the application, then names,
-    /// coordination and store. Each part is killed if it takes longer than
-    /// [`SystemConfig::stop_limit`]. Whether all ended in time.
+    /// Stops all components in reverse start order: application, registry, coordination and
+    /// store. A component is killed if it exceeds [`SystemConfig::stop_limit`]. Returns
+    /// `true` if all stopped in time.
     pub async fn stop(&self) -> bool {
         let runtime = self.0.node.runtime();
         let began = runtime.now();
@@ -269,8 +271,8 @@ fn ended(tree: &'static str, reason: ExitReason) -> Result<(), SystemError> {
     }
 }
 
-/// The application's supervisor keeps the system: processes find it for as long as they
-/// live, and nothing keeps it afterwards.
+/// The application's supervisor holds this listener, which keeps the system alive for as
+/// long as the application's processes run.
 impl Listener for System {
     fn begun(&self, _context: &Context, supervisor: &SupervisorRef) {
         self.0.application.get_or_init(|| supervisor.clone());
@@ -287,23 +289,25 @@ impl fmt::Debug for System {
 }
 
 impl<R: Runtime> Context<R> {
-    /// The system that this process is part of.
+    /// Returns the system that this process belongs to.
     ///
     /// # Errors
     ///
-    /// [`SystemError::NoSystem`] if the node was not started by [`System::builder`].
+    /// Returns [`SystemError::NoSystem`] if the node was not started by
+    /// [`System::builder`].
     pub fn system(&self) -> Result<System, SystemError> {
         System::of(&self.node().erased())
     }
 
-    /// Registers this process under a name of its system's registry. The name is free again
-    /// when the process has ended.
+    /// Registers this process under a name in its system's registry. The name is released
+    /// when the process exits.
     ///
     /// # Errors
     ///
-    /// See [`SystemError`]; with
+    /// Returns [`SystemError`] if there is no registry or the registration fails, for
+    /// example with
     /// [`AlreadyRegistered`](crate::registry::RegistryError::AlreadyRegistered) if another
-    /// process has the name.
+    /// process holds the name.
     pub async fn register(
         &self,
         scope: impl Into<Label>,

@@ -1,5 +1,5 @@
-//! One builder for a whole node: runtime, network, files, names, store, coordination and a
-//! supervision tree, each only if it is asked for.
+//! A builder for a complete node: runtime, network, storage, registry, store, coordination
+//! and a supervision tree. Only the configured components are started.
 //!
 //! ```
 //! use std::time::Duration;
@@ -21,12 +21,12 @@
 //! }
 //! ```
 //!
-//! A service calls [`run`](SystemBuilder::run) instead of `start`: it returns when the
-//! operating system asks the program to stop, or when the supervision tree gives up.
+//! A service typically calls [`run`](SystemBuilder::run) instead of `start`. It returns
+//! when the program receives a termination signal or the supervision tree exits.
 //!
-//! The parts start in this order and stop in the reverse one: store, coordination, names,
-//! the application's supervision tree. Everything beneath can be reached:
-//! [`System::status`], [`System::node`], [`System::registry`], [`System::store`], [`System::coordinator`].
+//! The components start in this order and stop in reverse: store, coordination, registry,
+//! the application's supervision tree. They are accessible through [`System::status`],
+//! [`System::node`], [`System::registry`], [`System::store`] and [`System::coordinator`].
 
 mod builder;
 mod config;

@@ -1,4 +1,4 @@
-//! What is done to the data directory of a node that does not run, and to backups.
+//! Offline operations on a data directory, and backup file I/O.
 
 use std::io;
 use std::path::Path;
@@ -13,7 +13,7 @@ use crate::runtime::AnyRuntime;
 use crate::runtime::tokio::{TokioRuntime, replace_file};
 use crate::store::{Backup, BackupError, ClusterId, RaftOptions, RaftStore};
 
-/// Founds a cluster on the directory of a node, empty or from a backup.
+/// Bootstraps a cluster in a node's data directory, either empty or from a backup.
 pub(super) async fn found(
     config: &SystemConfig,
     backup: Option<&Path>,
@@ -51,13 +51,13 @@ pub(super) async fn found(
     founded
 }
 
-/// A runtime that has the directory to itself, and no network.
+/// Opens a runtime with exclusive access to the directory and no network.
 fn open(config: &SystemConfig, directory: &Path) -> Result<TokioRuntime, SystemError> {
     let runtime = TokioRuntime::builder(config.id).storage(directory).build();
     runtime.map_err(|error| SystemError::start("runtime", error))
 }
 
-/// The backup in a file, or what the directory of a stopped node has.
+/// Reads a backup from a file or from the data directory of a stopped node.
 async fn read(config: &SystemConfig, path: &Path) -> Result<Backup, SystemError> {
     let failed = |error: io::Error| {
         let reason = format!("{}: {error}", path.display());
@@ -78,7 +78,7 @@ async fn read(config: &SystemConfig, path: &Path) -> Result<Backup, SystemError>
     Ok(backup.map_err(crate::store::FoundError::from)?)
 }
 
-/// Replaces a file whole or not at all. It is durable when this returns.
+/// Replaces a file atomically. The data is durable when this returns.
 pub(super) async fn write(path: &Path, bytes: Vec<u8>) -> io::Result<()> {
     let path = path.to_owned();
     let written = Handle::current().spawn_blocking(move || replace_file(&path, &bytes));

@@ -1,4 +1,4 @@
-//! The parts of a system beneath the application: store, coordination, names.
+//! The system components that support the application: store, coordination and registry.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -25,14 +25,15 @@ use crate::store::{RaftOptions, RaftStore};
 use crate::supervision::{ChildSpec, Supervisor, SupervisorRef, SupervisorSpec};
 use crate::types::{NodeId, Strategy};
 
-/// The name of the supervisor above the parts.
+/// The name of the components' supervisor.
 pub(super) const SYSTEM: &str = "system";
 
-/// A disk that is full stays so for a while: a store may start again this often.
+/// The restart intensity. It is generous because a full disk can make the store fail
+/// repeatedly.
 const RESTARTS_MAX: u32 = 10;
 const RESTART_PERIOD: Duration = Duration::from_secs(60);
 
-/// How often it is looked why a store cannot be used yet.
+/// Interval for checking why the store is not yet available.
 const LOOK: Duration = Duration::from_secs(5);
 
 pub(super) struct Parts {
@@ -41,14 +42,14 @@ pub(super) struct Parts {
     #[cfg(feature = "raft")]
     pub(super) raft: Option<RaftStore>,
     pub(super) registry: Option<Registry>,
-    /// What the status of the node is read from.
+    /// The sources of the node's status.
     pub(super) sources: Sources,
     #[cfg(feature = "http")]
     pub(super) http: Option<HttpAddress>,
 }
 
 impl Parts {
-    /// Starts what the configuration asks for, and waits until it can be used.
+    /// Starts the configured components and waits until they are ready.
     pub(super) async fn start(
         node: &Node,
         config: &SystemConfig,
@@ -72,7 +73,7 @@ impl Parts {
             #[cfg(feature = "http")]
             http: None,
         };
-        // First, so that it tells what the start waits for.
+        // Start the HTTP server first, so that it can report what startup is waiting for.
         parts.start_http(node, config).await?;
         let store = match (store, &config.store) {
             (Some(store), _) => Some(store),
@@ -97,8 +98,8 @@ impl Parts {
         Ok(parts)
     }
 
-    /// The nodes of the configuration. A node that joins may be told of one other only, which may
-    /// be gone by now, so it also looks for the members of its store.
+    /// Returns the seed nodes. A joining node may have only one configured peer, which may
+    /// be gone, so the store's members are added.
     #[cfg_attr(
         not(feature = "raft"),
         expect(unused_mut, unused_variables, reason = "only that store has members")
@@ -145,18 +146,18 @@ impl Parts {
         Ok(())
     }
 
-    /// Waits until the store can be used. If it is known why that will not be, the error says so.
+    /// Waits until the store is available. The error names the obstacle if it is known.
     async fn ready(&self, node: &Node, store: &Store, limit: Duration) -> Result<(), SystemError> {
         let deadline = node.runtime().now() + limit;
         loop {
             let turn = deadline.since(node.runtime().now()).min(LOOK);
             let end = node.runtime().now() + turn;
-            // Answered as soon as the store can be used.
+            // The read returns as soon as the store is available.
             let Err(error) = store.within(turn).get(SYSTEM).await else {
                 return Ok(());
             };
             let now = node.runtime().now();
-            // It has failed if it did not use its time.
+            // An error before the timeout is a real failure.
             let is_last = now >= deadline || now < end;
             #[cfg(feature = "raft")]
             if let Some(obstacle) = self.raft.as_ref().and_then(RaftStore::obstacle)
@@ -237,7 +238,7 @@ impl Parts {
         if config.registry.is_none() && config.scopes.is_empty() {
             return Ok(());
         }
-        // Others may join whom this node does not know yet.
+        // Nodes that are not yet known may join later.
         let shared = cluster.len() > 1 || config.start == StartMode::Join;
         let registry = registry_config(config, cluster, shared);
         let started = if let BackendConfig::Consistent { session, .. } = &registry.backend
@@ -262,7 +263,7 @@ impl Parts {
     }
 }
 
-/// The store needs a feature that is not compiled in.
+/// Returns the error for a store whose feature is not enabled.
 #[cfg(not(all(feature = "raft", feature = "etcd")))]
 fn missing(feature: &str) -> SystemError {
     let problem = format!("needs the feature `{feature}` of the package `steadfast`");
@@ -272,8 +273,8 @@ fn missing(feature: &str) -> SystemError {
     }
 }
 
-/// How the registry works. The nodes of a cluster share it unless its backend is one that is
-/// not `memory`, which is what an absent one means.
+/// Returns the effective registry configuration. In a cluster, the default `memory` backend
+/// is replaced by `replicated`.
 fn registry_config(
     config: &SystemConfig,
     cluster: &BTreeSet<NodeId>,

@@ -1,4 +1,4 @@
-//! A whole node on tokio: files, network, and the end that the operating system asks for.
+//! Running a node on tokio, with files, a TCP network and termination signals.
 
 use std::future::Future;
 use std::io;
@@ -15,23 +15,24 @@ use crate::runtime::TlsFiles;
 use crate::runtime::tokio::{AddressError, TcpNetwork, TokioRuntime, termination_requested};
 
 impl SystemBuilder {
-    /// Encrypts the connections to the other nodes of the cluster; both ends prove by
-    /// certificates who they are. Needs the feature `tls`.
+    /// Enables mutual TLS on connections to the other nodes of the cluster. Requires the
+    /// `tls` feature.
     pub fn tls(mut self, files: TlsFiles) -> Self {
         self.config.tls = Some(TlsSettings::Files(files));
         self
     }
 
-    /// Starts everything that was asked for and waits until it can be used: with a
-    /// replicated store, until a majority of its nodes is there.
+    /// Starts the configured components and waits until they are ready. With a replicated
+    /// store, this waits for a quorum of its nodes.
     ///
     /// # Errors
     ///
-    /// See [`SystemError`]. What was started is stopped again.
+    /// Returns [`SystemError`] if a setting is invalid or a component fails to start.
+    /// Components already started are stopped.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future kills what was started.
+    /// Dropping the future kills the components already started.
     pub async fn start(self) -> Result<System, SystemError> {
         let node = node(&self.config).await?;
         let started = self.start_parts(node.clone()).await;
@@ -41,14 +42,13 @@ impl SystemBuilder {
         started
     }
 
-    /// Starts the node and goes on until the program is asked to stop, by Ctrl-C or
-    /// SIGTERM, or until the application's supervision tree has ended. Then it stops
-    /// everything in order.
+    /// Starts the node and runs it until the program receives Ctrl-C or SIGTERM, or the
+    /// application's supervision tree exits. Then shuts the node down gracefully.
     ///
     /// # Errors
     ///
-    /// See [`SystemError`]; [`GaveUp`](SystemError::GaveUp) if a supervision tree needed
-    /// more restarts than it allows.
+    /// Returns [`SystemError`] if the node fails to start, or
+    /// [`GaveUp`](SystemError::GaveUp) if a supervision tree exceeds its restart intensity.
     pub async fn run(self) -> Result<(), SystemError> {
         let mut asked = pin!(termination_requested());
         let Some(system) = unless(asked.as_mut(), self.start()).await? else {
@@ -61,7 +61,7 @@ impl SystemBuilder {
     }
 }
 
-/// What `work` answers, or `None` if the program was asked to stop before.
+/// Returns the output of `work`, or `None` if a termination signal arrives first.
 async fn unless<T>(
     mut asked: impl Future<Output = io::Result<()>> + Unpin,
     work: impl Future<Output = T>,
@@ -91,7 +91,7 @@ async fn node(config: &SystemConfig) -> Result<Node, SystemError> {
     Ok(Node::new(runtime).erased())
 }
 
-/// The network of a node whose address among its peers is `own`.
+/// Creates the network of a node whose advertised address is `own`.
 async fn network(config: &SystemConfig, own: &str) -> Result<TcpNetwork, SystemError> {
     let wrong = |error: AddressError| SystemError::Config {
         field: "peers",
@@ -121,7 +121,7 @@ async fn network(config: &SystemConfig, own: &str) -> Result<TcpNetwork, SystemE
     }
 }
 
-/// Listens on the first address of `host:port` that belongs to this machine.
+/// Listens on the first resolved address of `host:port` that can be bound.
 async fn listen(field: &'static str, host: &str) -> Result<TcpNetwork, SystemError> {
     let found = tokio::net::lookup_host(host).await;
     let found = found.map_err(|error| SystemError::Config {
@@ -138,7 +138,7 @@ async fn listen(field: &'static str, host: &str) -> Result<TcpNetwork, SystemErr
     Err(SystemError::start("network", refused))
 }
 
-/// Lets others have the directory and the address of a node that has stopped.
+/// Releases the data directory and the address of a stopped node.
 pub(super) async fn close(node: &Node) {
     if let Some(runtime) = node.runtime().downcast_ref::<TokioRuntime>() {
         runtime.close().await;

@@ -1,4 +1,4 @@
-//! The status of a whole node.
+//! The status and health probes of a system.
 
 use std::collections::BTreeMap;
 #[cfg(feature = "http")]
@@ -14,24 +14,26 @@ use crate::supervision::SupervisorRef;
 use crate::telemetry;
 
 impl System {
-    /// What this node knows of itself and of its cluster, as data. Takes a few seconds at most;
-    /// what does not answer in time is named in [`Status::missing`].
+    /// Returns this node's view of itself and its cluster. Takes at most a few seconds;
+    /// components that time out are listed in [`Status::missing`].
     pub async fn status(&self) -> Status {
         self.0.parts.sources.status().await
     }
 
-    /// Whether the parts that were asked for can be used now, the store included.
+    /// Runs the readiness probe, which checks that all configured components, including the
+    /// store, are usable.
     pub async fn ready(&self) -> ProbeResult {
         self.0.parts.sources.ready().await
     }
 
-    /// Whether the node runs processes at all. A busy node is alive; one that has run none for
-    /// 30 seconds should be restarted.
+    /// Runs the liveness probe, which checks that the node still schedules processes. A
+    /// busy node is alive; one that has run no process for 30 seconds fails the probe and
+    /// should be restarted.
     pub async fn alive(&self) -> ProbeResult {
         self.0.parts.sources.alive().await
     }
 
-    /// Says in the log what was started where.
+    /// Logs the started components, the address and the data directory.
     pub(super) fn announce_start(&self, took: Duration) {
         let (config, parts) = (self.config(), &self.0.parts);
         let has = [
@@ -51,7 +53,7 @@ impl System {
         telemetry::system::started(self.node().runtime(), &start);
     }
 
-    /// Where the status is served over HTTP, if it is.
+    /// Returns the address of the HTTP status server, if it is enabled.
     #[cfg(feature = "http")]
     #[must_use]
     pub fn http_address(&self) -> Option<SocketAddr> {
@@ -59,7 +61,7 @@ impl System {
     }
 }
 
-/// What the status of a node is read from, before any part has started.
+/// Creates the status sources of a node, before any component has started.
 pub(super) fn sources(
     node: &Node,
     config: &SystemConfig,
@@ -83,7 +85,7 @@ pub(super) fn sources(
     Sources::new(node, system, asked)
 }
 
-/// Whether the node runs on the operating system.
+/// Returns `true` if the node runs on the tokio runtime with real sockets.
 #[cfg(feature = "tokio")]
 pub(super) fn has_sockets(node: &Node) -> bool {
     use crate::runtime::tokio::TokioRuntime;

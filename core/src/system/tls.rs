@@ -1,4 +1,4 @@
-//! Whether the nodes of a cluster reach each other over TLS.
+//! TLS settings for connections between nodes.
 
 use std::fmt;
 
@@ -8,17 +8,17 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::runtime::TlsFiles;
 
-/// The word that stands for [`TlsSettings::Off`].
+/// The serialized form of [`TlsSettings::Off`].
 const OFF: &str = "off";
 
-/// Whether the nodes of a cluster reach each other over TLS: a table with the files of
-/// [`TlsFiles`], or `"off"`.
+/// The TLS settings for connections between nodes: a table with the fields of [`TlsFiles`],
+/// or `"off"`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TlsSettings {
-    /// They do not, on purpose: no warning.
+    /// TLS is deliberately disabled, and no warning is logged.
     Off,
-    /// They do, with these certificates. Needs the feature `tls`.
+    /// TLS is enabled with these certificates. Requires the `tls` feature.
     Files(TlsFiles),
 }
 

@@ -1,4 +1,4 @@
-//! Metrics in the text format that Prometheus reads.
+//! Metrics in the OpenMetrics text format, for Prometheus.
 
 use std::fmt;
 use std::sync::atomic::AtomicU64;
@@ -15,12 +15,12 @@ use crate::telemetry::Metrics;
 
 pub(super) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// Scopes beyond these are left out: each is a time series.
+/// Maximum number of scopes exported, because each is a time series.
 const SCOPES_MAX: usize = 50;
 
 type Labelled = Family<[(&'static str, String); 1], Gauge<f64, AtomicU64>>;
 
-/// What is true now, from the status, and what was counted.
+/// Encodes the event counters and the metrics derived from the status.
 pub(super) fn write(status: &Status, counted: Option<&Metrics>) -> Result<String, fmt::Error> {
     let mut text = String::new();
     if let Some(counted) = counted {

@@ -1,4 +1,4 @@
-//! The server for operators: a process of its node that answers over HTTP and changes nothing.
+//! The read-only HTTP status server, which runs as a process of its node.
 
 #[cfg(test)]
 mod browser_tests;
@@ -27,22 +27,22 @@ use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, timeout};
 use crate::supervision::ChildSpec;
 use crate::telemetry;
 
-/// How many connections there are at once. One more closes the oldest.
+/// Maximum number of concurrent connections. A further connection evicts the oldest.
 const CONNECTIONS_MAX: usize = 64;
 
-/// How long a connection may last. Each has one request.
+/// Timeout for a connection, which serves a single request.
 const CONNECTION_LIMIT: Duration = Duration::from_secs(10);
 
-/// The longest head of a request, in bytes.
+/// Maximum size of a request head, in bytes.
 const HEAD_LEN_MAX: usize = 16 * 1024;
 
-/// How long the start may take: it looks up a name at most.
+/// Startup timeout. At most, startup performs one DNS lookup.
 const START_LIMIT: Duration = Duration::from_secs(10);
 
-/// The pause after a connection could not be accepted.
+/// Backoff after a failed accept.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The server cannot listen. A retry helps once the address is free.
+/// The server could not bind its address. Retryable once the address is free.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot listen on {address} for HTTP")]
 struct HttpError {
@@ -52,7 +52,7 @@ struct HttpError {
 
 ends_a_process!(HttpError);
 
-/// Where the server listens, once it does. A server that is restarted takes the same address.
+/// The server's bound address, once known. A restarted server binds the same address.
 #[derive(Clone, Default)]
 pub(crate) struct HttpAddress(Arc<OnceLock<SocketAddr>>);
 
@@ -62,8 +62,8 @@ impl HttpAddress {
     }
 }
 
-/// The server as a child of a supervisor. `address` is `host:port`, or a port of this machine's
-/// loopback.
+/// Returns the server's child spec. `address` is `host:port`, or a port on the loopback
+/// interface.
 pub(crate) fn child_spec(sources: Sources, address: Label) -> (ChildSpec, HttpAddress) {
     let bound = HttpAddress::default();
     let known = bound.clone();
@@ -72,7 +72,7 @@ pub(crate) fn child_spec(sources: Sources, address: Label) -> (ChildSpec, HttpAd
         let (sources, address, bound) = (sources.clone(), address.clone(), bound.clone());
         serve(context, sources, address, bound)
     };
-    // A system process, so that the threads of the application do not hold it up.
+    // A system process, so that busy application threads do not delay it.
     let spec = ChildSpec::worker("http", body)
         .system(true)
         .acknowledged(START_LIMIT);
@@ -101,7 +101,7 @@ async fn serve(
             let is_accepted = accepted.is_ok();
             let mut connection = match accepted {
                 Ok((stream, _)) => answer(stream, runtime.clone(), responder.clone()),
-                // There are no descriptors left, or the like.
+                // For example, the file descriptors are exhausted.
                 Err(_) => Box::pin(runtime.sleep(PAUSE)),
             };
             if connection.as_mut().poll(task).is_pending() {
@@ -129,7 +129,7 @@ async fn listen(address: &str, bound: &HttpAddress) -> io::Result<TcpListener> {
     }
 }
 
-/// Answers the request of one connection.
+/// Serves the request of one connection.
 fn answer(
     stream: TcpStream,
     runtime: AnyRuntime,
@@ -143,7 +143,7 @@ fn answer(
         let mut http = http1::Builder::new();
         http.keep_alive(false).max_buf_size(HEAD_LEN_MAX);
         let served = http.serve_connection(TokioIo::new(stream), service);
-        // A client that leaves, is slow or speaks no HTTP harms itself only.
+        // Ignore errors: a disconnected, slow or non-HTTP client affects only itself.
         drop(timeout(&runtime, CONNECTION_LIMIT, served).await);
     })
 }

@@ -1,4 +1,4 @@
-//! What is answered to a request.
+//! Request routing and responses.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Mutex, PoisonError};
@@ -17,14 +17,14 @@ use crate::runtime::{Entropy as _, EntropyStream};
 use crate::status::report::ProbeResult;
 use crate::status::sources::Sources;
 
-/// The page. `NONCE` stands for a number that is new in each answer: the browser runs only what
-/// has it.
+/// The status page. `NONCE` is replaced in each response with a fresh Content Security
+/// Policy nonce.
 const PAGE: &str = include_str!("page.html");
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const PATHS: &str = "There are /, /status, /metrics, /ready and /alive.\n";
 
-/// For browsers: this is no part of other pages, and nothing of others is a part of it.
+/// Security headers that disable caching, framing and cross-origin loading.
 const HEADERS: [(HeaderName, &str); 6] = [
     (CACHE_CONTROL, "no-store"),
     (REFERRER_POLICY, "no-referrer"),
@@ -70,7 +70,7 @@ impl Responder {
             refused.headers_mut().insert(ALLOW, allowed);
             return refused;
         }
-        // A foreign page could make its own name point here, and read what is answered.
+        // Prevents DNS rebinding, which would let another site read the responses.
         let host = request.headers().get(HOST);
         if self.address.ip().is_loopback() && !host.is_none_or(is_loopback) {
             let what = "This address answers to `localhost` only.\n";
@@ -132,7 +132,7 @@ fn failed(error: &dyn std::error::Error) -> Answer {
     answer(StatusCode::INTERNAL_SERVER_ERROR, TEXT, what)
 }
 
-/// For people and for probes, which look at the code only.
+/// Returns a probe response. Probes check the status code; the body is for humans.
 fn probe(result: &ProbeResult, what: &str) -> Answer {
     let (status, not) = if result.ok {
         (StatusCode::OK, "")
@@ -147,7 +147,7 @@ fn probe(result: &ProbeResult, what: &str) -> Answer {
     answer(status, TEXT, text)
 }
 
-/// Whether a `Host` header names this machine's loopback.
+/// Returns `true` if a `Host` header names the loopback interface.
 fn is_loopback(host: &HeaderValue) -> bool {
     let authority = host.to_str().ok().and_then(|host| host.parse().ok());
     authority.is_some_and(|authority: Authority| {
