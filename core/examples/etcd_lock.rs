@@ -1,4 +1,5 @@
-//! A lock in an etcd cluster that is there already. Start it twice: one waits for the other.
+//! A distributed lock on an existing etcd cluster. Run two instances to see one wait for
+//! the other.
 //!
 //! `cargo run --features etcd --example etcd_lock -- http://127.0.0.1:2379`
 
@@ -14,7 +15,7 @@ async fn main() -> Result<(), SystemError> {
     report(endpoint.unwrap_or_else(|| "http://127.0.0.1:2379".to_owned())).await
 }
 
-/// Does something that only one may do at a time.
+/// Runs a critical section under the lock.
 pub(crate) async fn report(endpoint: String) -> Result<(), SystemError> {
     let system = System::builder().etcd([endpoint]).start().await?;
     println!("waiting for the lock");

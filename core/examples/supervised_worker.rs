@@ -1,4 +1,4 @@
-//! A worker that fails now and then and is started again. Ctrl-C stops it in good order.
+//! A worker that fails periodically and is restarted. Ctrl-C shuts it down gracefully.
 //!
 //! `cargo run --example supervised_worker`
 

@@ -1,17 +1,17 @@
-//! A job service on three nodes: one of them is elected to hand out jobs, each does those
-//! that are meant for it, and a lock keeps their lines in a common file apart.
+//! A three-node job service. An elected leader assigns jobs, each node runs its own jobs,
+//! and a lock serializes their writes to a shared file.
 //!
-//! `core/examples/job_service/start.sh` starts all three. Kill one of them and look: its
-//! name goes, its lead passes to another node, and nothing else stops.
+//! `core/examples/job_service/start.sh` starts all three nodes. If one is killed, its name
+//! is unregistered, its leadership passes to another node, and the others keep running.
 //!
-//! | arguments | what happens |
+//! | arguments | action |
 //! |---|---|
-//! | `CONFIG NODE` | the node starts and joins the cluster |
-//! | `CONFIG NODE bootstrap` | a cluster is founded on the empty directory of this node |
-//! | `CONFIG NODE restore BACKUP` | the same, with what a backup has |
+//! | `CONFIG NODE` | starts the node and joins the cluster |
+//! | `CONFIG NODE bootstrap` | bootstraps a cluster in this node's empty data directory |
+//! | `CONFIG NODE restore BACKUP` | bootstraps a cluster from a backup |
 //!
-//! A node that runs takes `backup FILE` and `remove NODE` from its terminal. Its log goes to
-//! standard error.
+//! A running node accepts the commands `backup FILE` and `remove NODE` on standard input,
+//! and logs to standard error.
 
 #![allow(clippy::print_stdout, reason = "examples print what happens")]
 
@@ -32,21 +32,21 @@ use tracing_subscriber::prelude::*;
 
 type Failure = Box<dyn Error + Send + Sync>;
 
-/// The configuration file. What Steadfast needs is one section of it.
+/// The configuration file. Steadfast's settings are one section of it.
 #[derive(Deserialize)]
 struct Config {
     journal: PathBuf,
     data: PathBuf,
-    /// Where `steadfast certificates` has written those of the nodes.
+    /// The directory to which `steadfast certificates` wrote the node certificates.
     certificates: Option<PathBuf>,
-    /// The status page of node 1 is at the port after this one, and so on.
+    /// The base port of the status pages. Node N listens on this port plus N.
     status_port: Option<u32>,
     node: SystemConfig,
 }
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// Hands out jobs as long as this node is the elected one.
+/// Assigns jobs while this node is the leader.
 async fn schedule(context: Context) -> Result<(), Failure> {
     let system = context.system()?;
     let session = system.session().await?;
@@ -57,7 +57,7 @@ async fn schedule(context: Context) -> Result<(), Failure> {
     println!("{node} hands out the jobs");
     for number in 0.. {
         for worker in system.registry()?.names("workers")? {
-            // Only the present leader can do this: a later one has a higher term.
+            // The transaction is fenced: it fails once a later leader has a higher term.
             let job = Operation::put(format!("jobs/{worker}/{}-{number}", lead.term().0.0), "");
             lead.transact([job]).await?;
         }
@@ -66,7 +66,7 @@ async fn schedule(context: Context) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Does the jobs of this node, and writes each into the journal.
+/// Runs this node's jobs and records each in the journal.
 async fn work(context: Context, journal: PathBuf) -> Result<(), Failure> {
     let system = context.system()?;
     let name = format!("worker-{}", system.config().id.0);
@@ -92,7 +92,7 @@ fn append(journal: &Path, line: &str) -> Result<(), std::io::Error> {
     writeln!(file, "{line}")
 }
 
-/// What is typed in the terminal of this node.
+/// Lines read from standard input.
 type Lines = Arc<Mutex<mpsc::Receiver<String>>>;
 
 #[expect(
@@ -111,7 +111,7 @@ fn read_terminal() -> Lines {
     Arc::new(Mutex::new(lines))
 }
 
-/// Does what an operator types.
+/// Executes operator commands.
 async fn administer(context: Context, lines: Lines) -> Result<(), Failure> {
     let system = context.system()?;
     while let Some(line) = lines.lock().await.recv().await {
@@ -132,11 +132,11 @@ async fn administer(context: Context, lines: Lines) -> Result<(), Failure> {
             Err(error) => println!("{line}: {error:?}"),
         }
     }
-    // There is no terminal.
+    // Standard input is closed.
     std::future::pending().await
 }
 
-/// Shows what an operator needs to know.
+/// Initializes logging.
 fn log() {
     let levels = Targets::new()
         .with_default(LevelFilter::WARN)

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Starts the three nodes of the job service, and founds their cluster the first time. Ctrl-C stops
-# them in good order.
+# Starts the three nodes of the job service, and bootstraps the cluster on the first run. Ctrl-C
+# shuts them down gracefully.
 set -e
 cd "$(dirname "$0")/../../.."
 cargo build --features raft --example job_service -p steadfast

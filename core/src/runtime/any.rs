@@ -1,4 +1,4 @@
-//! A runtime whose type is not known: one type for production and for simulations.
+//! A type-erased runtime, used both in production and in simulation.
 
 use std::any::Any;
 use std::fmt;
@@ -18,19 +18,19 @@ use crate::event::Event;
 use crate::label::Label;
 use crate::types::ProcessId;
 
-/// A future behind a pointer.
+/// A boxed future.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Any runtime, behind one type. Cheap to clone.
+/// A type-erased runtime. Cheap to clone.
 ///
-/// Every type of this crate that has a runtime as its parameter has this one unless
-/// another is named: `Context` is `Context<AnyRuntime>`. Code that is written so runs on
-/// every runtime, without a parameter of its own.
+/// This is the default for every runtime type parameter in this crate, so `Context` means
+/// `Context<AnyRuntime>`. Code that uses the defaults runs on any runtime without being
+/// generic.
 #[derive(Clone)]
 pub struct AnyRuntime(Arc<dyn DynRuntime>);
 
 impl AnyRuntime {
-    /// Hides the type of `runtime`.
+    /// Erases the type of `runtime`.
     pub fn new<R: Runtime>(runtime: R) -> Self {
         match (&runtime as &dyn Any).downcast_ref::<Self>() {
             Some(any) => any.clone(),
@@ -38,7 +38,7 @@ impl AnyRuntime {
         }
     }
 
-    /// The runtime itself, if it is an `R`.
+    /// Returns the underlying runtime if it is an `R`.
     #[must_use]
     pub fn downcast_ref<R: Runtime>(&self) -> Option<&R> {
         let own = (self as &dyn Any).downcast_ref();
@@ -46,11 +46,11 @@ impl AnyRuntime {
     }
 }
 
-// A panic leaves a runtime as it was: its tasks catch their own.
+// A panic cannot leave a runtime inconsistent, because its tasks catch their own panics.
 impl UnwindSafe for AnyRuntime {}
 impl RefUnwindSafe for AnyRuntime {}
 
-/// What [`Runtime`] is, for a type that is not known.
+/// A dyn-compatible version of [`Runtime`].
 trait DynRuntime: Send + Sync {
     fn as_any(&self) -> &dyn Any;
     fn node(&self) -> NodeId;
@@ -264,8 +264,8 @@ impl Clock for AnyRuntime {
     }
 }
 
-/// Most sleeps are limits of what ends in time, often at once: no timer is made before one
-/// is waited for.
+/// A sleep that creates its timer on first poll. Most sleeps are timeouts for work that
+/// completes in time, often immediately.
 enum AnySleep {
     New(AnyRuntime, Timestamp),
     Begun(BoxFuture<'static, ()>),

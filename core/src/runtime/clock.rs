@@ -21,10 +21,10 @@ pub struct Timestamp(pub u64);
 impl Timestamp {
     /// The node's epoch.
     pub const ZERO: Self = Self(0);
-    /// Later than any reading.
+    /// A timestamp later than any clock reading.
     pub const MAX: Self = Self(u64::MAX);
 
-    /// The time from `earlier` to `self`, zero if `earlier` is later.
+    /// Returns the time from `earlier` to `self`, or zero if `earlier` is later.
     #[must_use]
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
@@ -53,60 +53,60 @@ impl fmt::Display for Timestamp {
     }
 }
 
-/// Time as one node sees it.
+/// A node's clock.
 ///
-/// Clocks of different nodes may run at different rates and show different wall
-/// times. Nothing in core compares readings across nodes.
+/// Clocks of different nodes can run at different rates and show different wall times. This
+/// crate never compares readings across nodes.
 pub trait Clock {
-    /// The monotonic clock. Never goes back within an incarnation.
+    /// Returns the monotonic time, which never decreases within an incarnation.
     ///
-    /// It goes on while the machine sleeps, so that what was granted for ten seconds is over
-    /// when a laptop is opened again. A virtual machine that its host had stopped knows
-    /// nothing of that time.
+    /// The clock keeps running while the machine is suspended, so a ten-second lease has
+    /// expired when a laptop resumes. A virtual machine that is paused by its host cannot
+    /// observe that time.
     fn now(&self) -> Timestamp;
 
-    /// The wall clock, as the time since the Unix epoch. May jump either way;
-    /// for people and for certificates, never for a decision.
+    /// Returns the wall-clock time since the Unix epoch. It can jump in either direction,
+    /// so use it for display and certificates, never for decisions.
     fn unix_time(&self) -> Duration;
 
-    /// Completes once [`now`](Self::now) has reached `deadline`: never before it,
-    /// and at once if it has passed. It may be late if the machine slept meanwhile.
+    /// Completes once [`now`](Self::now) reaches `deadline`: never earlier, and immediately
+    /// if it has passed. Can complete late if the machine was suspended.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future withdraws the timer.
+    /// Dropping the future cancels the timer.
     fn sleep_until(&self, deadline: Timestamp) -> impl Future<Output = ()> + Send + 'static;
 
     /// Completes after `duration`.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future withdraws the timer.
+    /// Dropping the future cancels the timer.
     fn sleep(&self, duration: Duration) -> impl Future<Output = ()> + Send + 'static {
         self.sleep_until(self.now() + duration)
     }
 }
 
-/// A time limit passed before the work was done.
+/// The error returned when a timeout elapses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("time limit of {limit:?} passed")]
 pub struct Elapsed {
-    /// The limit that was set.
+    /// The timeout.
     pub limit: Duration,
 }
 
 /// Runs `work` for at most `limit`.
 ///
-/// Work that is ready at the same instant as the limit wins, so a limit of zero
-/// still takes an answer that is already there.
+/// `work` is polled before the timer, so a result that is already available is returned
+/// even if `limit` is zero.
 ///
 /// # Errors
 ///
-/// [`Elapsed`] if the limit passed first; the work has then been dropped.
+/// Returns [`Elapsed`] and drops `work` if the timeout elapses first.
 ///
 /// # Cancel safety
 ///
-/// As cancel-safe as `work`.
+/// This function is cancel safe if `work` is.
 pub async fn timeout<C, F>(clock: &C, limit: Duration, work: F) -> Result<F::Output, Elapsed>
 where
     C: Clock,

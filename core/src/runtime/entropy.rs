@@ -5,50 +5,51 @@ use std::fmt;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng as _, SeedableRng as _};
 
-/// Gives random numbers as independent streams.
+/// A source of independent random streams.
 pub trait Entropy {
-    /// The stream called `label`.
+    /// Returns the stream with the given label.
     ///
-    /// In simulation a stream is a function of the run's seed, the node, its
-    /// incarnation and the label, so that asking for one more stream moves no
-    /// other. In production every call gives fresh numbers.
+    /// In simulation, a stream is a function of the seed, node, incarnation and label, so
+    /// creating one stream does not affect any other. In production, every call returns a
+    /// fresh stream.
     fn stream(&self, label: &str) -> EntropyStream;
 }
 
-/// A stream of random numbers. Good for jitter, sampling and identifiers; not for keys.
+/// A stream of random numbers. Suitable for jitter, sampling and identifiers, but not for
+/// cryptographic keys.
 pub struct EntropyStream(ChaCha8Rng);
 
 impl EntropyStream {
-    /// The stream that belongs to `seed`. The same seed gives the same numbers on
-    /// every machine and in every version of this crate.
+    /// Creates a stream from `seed`. A seed produces the same numbers on every platform and
+    /// in every version of this crate.
     #[must_use]
     pub fn from_seed(seed: [u8; 32]) -> Self {
         Self(ChaCha8Rng::from_seed(seed))
     }
 
-    /// The next 64 random bits.
+    /// Returns the next 64 random bits.
     pub fn next_u64(&mut self) -> u64 {
         self.0.next_u64()
     }
 
-    /// A number from 0 up to but not including `bound`; 0 if `bound` is 0.
+    /// Returns a number in `[0, bound)`, or 0 if `bound` is 0.
     pub fn below(&mut self, bound: u64) -> u64 {
         // The high half of a widening product; the bias is below 2^-64 * bound.
         let wide = u128::from(self.next_u64()) * u128::from(bound);
         (wide >> 64) as u64
     }
 
-    /// A number from 0 up to but not including 1.
+    /// Returns a number in `[0, 1)`.
     pub fn unit(&mut self) -> f64 {
         (self.next_u64() >> 11) as f64 / (1_u64 << 53) as f64
     }
 
-    /// `true` with the given probability.
+    /// Returns `true` with the given probability.
     pub fn chance(&mut self, probability: f64) -> bool {
         self.unit() < probability
     }
 
-    /// Puts the items in random order.
+    /// Shuffles `items` in place.
     pub fn shuffle<T>(&mut self, items: &mut [T]) {
         for last in (1..items.len()).rev() {
             let chosen = self.below(last as u64 + 1) as usize;

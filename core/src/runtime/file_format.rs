@@ -1,20 +1,20 @@
-//! The content of small files: 8 bytes xxh3-64 of the rest, little-endian, then the version of
-//! the layout and a value, by postcard.
+//! The format of small files: an 8-byte little-endian xxh3-64 checksum of the rest, then
+//! the format version and a value, encoded with postcard.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Why the content of a file is no value.
+/// An error decoding a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FormatError {
-    /// The checksum does not fit the rest, or the rest is no value.
+    /// The checksum does not match, or the value cannot be decoded.
     Damaged,
-    /// It has this version, which is another one.
+    /// The file has this unexpected version.
     Version(u32),
 }
 
-/// A value as the content of a file.
+/// Encodes a value as file contents.
 pub(crate) fn encode(version: u32, value: &impl Serialize) -> Vec<u8> {
     let content = postcard::to_allocvec(&(version, value)).expect("it has an encoding");
     let mut bytes = xxh3_64(&content).to_le_bytes().to_vec();
@@ -22,7 +22,7 @@ pub(crate) fn encode(version: u32, value: &impl Serialize) -> Vec<u8> {
     bytes
 }
 
-/// The value in the content of a file.
+/// Decodes a value from file contents.
 pub(crate) fn decode<T: DeserializeOwned>(version: u32, bytes: &[u8]) -> Result<T, FormatError> {
     let whole = bytes.split_first_chunk::<8>();
     let whole = whole.filter(|(sum, rest)| xxh3_64(rest) == u64::from_le_bytes(**sum));

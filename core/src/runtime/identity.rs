@@ -1,4 +1,4 @@
-//! Whose value a runtime is, and where the facts that it announces go.
+//! A runtime's node identity and event observer.
 
 use crate::event::Event;
 use crate::types::ProcessId;
@@ -6,31 +6,32 @@ pub use crate::types::{Incarnation, NodeId};
 
 /// The node that a runtime value belongs to.
 ///
-/// Both answers are constant for the life of the value and of its clones.
+/// Both values are constant for the lifetime of the runtime and its clones.
 pub trait Identity {
-    /// The node.
+    /// Returns the node's id.
     fn node(&self) -> NodeId;
-    /// Which start of the node this is.
+    /// Returns the node's incarnation.
     fn incarnation(&self) -> Incarnation;
 }
 
-/// Takes the facts that core announces.
+/// A consumer of the events that this crate emits.
 ///
-/// Called from inside core, sometimes with a lock held: an implementation must
-/// not block, must not panic, and must not call back into core.
+/// Methods are called inline, sometimes with a lock held. An implementation must not block,
+/// panic or call back into this crate.
 pub trait Observer {
-    /// Takes one fact. Facts of one task arrive in the order in which they happened.
+    /// Receives an event. The events of one task arrive in order.
     fn observe(&self, event: &Event);
 
-    /// Whether anybody takes them. `false` lets core do without making them, and must
-    /// then hold for good.
+    /// Returns `true` if events are consumed. Returning `false` allows the crate to skip
+    /// constructing them, and the result must then stay `false`.
     fn is_observed(&self) -> bool {
         true
     }
 
-    /// Takes the text of a panic that ended a process while there was nobody to be told:
-    /// no process above it, none that is linked to it or monitors it, and no code that
-    /// waits for its end. `path` is that of the process; its
-    /// [end](crate::event::ProcessEvent::Exited) has been announced.
+    /// Receives the message of an unobserved panic.
+    ///
+    /// A panic is unobserved if the process had no parent, no links, no monitors and no
+    /// waiter. `path` is the process's path. Its [exit
+    /// event](crate::event::ProcessEvent::Exited) has already been emitted.
     fn unseen_panic(&self, _process: ProcessId, _path: &str, _text: &str) {}
 }

@@ -25,10 +25,10 @@ impl Queue {
     }
 }
 
-/// What became of a message that an adapter offered to an inbox.
+/// The result of offering a message to an inbox.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Offer {
-    /// It is in the queue.
+    /// The message was enqueued.
     Taken,
     /// The queue is full; the message was dropped.
     Full,
@@ -41,7 +41,7 @@ pub enum Offer {
 pub struct InboxSender(Queue);
 
 impl InboxSender {
-    /// Puts a message at the end of the queue.
+    /// Enqueues a message without waiting.
     #[inline]
     pub fn offer(&self, message: Message) -> Offer {
         let waker = {
@@ -61,14 +61,14 @@ impl InboxSender {
         Offer::Taken
     }
 
-    /// Whether the inbox still exists.
+    /// Returns `true` if the inbox is open.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.0.lock().open
     }
 
-    /// Ends the inbox from the adapter's side: what is queued can still be
-    /// received, then [`Inbox::receive`] answers `None`.
+    /// Closes the inbox. Queued messages can still be received, after which
+    /// [`Inbox::receive`] returns `None`.
     pub fn close(&self) {
         let waker = {
             let mut shared = self.0.lock();
@@ -89,12 +89,11 @@ impl fmt::Debug for InboxSender {
     }
 }
 
-/// The receiver of one port. Dropping it closes the port and loses what is queued,
-/// as a network may.
+/// The receiver of one port. Dropping it closes the port and discards the queued messages.
 pub struct Inbox(Queue);
 
 impl Inbox {
-    /// An inbox for up to `capacity` waiting messages, and the adapter's end of it.
+    /// Creates an inbox that holds up to `capacity` messages, and its sender.
     #[must_use]
     pub fn new(capacity: usize) -> (InboxSender, Self) {
         let queue = Queue(Arc::new(Mutex::new(Shared {
@@ -106,12 +105,12 @@ impl Inbox {
         (InboxSender(queue.clone()), Self(queue))
     }
 
-    /// Waits for the next message; `None` once the runtime has closed the inbox and
+    /// Waits for the next message. Returns `None` once the runtime has closed the inbox and
     /// the queue is empty.
     ///
     /// # Cancel safety
     ///
-    /// Cancel-safe: a dropped call takes no message.
+    /// This method is cancel safe: dropping the future does not consume a message.
     pub async fn receive(&mut self) -> Option<Message> {
         std::future::poll_fn(|context| {
             let mut shared = self.0.lock();
@@ -130,7 +129,7 @@ impl Inbox {
         .await
     }
 
-    /// The next message if one is waiting.
+    /// Returns the next message, if one is queued.
     pub fn try_receive(&mut self) -> Option<Message> {
         self.0.lock().messages.pop_front()
     }

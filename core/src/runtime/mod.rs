@@ -1,30 +1,30 @@
-//! The seam between Steadfast and the world: five narrow capabilities.
+//! The runtime abstraction: five traits for tasks, time, randomness, networking and
+//! storage.
 //!
-//! Everything above this folder is written against these traits and nothing
-//! else, so the same bytes run on tokio in production and on a simulator under
-//! test. One value carries all capabilities and the identity of its node;
-//! functions are bound on the narrowest set they need.
+//! The rest of the crate uses only these capabilities, so the same code runs on tokio in
+//! production and on a simulator in tests. A single runtime value provides all capabilities
+//! and the identity of its node. Functions are bounded only by the traits that they need.
 //!
-//! | capability | what it gives | file |
+//! | capability | provides | file |
 //! |---|---|---|
-//! | [`Spawner`] | tasks whose end is always reported | `spawner.rs`, `task.rs` |
+//! | [`Spawner`] | tasks whose outcome is always reported | `spawner.rs`, `task.rs` |
 //! | [`Clock`] | node-local time and timers | `clock.rs` |
 //! | [`Entropy`] | labelled streams of random numbers | `entropy.rs` |
 //! | [`Network`] | messages between nodes, lossy and bounded | `network.rs`, `inbox.rs` |
 //! | [`Storage`] | files of which only synced data survives a crash | `storage.rs` |
 //!
-//! [`Identity`] says whose value it is and [`Observer`] takes the facts that
-//! core announces; neither is a capability.
+//! A runtime also implements [`Identity`], which identifies its node, and [`Observer`],
+//! which receives events. Neither is a capability.
 //!
-//! Beside the seam itself:
+//! The module also contains:
 //!
-//! | what | file |
+//! | contents | location |
 //! |---|---|
-//! | the promises of the capabilities, as a suite that every adapter passes | [`contract`] |
-//! | the content of small files, with a checksum and a version | `file_format.rs` |
-//! | requests with a time limit, and their answers | `request/` |
-//! | any runtime behind one type, [`AnyRuntime`] | `any.rs` |
-//! | where the certificates of a node are | `tls_files.rs` |
+//! | the conformance test suite for adapters | [`contract`] |
+//! | the checksummed, versioned format of small files | `file_format.rs` |
+//! | request-response messaging with timeouts | `request/` |
+//! | the type-erased [`AnyRuntime`] | `any.rs` |
+//! | the paths of a node's TLS files | `tls_files.rs` |
 //! | the production runtime (feature `tokio`) | [`tokio`] |
 
 mod any;
@@ -57,9 +57,9 @@ pub(crate) use task::panic_text;
 pub use task::{TaskEnd, TaskHandle, supervised_boxed_task, supervised_task};
 pub use tls_files::TlsFiles;
 
-/// The sum of all capabilities; what a whole node needs.
+/// All the capabilities that a node needs.
 ///
-/// Implemented for every type that has them all, so there is nothing to write.
+/// Implemented automatically for every type that satisfies the bounds.
 pub trait Runtime:
     Identity + Observer + Spawner + Clock + Entropy + Network + Storage + Clone + Send + Sync + 'static
 {

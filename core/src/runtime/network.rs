@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::identity::NodeId;
 use super::inbox::Inbox;
 
-/// Which inbox of a node a message is for. Displayed as `:7`.
+/// The number of an inbox on a node. Displayed as `:7`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Port(pub u16);
 
@@ -22,7 +22,7 @@ impl fmt::Display for Port {
 pub struct Message {
     /// The node that sent it.
     pub from: NodeId,
-    /// What it says.
+    /// The message contents.
     pub payload: Vec<u8>,
 }
 
@@ -32,7 +32,7 @@ pub struct Message {
 /// never attributed to another sender. A node may send to itself. Delivery is
 /// bounded: an inbox that is full loses the message, and the adapter counts it.
 pub trait Network {
-    /// The longest payload, in bytes, that [`send`](Self::send) takes.
+    /// Returns the maximum payload length, in bytes, that [`send`](Self::send) accepts.
     fn payload_len_max(&self) -> usize;
 
     /// Opens the inbox for `port`, holding up to `capacity` messages that were not
@@ -43,33 +43,32 @@ pub trait Network {
     /// See [`BindError`].
     fn bind(&self, port: Port, capacity: usize) -> Result<Inbox, BindError>;
 
-    /// Hands a message to the network without waiting.
+    /// Sends a message without waiting.
     ///
-    /// `Ok` promises nothing about delivery.
+    /// `Ok` does not guarantee delivery.
     ///
     /// # Errors
     ///
-    /// See [`SendError`]; after an error the message is certainly not delivered.
+    /// See [`SendError`]. On error, the message is definitely not delivered.
     fn send(&self, to: NodeId, port: Port, payload: Vec<u8>) -> Result<(), SendError>;
 }
 
-/// An inbox could not be opened.
+/// An error opening an inbox. The call had no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BindError {
-    /// Another inbox of this node holds the port. No effect; a retry helps once
-    /// that inbox has been dropped.
+    /// Another inbox on this node holds the port. Retry after that inbox has been dropped.
     #[error("port {port} is already bound on {node}")]
     InUse {
         /// The node.
         node: NodeId,
-        /// The port asked for.
+        /// The requested port.
         port: Port,
     },
-    /// A capacity of zero was asked for. No effect; a retry cannot help.
+    /// The requested capacity is zero. Retrying will not help.
     #[error("an inbox needs a capacity of at least one message")]
     NoCapacity,
-    /// The runtime is shutting down. No effect; a retry cannot help.
+    /// The runtime is shutting down. Retrying will not help.
     #[error("the runtime of {node} is shutting down")]
     Closed {
         /// The node.
@@ -77,7 +76,7 @@ pub enum BindError {
     },
 }
 
-/// A message was refused by the local side of the network.
+/// A local error sending a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SendError {
@@ -106,7 +105,7 @@ pub enum SendError {
     /// The runtime is shutting down. The message was dropped; a retry cannot help.
     #[error("the runtime of {node} is shutting down")]
     Closed {
-        /// The node that wanted to send.
+        /// The sending node.
         node: NodeId,
     },
 }

@@ -1,4 +1,4 @@
-//! Starting tasks.
+//! Task spawning.
 
 use std::future::Future;
 use std::panic::Location;
@@ -7,30 +7,30 @@ use super::any::BoxFuture;
 use super::task::TaskHandle;
 use crate::label::Label;
 
-/// Starts tasks whose end is always reported.
+/// Spawns tasks whose outcome is always reported.
 ///
-/// This is the raw capability: only the process module calls it. Everything else
-/// starts work through a supervisor, so that every task has a parent.
+/// This is a low-level capability that only the process module calls. All other code starts
+/// work through a supervisor, so that every task has a parent.
 pub trait Spawner {
-    /// Starts `task` under a name for people and traces.
+    /// Spawns `task`. The name appears in logs and traces.
     ///
-    /// The task makes progress whether or not the handle is awaited. However it
-    /// ends, the handle learns how: see [`TaskEnd`](super::TaskEnd). Dropping the
-    /// handle aborts the task. A panic inside the task stays inside it.
+    /// The task makes progress whether or not the handle is awaited, and the handle always
+    /// reports its outcome as a [`TaskEnd`](super::TaskEnd). Dropping the handle aborts the
+    /// task. A panic is contained in the task.
     ///
-    /// Implementations record the place of the call and wrap the task with
-    /// [`supervised_task`](super::supervised_task), which keeps these promises.
+    /// Implementations should record the caller's location and wrap the task with
+    /// [`supervised_task`](super::supervised_task), which provides these guarantees.
     #[track_caller]
     fn spawn<F>(&self, name: Label, task: F) -> TaskHandle
     where
         F: Future<Output = ()> + Send + 'static;
 
-    /// As [`spawn`](Self::spawn), for a task that keeps the node in its cluster: no other
-    /// task must be able to hold it up, whatever that does to its thread. The task itself
-    /// neither blocks nor computes for long.
+    /// Like [`spawn`](Self::spawn), for a task that keeps the node in its cluster. Other
+    /// tasks must not be able to stall it, even by blocking their thread. The task itself
+    /// must not block or run long computations.
     ///
-    /// An adapter whose tasks cannot hold each other up need not tell them apart; that is
-    /// what this does if it is not written.
+    /// The default implementation calls `spawn`, which is sufficient if the adapter's tasks
+    /// cannot stall each other.
     #[track_caller]
     fn spawn_system<F>(&self, name: Label, task: F) -> TaskHandle
     where
@@ -39,11 +39,12 @@ pub trait Spawner {
         self.spawn(name, task)
     }
 
-    /// As [`spawn`](Self::spawn), or [`spawn_system`](Self::spawn_system) if `system` says
-    /// so, for a caller whose place is known: what an [`AnyRuntime`](super::AnyRuntime) asks
-    /// the runtime behind it for.
+    /// Like [`spawn`](Self::spawn), or [`spawn_system`](Self::spawn_system) if `system` is
+    /// `true`, with an explicit caller location. [`AnyRuntime`](super::AnyRuntime) calls
+    /// this on the underlying runtime.
     ///
-    /// If it is not written, traces name the place of this call instead.
+    /// The default implementation ignores the location, so traces show the location of this
+    /// method instead.
     fn spawn_boxed(
         &self,
         name: Label,

@@ -1,4 +1,4 @@
-//! Files of one node.
+//! Node-local file storage.
 
 use std::fmt;
 use std::future::Future;
@@ -16,14 +16,14 @@ use crate::label::Label;
 pub struct FileName(Label);
 
 impl FileName {
-    /// The longest name, in bytes.
+    /// The maximum length of a name, in bytes.
     pub const LEN_MAX: usize = 200;
 
-    /// Checks a name.
+    /// Validates a file name.
     ///
     /// # Errors
     ///
-    /// [`StorageError::BadName`] with the name.
+    /// Returns [`StorageError::BadName`] if the name is invalid.
     pub fn new(name: impl Into<String>) -> Result<Self, StorageError> {
         let name = name.into();
         let good_byte = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-');
@@ -41,7 +41,7 @@ impl FileName {
         }
     }
 
-    /// The name as text.
+    /// Returns the name as a string slice.
     #[must_use]
     pub fn as_str(&self) -> &str {
         self.0.as_str()
@@ -69,20 +69,20 @@ impl From<FileName> for String {
 
 /// Reads and writes the files of one node.
 ///
-/// Only synced data survives a crash. Until [`sync`](Self::sync) of a file has
-/// answered `Ok`, a crash may lose any suffix of what was appended to it (and may
-/// leave a torn last part), and may undo a [`replace`](Self::replace) or a
-/// [`remove`](Self::remove) of it, but never mixes old and new content of a
-/// replace. Operations of one node on one file take effect in call order.
+/// Only synced data survives a crash. Until [`sync`](Self::sync) returns `Ok` for a file, a
+/// crash can lose any suffix of the data appended to it, leave a torn final write, and undo
+/// a [`replace`](Self::replace) or [`remove`](Self::remove). It never mixes the old and new
+/// contents of a replace. A node's operations on one file take effect in call order.
 pub trait Storage {
-    /// The whole content.
+    /// Reads the entire file.
     ///
     /// # Errors
     ///
-    /// See [`StorageError`]; [`NotFound`](StorageError::NotFound) without the file.
+    /// See [`StorageError`]. Returns [`NotFound`](StorageError::NotFound) if the file does
+    /// not exist.
     fn read(&self, file: &FileName) -> impl Future<Output = Result<Vec<u8>, StorageError>> + Send;
 
-    /// Adds `data` to the end, creating the file if it is missing.
+    /// Appends `data`, creating the file if it does not exist.
     ///
     /// # Errors
     ///
@@ -93,13 +93,13 @@ pub trait Storage {
         data: &[u8],
     ) -> impl Future<Output = Result<(), StorageError>> + Send;
 
-    /// Adds `data` to the end and makes the file durable: [`append`](Self::append) and
-    /// [`sync`](Self::sync), which some storages do at once for less.
+    /// Appends `data` and makes the file durable. Equivalent to [`append`](Self::append)
+    /// followed by [`sync`](Self::sync), but cheaper on some implementations.
     ///
     /// # Errors
     ///
-    /// See [`StorageError`]. After an error a prefix of `data` may have been added, and
-    /// nothing more is known to be durable.
+    /// See [`StorageError`]. On error, a prefix of `data` may have been appended, and no
+    /// additional data is guaranteed to be durable.
     fn append_synced(
         &self,
         file: &FileName,
@@ -114,26 +114,28 @@ pub trait Storage {
         }
     }
 
-    /// Makes `data` the whole content, atomically, creating the file if it is missing.
+    /// Atomically replaces the file's contents with `data`, creating the file if it does
+    /// not exist.
     ///
     /// # Errors
     ///
-    /// See [`StorageError`]. After an error the old content stands.
+    /// See [`StorageError`]. On error, the old contents are unchanged.
     fn replace(
         &self,
         file: &FileName,
         data: &[u8],
     ) -> impl Future<Output = Result<(), StorageError>> + Send;
 
-    /// Makes everything done to the file so far durable, its removal included.
+    /// Makes all previous changes to the file durable, including its removal.
     ///
     /// # Errors
     ///
-    /// See [`StorageError`]. After an error nothing more is known to be durable,
-    /// and a later success covers only what was written after it: write again.
+    /// See [`StorageError`]. On error, no additional data is guaranteed to be durable. A
+    /// later successful sync covers only data written after the error, so the data must be
+    /// rewritten.
     fn sync(&self, file: &FileName) -> impl Future<Output = Result<(), StorageError>> + Send;
 
-    /// The names of all files that start with `prefix`, in ascending order.
+    /// Returns the names of all files that start with `prefix`, in ascending order.
     ///
     /// # Errors
     ///
@@ -143,15 +145,15 @@ pub trait Storage {
         prefix: &str,
     ) -> impl Future<Output = Result<Vec<FileName>, StorageError>> + Send;
 
-    /// Removes the file. Removing a missing file is a success.
+    /// Removes the file. Succeeds if it does not exist.
     ///
     /// # Errors
     ///
-    /// See [`StorageError`]. After an error the file may or may not be there.
+    /// See [`StorageError`]. On error, the file may or may not exist.
     fn remove(&self, file: &FileName) -> impl Future<Output = Result<(), StorageError>> + Send;
 }
 
-/// What was being done when storage failed.
+/// The storage operation that failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum StorageOperation {
     /// [`Storage::read`].
@@ -203,19 +205,19 @@ pub enum StorageError {
     /// there is room.
     #[error("no room on the disk to {operation} {file}")]
     Full {
-        /// What was tried.
+        /// The failed operation.
         operation: StorageOperation,
         /// The file.
         file: FileName,
     },
-    /// The disk failed. See the operation for the effect; a retry may help.
+    /// An I/O error. See the operation's documentation for its effect. A retry may succeed.
     #[error("cannot {operation} {file}: {reason}")]
     Io {
-        /// What was tried.
+        /// The failed operation.
         operation: StorageOperation,
         /// The file, or the prefix of a list.
         file: String,
-        /// What the disk said.
+        /// The underlying error message.
         reason: String,
     },
 }

@@ -1,4 +1,4 @@
-//! How a task ends, and the wrapper that makes sure it is told.
+//! Task outcomes, and the wrapper that guarantees that they are reported.
 
 use std::any::Any;
 use std::fmt;
@@ -11,14 +11,14 @@ use std::task::{Context, Poll, Waker};
 
 use super::any::BoxFuture;
 
-/// How a task ended.
+/// The outcome of a task.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TaskEnd {
     /// The task returned.
     Returned,
-    /// The task panicked, with this text.
+    /// The task panicked with this message.
     Panicked(String),
-    /// The task was aborted, or its runtime went away under it.
+    /// The task was aborted, or its runtime shut down.
     Aborted,
 }
 
@@ -35,7 +35,7 @@ impl fmt::Display for TaskEnd {
 #[derive(Default)]
 struct Shared {
     end: Option<TaskEnd>,
-    /// Whether anybody has learnt of the end, or waited for it when it came.
+    /// Whether the outcome was read, or had a waiter when it was set.
     seen: bool,
     task: Option<Waker>,
     watchers: Vec<Waker>,
@@ -57,8 +57,8 @@ impl Link {
         self.0.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// To be asked after the waker was given: then an abort that this does not see
-    /// yet wakes the task.
+    /// Call after registering the waker, so that an abort that is not yet visible wakes the
+    /// task.
     #[inline]
     fn is_abort_requested(&self) -> bool {
         self.0.abort_requested.load(Ordering::Acquire)
@@ -79,13 +79,13 @@ impl Link {
     }
 }
 
-/// The holder's side of a task. Dropping it aborts the task.
+/// A handle to a task. Dropping it aborts the task.
 #[must_use = "dropping the handle aborts the task"]
 pub struct TaskHandle(Link);
 
 impl TaskHandle {
-    /// Asks the task to end at its next suspension point. Its destructors run
-    /// before the end is reported. Idempotent; no effect on a task that has ended.
+    /// Aborts the task at its next suspension point. Its destructors run before the outcome
+    /// is reported. Idempotent, and has no effect on a finished task.
     pub fn abort(&self) {
         let waker = {
             let mut shared = self.0.lock();
@@ -97,7 +97,7 @@ impl TaskHandle {
         }
     }
 
-    /// How the task ended, if it has.
+    /// Returns the task's outcome, if it has finished.
     #[must_use]
     pub fn end(&self) -> Option<TaskEnd> {
         let mut shared = self.0.lock();
@@ -105,18 +105,18 @@ impl TaskHandle {
         shared.end.clone()
     }
 
-    /// For adapters that tell of panics which nobody has seen: answers, whenever it is
-    /// asked, whether anybody has learnt from this handle how the task ended.
+    /// Returns a function that checks whether the outcome has been observed through this
+    /// handle. For adapters that report unobserved panics.
     pub fn end_is_seen(&self) -> impl Fn() -> bool + Send + use<> {
         let link = self.0.clone();
         move || link.lock().seen
     }
 
-    /// Waits for the end of the task.
+    /// Waits for the task to finish and returns its outcome.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future loses nothing; the end can be asked for again.
+    /// This method is cancel safe, and can be called repeatedly.
     pub async fn ended(&self) -> TaskEnd {
         std::future::poll_fn(|context| {
             let mut shared = self.0.lock();
@@ -149,11 +149,11 @@ impl fmt::Debug for TaskHandle {
     }
 }
 
-/// Wraps a task so that its end is reported whatever happens to it.
+/// Wraps a task so that its outcome is always reported.
 ///
-/// For adapters: hand the returned future to the executor and the handle to the
-/// caller. The future catches a panic, ends at an abort request after dropping
-/// the task, and reports [`TaskEnd::Aborted`] if the executor drops it.
+/// For adapters: pass the returned future to the executor and the handle to the caller. The
+/// future catches panics, drops the task and completes when it is aborted, and reports
+/// [`TaskEnd::Aborted`] if the executor drops it.
 pub fn supervised_task<F>(task: F) -> (impl Future<Output = TaskEnd> + Send + 'static, TaskHandle)
 where
     F: Future<Output = ()> + Send + 'static,
@@ -161,7 +161,7 @@ where
     supervise(Box::pin(task))
 }
 
-/// As [`supervised_task`], for a task that is behind a pointer already.
+/// Like [`supervised_task`], for a task that is already boxed.
 pub fn supervised_boxed_task(
     task: BoxFuture<'static, ()>,
 ) -> (impl Future<Output = TaskEnd> + Send + 'static, TaskHandle) {
@@ -183,8 +183,7 @@ where
 
 struct SupervisedTask<F: ?Sized> {
     task: Option<Pin<Box<F>>>,
-    /// The waker that was given to the holder's side, so that it is given once and not
-    /// at every poll.
+    /// The waker registered with the handle, cached to avoid registering it on every poll.
     known: Option<Waker>,
     link: Link,
 }
@@ -225,7 +224,8 @@ where
             Ok(Poll::Ready(())) => TaskEnd::Returned,
             Err(payload) => TaskEnd::Panicked(panic_text(&*payload)),
         };
-        // Destructors run before the end is visible, so that a watcher may rely on them.
+        // Run destructors before the outcome is visible, so that watchers can rely on their
+        // effects.
         let end = match this.drop_task() {
             Ok(()) => reported,
             Err(text) => TaskEnd::Panicked(text),
@@ -247,7 +247,7 @@ impl<F: ?Sized> Drop for SupervisedTask<F> {
     }
 }
 
-/// The text of a panic, for payloads that are text.
+/// Returns the message of a panic, or a placeholder if the payload is not a string.
 pub(crate) fn panic_text(payload: &(dyn Any + Send)) -> String {
     if let Some(text) = payload.downcast_ref::<&str>() {
         (*text).to_owned()

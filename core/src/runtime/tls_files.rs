@@ -1,32 +1,32 @@
-//! Where the certificates of a node are.
+//! The paths of a node's TLS files.
 
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// The files, in PEM, by which nodes know each other over TLS.
+/// The PEM files with which nodes authenticate each other over TLS.
 ///
-/// The certificate of node 1 of the cluster `shop` is for the DNS name `n1.shop`, and for
-/// servers as well as clients.
+/// The certificate of node 1 in the cluster `shop` must be valid for the DNS name
+/// `n1.shop`, for both server and client authentication.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct TlsFiles {
-    /// The certificates of the authorities whose nodes are trusted.
+    /// The trusted certificate authority (CA) certificates.
     pub authority: PathBuf,
-    /// The certificate of this node, and those between it and its authority, if there are any.
+    /// This node's certificate, followed by any intermediate certificates.
     pub certificate: PathBuf,
     /// The private key of this node.
     pub key: PathBuf,
-    /// Whether this node also lets nodes in that do not use TLS, and connects to them. For
-    /// the time in which the nodes of a cluster change over to TLS, one after the other:
-    /// until then nobody is protected. `false` unless set.
+    /// Whether this node also accepts and connects to nodes that do not use TLS. Intended
+    /// for a rolling migration to TLS, during which no node is protected. Defaults to
+    /// `false`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub optional: bool,
 }
 
 impl TlsFiles {
-    /// Names the three files.
+    /// Creates a configuration from the three paths.
     pub fn new(
         authority: impl Into<PathBuf>,
         certificate: impl Into<PathBuf>,

@@ -1,15 +1,15 @@
-//! Damaged bytes for the tests of decoders, the same in every run.
+//! Deterministic input mutation for decoder tests.
 
 use crate::runtime::EntropyStream;
 
-/// How many damaged inputs each decoder gets.
+/// The number of corrupted inputs per decoder.
 const INPUTS: u32 = 10_000;
 
-/// What a damaged length or number may become.
+/// Extreme values that replace lengths and integers.
 const EXTREMES: [&[u8]; 4] = [&[0], &[0xff; 4], &[0xff; 10], &[0x7f]];
 
-/// Has `read` read bytes that were made from valid ones by cutting, changing, repeating and
-/// mixing. Whatever it makes of them, it must not panic.
+/// Calls `read` on inputs derived from `valid` by truncating, mutating, repeating and
+/// splicing. `read` must not panic on any of them.
 pub(crate) fn read_damaged(valid: &[Vec<u8>], mut read: impl FnMut(&[u8])) {
     let mut entropy = EntropyStream::from_seed([7; 32]);
     valid.iter().for_each(|bytes| read(bytes));

@@ -1,8 +1,8 @@
-//! A deterministic runtime for unit tests: one thread, virtual time, and an order
-//! of tasks that is a function of a seed.
+//! A deterministic runtime for unit tests, with one thread, virtual time and a seeded task
+//! order.
 //!
-//! Time moves only when nothing is ready, to the next timer. The next task is drawn
-//! among the ready ones, so many seeds are many interleavings.
+//! Time advances to the next timer only when no task is ready. The next task is chosen
+//! randomly from the ready ones, so different seeds give different interleavings.
 
 mod fuzz;
 
@@ -25,10 +25,10 @@ use crate::runtime::{
 
 pub(crate) use fuzz::read_damaged;
 
-/// How many steps a run may take; more is a loop that never waits.
+/// The maximum number of steps in a run. Exceeding it indicates a busy loop.
 const STEPS_MAX: u64 = 10_000_000;
 
-/// The number of the future that `run` was given.
+/// The job number of the future passed to `run`.
 const MAIN: u64 = 0;
 
 type Job = Pin<Box<dyn Future<Output = ()> + Send>>;
@@ -67,12 +67,12 @@ fn lock(shared: &Mutex<Shared>) -> MutexGuard<'_, Shared> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Runs `body` on a fresh node for each of so many seeds, stops the node within `limit`, and
-/// checks what must hold of every node then.
+/// Runs `body` on a fresh node for each seed, stops the node within `limit`, and checks the
+/// invariants of a stopped node.
 ///
 /// # Panics
 ///
-/// If it does not hold, or as [`run`] does.
+/// Panics if an invariant is violated, or if [`run`] panics.
 pub(crate) fn story<F>(seeds: u64, limit: Duration, body: impl Fn(Node<TestRuntime>) -> F)
 where
     F: Future<Output = ()>,
@@ -88,7 +88,7 @@ where
     }
 }
 
-/// Every end of a child is announced by its supervisor once.
+/// Asserts that no child exit is reported twice.
 pub(crate) fn exits_are_seen_once(events: &[Event]) {
     let mut seen = BTreeMap::new();
     for event in events {
@@ -103,7 +103,7 @@ pub(crate) fn exits_are_seen_once(events: &[Event]) {
 ///
 /// # Panics
 ///
-/// If nothing can make progress any more, or never stops making it.
+/// Panics on deadlock or livelock.
 pub(crate) fn run<B, F, T>(seed: u64, body: B) -> T
 where
     B: FnOnce(Node<TestRuntime>) -> F,
@@ -131,12 +131,11 @@ where
     panic!("seed {seed}: {STEPS_MAX} steps without an end");
 }
 
-/// Checks the two promises: no process without an end, and no failure that was
-/// not settled exactly once.
+/// Asserts that every process has exited and every failure was settled exactly once.
 ///
 /// # Panics
 ///
-/// If one of them does not hold.
+/// Panics if either invariant is violated.
 #[track_caller]
 pub(crate) fn assert_books_balance(events: Vec<Event>) {
     let mut alive: BTreeSet<ProcessId> = BTreeSet::new();
@@ -190,16 +189,16 @@ impl TestRuntime {
         }
     }
 
-    /// The facts announced so far.
+    /// Returns the events emitted so far.
     pub(crate) fn events(&self) -> Vec<Event> {
         lock(&self.shared).events.clone()
     }
 
-    /// Checks the two promises; see [`assert_books_balance`].
+    /// Calls [`assert_books_balance`] on the events emitted so far.
     ///
     /// # Panics
     ///
-    /// If one of them does not hold.
+    /// Panics if either invariant is violated.
     #[track_caller]
     pub(crate) fn assert_books_balance(&self) {
         assert_books_balance(self.events());
@@ -256,7 +255,7 @@ impl TestRuntime {
     }
 
     fn drop_jobs(&self) {
-        // Dropping a job may end others, so one at a time.
+        // Drop jobs one at a time, because dropping one can abort others.
         loop {
             let job = lock(&self.shared).jobs.pop_first();
             if job.is_none() {
@@ -391,7 +390,7 @@ impl Network for TestRuntime {
         if let Some(sender) = sender {
             let from = self.node();
             match sender.offer(Message { from, payload }) {
-                // The network may lose what finds no room, as the trait says.
+                // The `Network` contract allows undeliverable messages to be dropped.
                 Offer::Taken | Offer::Full | Offer::Closed => {}
             }
         }

@@ -1,5 +1,4 @@
-//! A promise, and checking one after the other: of runtimes, and of whatever else has a
-//! contract.
+//! Contract test cases and their runner, for runtimes and other components with a contract.
 
 use std::fmt;
 use std::future::{Future, poll_fn};
@@ -11,13 +10,13 @@ use std::time::Duration;
 use super::report::{CaseReport, Report};
 use super::verdict::{Broken, Verdict};
 
-/// A future of one case.
+/// The future of one case.
 pub(crate) type CaseRun = Pin<Box<dyn Future<Output = Verdict> + Send>>;
 
-/// How long a case may take, by the harness's own clock.
+/// The timeout of a case, on the harness's clock.
 pub(crate) const CASE_LIMIT: Duration = Duration::from_secs(60);
 
-/// One promise, checked on a harness `H`.
+/// A test of one guarantee, run on a harness `H`.
 pub struct Case<H> {
     id: &'static str,
     claim: &'static str,
@@ -33,23 +32,24 @@ impl<H> Case<H> {
         Self { id, claim, run }
     }
 
-    /// Its stable name: what it is about, a dot, a few words.
+    /// Returns the stable id of the case, in the form `subject.name`.
     #[must_use]
     pub const fn id(&self) -> &'static str {
         self.id
     }
 
-    /// The promise, as a sentence.
+    /// Returns the guarantee as a sentence.
     #[must_use]
     pub const fn claim(&self) -> &'static str {
         self.claim
     }
 
-    /// Checks the promise on a fresh harness.
+    /// Checks the guarantee on a fresh harness.
     ///
     /// # Errors
     ///
-    /// [`Broken`], with what was seen; also if the case does not end by itself.
+    /// Returns [`Broken`] with the observed behavior if the guarantee is violated or the
+    /// case times out.
     pub async fn run(&self, harness: Arc<H>) -> Result<(), Broken> {
         (self.run)(harness).await
     }
@@ -64,11 +64,11 @@ impl<H> fmt::Debug for Case<H> {
     }
 }
 
-/// Lists the cases of one file: id, claim, check. The file knows a trait `Harness` that can
-/// let time pass.
+/// Declares a file's cases as id, claim and check function. A `Harness` trait with a `pass`
+/// method must be in scope.
 macro_rules! promises {
     ($($id:literal $claim:literal $case:ident;)*) => {
-        /// The cases of this file.
+        /// Returns the cases of this file.
         pub(super) fn cases<H: Harness>() -> Vec<$crate::runtime::contract::Case<H>> {
             use $crate::runtime::contract::case::{CASE_LIMIT, Case, before};
             vec![$(Case::new($id, $claim, |harness| {
@@ -82,7 +82,7 @@ macro_rules! promises {
 }
 pub(crate) use promises;
 
-/// What a case comes to, if it ends before its time is over.
+/// Returns the verdict of `case`, or a failure if `over` completes first.
 pub(crate) async fn before(
     over: impl Future<Output = ()>,
     case: impl Future<Output = Verdict>,
@@ -100,7 +100,7 @@ pub(crate) async fn before(
     .await
 }
 
-/// Checks every promise, one after the other, each on a harness of its own.
+/// Runs the cases sequentially, each on a fresh harness.
 pub(crate) async fn run_each<H>(cases: Vec<Case<H>>, fresh: impl AsyncFn() -> H) -> Report {
     let mut verdicts = Vec::new();
     for case in cases {

@@ -1,11 +1,11 @@
-//! The list of all promises of a runtime.
+//! The list of all runtime contract cases.
 
 use super::case::{Case, run_each};
 use super::harness::Harness;
 use super::report::Report;
 use super::{clock, delivery, durability, entropy, identity, network, request, spawner, storage};
 
-/// All promises, by capability, in a fixed order.
+/// Returns all cases, grouped by capability, in a fixed order.
 #[must_use]
 pub fn cases<H: Harness>() -> Vec<Case<H>> {
     let mut cases = identity::cases();
@@ -20,7 +20,7 @@ pub fn cases<H: Harness>() -> Vec<Case<H>> {
     cases
 }
 
-/// Checks every promise, one after the other, each on a harness of its own.
+/// Runs all cases sequentially, each on a fresh harness.
 pub async fn run_all<H: Harness>(fresh: impl AsyncFn() -> H) -> Report {
     run_each(cases(), fresh).await
 }

@@ -1,4 +1,4 @@
-//! Promises of [`Clock`].
+//! Guarantees of [`Clock`].
 
 use std::sync::Arc;
 use std::task::Poll;
@@ -45,7 +45,7 @@ async fn advances<H: Harness>(harness: Arc<H>) -> Verdict {
     let before = runtime.now();
     harness.pass(WATCH).await;
     let passed = runtime.now().since(before);
-    // Clocks may run at different rates, but none stands still.
+    // Clocks can run at different rates, but must not stop.
     ensure!(passed >= WATCH / 2, "{passed:?} went by in {WATCH:?}");
     Ok(())
 }
@@ -79,7 +79,7 @@ async fn never_early<H: Harness>(harness: Arc<H>) -> Verdict {
 async fn ends<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
     patiently(&*harness, "the end of a sleep", runtime.sleep(WATCH)).await?;
-    // The future belongs to nobody: the value that made it may be gone.
+    // The future is `'static`, so it can outlive the runtime handle that created it.
     let sleep = {
         let clone = runtime.clone();
         clone.sleep(WATCH / 10)
@@ -103,7 +103,7 @@ async fn many<H: Harness>(harness: Arc<H>) -> Verdict {
     let start = runtime.now();
     let tasks: Vec<_> = (0..200)
         .map(|number: u64| {
-            // In no order, and some at the same instant.
+            // The deadlines are unordered, and some are equal.
             let deadline = start + WATCH * ((number * 37 % 100) as u32) / 100;
             let (clock, sleep) = (runtime.clone(), runtime.sleep_until(deadline));
             runtime.spawn(Label::from("sleeper"), async move {

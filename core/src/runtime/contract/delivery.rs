@@ -1,4 +1,4 @@
-//! Promises of [`Network`] about the messages that arrive.
+//! Guarantees of [`Network`] about delivered messages.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ async fn delivers<H: Harness>(harness: Arc<H>) -> Verdict {
         for (from, sender) in NODES.into_iter().zip(&runtimes) {
             let mut inbox = receiver.bind(PORT, 64)?;
             let payload = [from.0 as u8, to.0 as u8];
-            // What an earlier round sent again may still be under way.
+            // Retransmissions from an earlier round may still be in flight.
             let mut arrived = Vec::new();
             while arrived != payload {
                 let message = exchange(&*harness, sender, (to, PORT), &payload, &mut inbox).await?;
@@ -78,7 +78,7 @@ async fn unaltered<H: Harness>(harness: Arc<H>) -> Verdict {
     let longest = from.payload_len_max();
     for len in [0, 1, 2, 255, 256, 1_000, 70_000, longest - 1, longest] {
         let len = len.min(longest);
-        // A port of its own, so that nothing of the round before is received.
+        // Use a separate port, so that messages from the previous round are not received.
         let port = Port(1_000 + (len % 30_000) as u16);
         let mut inbox = to.bind(port, 64)?;
         let payload: Vec<u8> = (0..len).map(|at| (at % 251) as u8).collect();

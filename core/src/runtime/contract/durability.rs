@@ -1,4 +1,4 @@
-//! Promises of [`Storage`](crate::runtime::Storage) across a crash.
+//! Guarantees of [`Storage`](crate::runtime::Storage) across a crash.
 
 use std::sync::Arc;
 
@@ -41,7 +41,7 @@ async fn append_synced<H: Harness>(harness: Arc<H>) -> Verdict {
     let file = file("log")?;
     storage.append(&file, b"one ").await?;
     storage.append_synced(&file, b"two ").await?;
-    // A file of the same name that is made anew has a name to be made durable, too.
+    // The directory entry of a recreated file must be made durable too.
     storage.remove(&file).await?;
     storage.sync(&file).await?;
     storage.append_synced(&file, b"three").await?;

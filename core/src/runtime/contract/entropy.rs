@@ -1,4 +1,4 @@
-//! Promises of [`Entropy`].
+//! Guarantees of [`Entropy`].
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ promises! {
     "entropy.incarnations" "Streams of different incarnations are different." incarnations;
 }
 
-/// How many numbers are compared; that two are equal by chance happens once in 10^15.
+/// The number of samples per stream. The chance of a collision is about 1 in 10^15.
 const DRAWS: usize = 64;
 
 fn draw(entropy: &impl Entropy, label: &str) -> Vec<u64> {
@@ -23,7 +23,7 @@ fn draw(entropy: &impl Entropy, label: &str) -> Vec<u64> {
     (0..DRAWS).map(|_| stream.next_u64()).collect()
 }
 
-/// Breaks the promise if any number comes twice.
+/// Fails if any number occurs twice.
 fn ensure_apart(streams: &[Vec<u64>]) -> Verdict {
     let all: Vec<u64> = streams.concat();
     let distinct: BTreeSet<u64> = all.iter().copied().collect();

@@ -1,4 +1,4 @@
-//! Promises of [`Identity`].
+//! Guarantees of [`Identity`].
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
-//! The promises of the runtime, as a suite that every adapter passes.
+//! A conformance test suite that every runtime adapter must pass.
 //!
-//! Write a [`Harness`] for the adapter, a few lines that start, crash and restart
-//! its nodes, and run every [`Case`] on a harness of its own:
+//! Implement a [`Harness`] that starts, crashes and restarts the adapter's nodes, and run
+//! each [`Case`] on a fresh harness:
 //!
 //! ```
 //! use std::sync::Arc;
@@ -20,18 +20,18 @@
 //! }
 //! ```
 //!
-//! A case has a stable id, a sentence that is the promise, and takes well under a
-//! second of real time on an adapter that keeps it. Cases assume nothing that the
-//! traits do not promise: messages may be lost, late, twice and out of order, so
-//! what must arrive is sent again until it does. They run in real and in simulated
-//! time alike. The adapter must be free of injected faults.
+//! A case has a stable id and a one-sentence claim, and takes well under a second of real
+//! time on a conforming adapter. Cases assume only what the traits guarantee: messages can
+//! be lost, delayed, duplicated and reordered, so a message that must arrive is
+//! retransmitted until it does. Cases run in both real and simulated time. Fault injection
+//! must be disabled.
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
-//! | `harness.rs` | what an adapter gives to be checked |
-//! | `case.rs`, `cases.rs` | a promise, and the list of all of them |
-//! | `verdict.rs`, `report.rs` | whether promises were kept |
-//! | `patience.rs` | waiting that ends even if the adapter's clock does not work |
+//! | `harness.rs` | the interface that an adapter implements |
+//! | `case.rs`, `cases.rs` | the case type, and the list of all cases |
+//! | `verdict.rs`, `report.rs` | results |
+//! | `patience.rs` | timeouts that do not depend on the adapter's clock |
 //! | `identity.rs`, `spawner.rs`, `clock.rs`, `entropy.rs`, `network.rs`, `delivery.rs`, `storage.rs`, `durability.rs` | the cases by capability |
 //! | `request.rs` | requests over the adapter's network and clock |
 

@@ -1,4 +1,4 @@
-//! Promises of [`Network`] about ports and refusals.
+//! Guarantees of [`Network`] about ports and errors.
 
 use std::sync::Arc;
 
@@ -90,7 +90,7 @@ async fn unbound<H: Harness>(harness: Arc<H>) -> Verdict {
     );
     let mut inbox = to.bind(PORT, 4)?;
     for _ in 0..10 {
-        // Whether the sender is told is not promised.
+        // The send may or may not return an error.
         from.send(NODES[1], OTHER, vec![1]).unwrap_or(());
     }
     let message = exchange(&*harness, &from, (NODES[1], PORT), &[2], &mut inbox).await?;
@@ -108,7 +108,7 @@ async fn bounded<H: Harness>(harness: Arc<H>) -> Verdict {
     let warm = exchange(&*harness, &from, (NODES[1], PORT), &[0], &mut inbox).await?;
     drop(warm);
     for number in 0..50 {
-        // A full queue on the way loses messages too.
+        // A full send queue also drops messages.
         from.send(NODES[1], PORT, vec![number]).unwrap_or(());
     }
     harness.pass(WATCH).await;
@@ -170,7 +170,7 @@ async fn wakes<H: Harness>(harness: Arc<H>) -> Verdict {
     });
     let received = async {
         while receiver.end().is_none() {
-            // Refusals and losses are made up for by the next round.
+            // The next iteration retries after an error or a loss.
             from.send(NODES[1], PORT, vec![1]).unwrap_or(());
             harness.pass(WATCH / 10).await;
         }

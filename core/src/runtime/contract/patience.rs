@@ -1,4 +1,4 @@
-//! Waiting that ends even if the adapter's clock does not work.
+//! Timeouts that do not depend on the adapter's clock.
 
 use std::fmt::Display;
 use std::future::Future;
@@ -10,14 +10,14 @@ use super::harness::Harness;
 use super::verdict::Broken;
 use crate::runtime::{Inbox, Message, Network, NodeId, Port};
 
-/// How long to wait for what must happen. Far more than any adapter needs, so that
-/// only a broken promise meets it.
+/// The timeout for expected events. Far longer than any adapter needs, so that only a
+/// violation reaches it.
 pub(super) const PATIENCE: Duration = Duration::from_secs(20);
 
-/// How long to look at what must not happen.
+/// The observation period for events that must not occur.
 pub(super) const WATCH: Duration = Duration::from_millis(60);
 
-/// How long to wait for a message before it is sent again.
+/// The retransmission interval.
 const RESEND: Duration = Duration::from_millis(25);
 
 /// Waits for `work` for at most `limit`.
@@ -35,7 +35,7 @@ pub(super) async fn within<H: Harness, F: Future>(
     }
 }
 
-/// Waits for what must happen.
+/// Waits for an expected event, and fails on timeout.
 pub(super) async fn patiently<H: Harness, F: Future>(
     harness: &H,
     what: impl Display,
@@ -44,7 +44,7 @@ pub(super) async fn patiently<H: Harness, F: Future>(
     within(harness, PATIENCE, what, work).await
 }
 
-/// Waits for `work` for at most `limit`; `None` if it took longer.
+/// Waits up to `limit` for `work`. Returns `None` on timeout.
 pub(super) async fn race<H: Harness, F: Future>(
     harness: &H,
     limit: Duration,
@@ -61,13 +61,13 @@ pub(super) async fn race<H: Harness, F: Future>(
     .await
 }
 
-/// Polls once, with a waker that does nothing.
+/// Polls once with a no-op waker.
 pub(super) fn poll_once<F: Future>(work: F) -> Poll<F::Output> {
     pin!(work).poll(&mut Context::from_waker(Waker::noop()))
 }
 
-/// Sends a message again and again until the inbox has one. A refused send is tried
-/// again too: a peer may not be known to be up yet.
+/// Retransmits a message until the inbox receives one. Send errors are also retried,
+/// because the peer may not be known to be up yet.
 pub(super) async fn exchange<H: Harness>(
     harness: &H,
     from: &H::Runtime,

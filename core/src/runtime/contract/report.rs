@@ -1,21 +1,21 @@
-//! What came of all cases.
+//! Results of a contract test run.
 
 use std::fmt;
 
 use super::verdict::Broken;
 
-/// What came of one case.
+/// The result of one case.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CaseReport {
-    /// Its stable name.
+    /// The case's stable id.
     pub id: &'static str,
-    /// The promise.
+    /// The guarantee that the case checks.
     pub claim: &'static str,
-    /// Whether it was kept.
+    /// Whether the guarantee held.
     pub verdict: Result<(), Broken>,
 }
 
-/// What came of all cases.
+/// The results of all cases.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
     /// Every case, in the order of [`cases`](super::cases).
@@ -23,13 +23,13 @@ pub struct Report {
 }
 
 impl Report {
-    /// The cases whose promise was broken.
+    /// Returns the cases that failed.
     pub fn broken(&self) -> impl Iterator<Item = &CaseReport> {
         self.cases.iter().filter(|case| case.verdict.is_err())
     }
 }
 
-/// One line a broken promise, then the count.
+/// Writes one line per failed case, then a summary.
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for case in self.broken() {

@@ -1,4 +1,4 @@
-//! Promises of requests, over the adapter's network and clock.
+//! Guarantees of requests over the adapter's network and clock.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,20 +29,20 @@ fn limits() -> RequestLimits {
     RequestLimits::default().probe_interval(PROBE)
 }
 
-/// A server on the second node that gives every payload back.
+/// Starts an echo server on the second node.
 async fn echo<H: Harness>(harness: &H) -> Result<TaskHandle, Broken> {
     let server = harness.runtime(NODES[1]).await;
     let mut responder = Responder::open(&server, ASK, 64)?;
     Ok(server.spawn(Label::from("echo"), async move {
         while let Some(request) = responder.receive().await {
             let payload = request.payload.clone();
-            // An answer that is refused is a lost one; the asker asks again.
+            // A failed send is equivalent to a lost response, and the client retries.
             request.answer(&payload).unwrap_or(());
         }
     }))
 }
 
-/// Asks again and again, because a request may be lost.
+/// Retries a request until it succeeds, because requests can be lost.
 async fn ask<H: Harness>(
     harness: &H,
     requester: &Requester<H::Runtime>,
@@ -107,7 +107,7 @@ async fn late<H: Harness>(harness: Arc<H>) -> Verdict {
     let mut responder = Responder::open(&server, ASK, 64)?;
     let late = async {
         while requester.counts().late == 0 {
-            // Given up at once, so that every answer to it is late.
+            // The request times out before it is served, so every response is late.
             drop(requester.request(NODES[1], ASK, vec![1], PROBE).await);
             let received = super::patience::race(&*harness, PROBE, responder.receive()).await;
             if let Some(Some(request)) = received {

@@ -1,4 +1,4 @@
-//! Promises of [`Spawner`].
+//! Guarantees of [`Spawner`].
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -29,7 +29,7 @@ fn label() -> Label {
     Label::from("contract")
 }
 
-/// A task that ends only by being ended.
+/// A task that runs until it is aborted.
 async fn forever<C: Clock>(clock: C) {
     clock.sleep_until(Timestamp::MAX).await;
 }
@@ -150,7 +150,7 @@ async fn progress<H: Harness>(harness: Arc<H>) -> Verdict {
 async fn end_is_lasting<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
     let task = Arc::new(runtime.spawn(label(), forever(runtime.clone())));
-    // A question that is given up must not take the answer with it.
+    // A cancelled wait must not consume the result.
     ensure!(poll_once(task.ended()).is_pending(), "it ended by itself");
     let other = task.clone();
     let second = runtime.spawn(label(), async move {

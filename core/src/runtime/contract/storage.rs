@@ -1,4 +1,4 @@
-//! Promises of [`Storage`](crate::runtime::Storage) while nothing crashes.
+//! Guarantees of [`Storage`](crate::runtime::Storage) in the absence of crashes.
 
 use std::future::Future;
 use std::pin::{Pin, pin};
@@ -24,7 +24,7 @@ promises! {
     "storage.per_node" "Nodes share no files." per_node;
 }
 
-/// A good name; all names in the cases are.
+/// Parses a file name. All names used by the cases are valid.
 pub(super) fn file(name: &str) -> Result<FileName, StorageError> {
     FileName::new(name)
 }
@@ -156,7 +156,7 @@ async fn call_order<H: Harness>(harness: Arc<H>) -> Verdict {
     let all = async {
         let mut results = Vec::new();
         let mut polled = pin!(std::future::poll_fn(|context| {
-            // In the order of the calls, each until it is done.
+            // Poll in call order until each append completes.
             appends.retain_mut(|append| match append.as_mut().poll(context) {
                 Poll::Ready(result) => {
                     results.push(result);

@@ -1,16 +1,16 @@
-//! Whether a promise was kept, and the words that cases are written in.
+//! Case results and assertion macros.
 
 use crate::runtime::{BindError, SendError, StorageError};
 
-/// A promise was broken.
+/// A violation of a guarantee.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{what}")]
 pub struct Broken {
-    /// What was seen instead.
+    /// A description of the observed behavior.
     pub what: String,
 }
 
-/// An operation that a case needs, and that must not fail here, failed.
+/// Converts the unexpected failure of an operation that a case depends on.
 impl From<BindError> for Broken {
     fn from(error: BindError) -> Self {
         Self::unexpected(&error)
@@ -36,10 +36,10 @@ impl Broken {
     }
 }
 
-/// Whether a promise was kept.
+/// The result of a case.
 pub(super) type Verdict = Result<(), Broken>;
 
-/// Breaks the promise with what was seen, unless the condition holds.
+/// Fails the case with the given message unless the condition holds.
 macro_rules! ensure {
     ($condition:expr, $($what:tt)*) => {
         if !$condition {
@@ -48,7 +48,7 @@ macro_rules! ensure {
     };
 }
 
-/// Breaks the promise unless both sides are equal.
+/// Fails the case unless both values are equal.
 macro_rules! ensure_eq {
     ($seen:expr, $expected:expr, $what:literal) => {
         match (&$seen, &$expected) {

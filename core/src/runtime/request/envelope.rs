@@ -1,29 +1,29 @@
-//! The bytes on the wire: a fixed header, then the payload.
+//! The wire format: a fixed header, then the payload.
 //!
 //! | bytes | meaning |
 //! |---|---|
 //! | 1 | version of this layout |
 //! | 1 | kind |
-//! | 2 | port for the answer |
-//! | 4 | incarnation of the asking node |
+//! | 2 | reply port |
+//! | 4 | incarnation of the requesting node |
 //! | 8 | number of the request within that incarnation and port |
 //!
-//! Numbers are big-endian. What does not fit this layout is refused as a whole.
+//! Integers are big-endian. A message that does not match this layout is rejected.
 
 use crate::runtime::{Incarnation, Port};
 
 const VERSION: u8 = 1;
 
-/// What a message is.
+/// The message type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// Asks.
+    /// A request.
     Request,
-    /// Answers, with the payload.
+    /// A response with a payload.
     Answer,
-    /// Says that no answer will be given.
+    /// A notice that the request was declined.
     Declined,
-    /// Makes the network notice a peer that has gone; never answered.
+    /// A probe that lets the network detect a dead peer. It has no response.
     Probe,
 }
 
@@ -48,10 +48,10 @@ impl Kind {
     }
 }
 
-/// Which request a message is about.
+/// The id of the request that a message belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Correlation {
-    /// Where the answer goes.
+    /// The reply port.
     pub(super) port: Port,
     pub(super) incarnation: Incarnation,
     pub(super) number: u64,
@@ -60,7 +60,7 @@ pub(super) struct Correlation {
 /// The length of the header, in bytes.
 pub(super) const HEADER_LEN: usize = 16;
 
-/// A message without its payload.
+/// A message header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Header {
     pub(super) kind: Kind,
@@ -68,7 +68,7 @@ pub(super) struct Header {
 }
 
 impl Header {
-    /// The whole message.
+    /// Encodes the header followed by `payload`.
     pub(super) fn encode(self, payload: &[u8]) -> Vec<u8> {
         let mut message = Vec::with_capacity(HEADER_LEN + payload.len());
         message.push(VERSION);
@@ -80,7 +80,7 @@ impl Header {
         message
     }
 
-    /// Splits a message; `None` if it is not one of ours.
+    /// Splits a message into header and payload. Returns `None` if it is malformed.
     pub(super) fn decode(mut message: Vec<u8>) -> Option<(Self, Vec<u8>)> {
         let (header, _) = message.split_first_chunk::<HEADER_LEN>()?;
         let [VERSION, kind, p0, p1, i0, i1, i2, i3, number @ ..] = *header else {
@@ -139,7 +139,7 @@ mod tests {
             start in prop::option::of(kinds()),
             garbage: Vec<u8>,
         ) {
-            // Half of the cases begin like a message of ours.
+            // Half of the cases start with a valid version and kind.
             let mut message: Vec<u8> = start.map_or(Vec::new(), |kind| vec![VERSION, kind.code()]);
             message.extend(garbage);
             if let Some((header, payload)) = Header::decode(message.clone()) {

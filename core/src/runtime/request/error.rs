@@ -1,4 +1,4 @@
-//! Why a request has no answer.
+//! Request errors.
 
 use std::time::Duration;
 
@@ -6,37 +6,37 @@ use super::envelope::HEADER_LEN;
 use crate::runtime::{NodeId, SendError};
 use crate::types::ExitReason;
 
-/// A request got no answer. Except where stated otherwise, the peer may or may not
-/// have handled it.
+/// An error making a request. Unless stated otherwise, the peer may or may not have handled
+/// it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RequestError {
-    /// No answer came within the limit. A retry may help.
+    /// No response arrived within the timeout. A retry may succeed.
     #[error("no answer from {peer} within {limit:?}")]
     TimedOut {
         /// The peer.
         peer: NodeId,
-        /// The limit that was set.
+        /// The timeout.
         limit: Duration,
     },
-    /// The network says that the peer is down or unknown. A retry helps once it is back.
+    /// The network reports the peer as down or unknown. Retry once it has recovered.
     #[error("no connection to {peer}")]
     NoConnection {
         /// The peer.
         peer: NodeId,
     },
-    /// The peer received the request and declined to answer it. Whether a retry
-    /// helps is for the peer's protocol to say.
+    /// The peer received the request and declined it. Whether a retry can succeed depends
+    /// on the application protocol.
     #[error("{peer} declined to answer")]
     Declined {
         /// The peer.
         peer: NodeId,
     },
-    /// So many requests wait for answers that this one was not sent. A retry helps
-    /// once one of them has ended.
+    /// Too many requests are in flight, so this one was not sent. Retry after one
+    /// completes.
     #[error("{limit} requests are in flight already")]
     TooManyInFlight {
-        /// The limit.
+        /// The maximum number of requests in flight.
         limit: usize,
     },
     /// The send queue towards the peer is full; the request was not sent. A later
@@ -54,10 +54,10 @@ pub enum RequestError {
         /// The limit, in bytes.
         len_max: usize,
     },
-    /// The runtime of the asking node is shutting down. A retry cannot help.
+    /// The requesting node's runtime is shutting down. Retrying will not help.
     #[error("the runtime of {node} is shutting down")]
     Closed {
-        /// The asking node.
+        /// The requesting node.
         node: NodeId,
     },
 }
@@ -67,7 +67,7 @@ impl From<SendError> for RequestError {
         match error {
             SendError::Unreachable { peer } => Self::NoConnection { peer },
             SendError::QueueFull { peer } => Self::QueueFull { peer },
-            // The header is not the caller's.
+            // Exclude the header, which is not part of the caller's payload.
             SendError::TooLong { len, len_max } => Self::TooLong {
                 len: len.saturating_sub(HEADER_LEN),
                 len_max: len_max.saturating_sub(HEADER_LEN),

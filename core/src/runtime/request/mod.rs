@@ -1,32 +1,30 @@
-//! Requests and their answers between nodes, over nothing but
-//! [`Network`](super::Network) and [`Clock`](super::Clock).
+//! Request-response messaging between nodes, built only on [`Network`](super::Network) and
+//! [`Clock`](super::Clock).
 //!
-//! A [`Requester`] asks from a port of its own and a [`Responder`] answers on
-//! another. Every request has a time limit, the number in flight is bounded, and
-//! an answer that comes too late is dropped and counted. A request is sent once:
-//! what the network loses ends in [`RequestError::TimedOut`], and what it
-//! duplicates is received twice, so a request should be safe to repeat.
+//! A [`Requester`] sends from its own port to the port of a [`Responder`]. Every request
+//! has a timeout, the number in flight is bounded, and late responses are dropped and
+//! counted. A request is sent once: a lost message results in [`RequestError::TimedOut`],
+//! and a duplicated one is received twice, so requests should be idempotent.
 //!
-//! While a request waits, the peer is probed every
-//! [`probe_interval`](RequestLimits::probe_interval). Probes are not answered;
-//! they make the network notice a peer that has gone, and a network that says so
-//! ends the wait with [`RequestError::NoConnection`] before its limit.
+//! While a request is pending, the peer is probed every
+//! [`probe_interval`](RequestLimits::probe_interval). Probes have no response. They let the
+//! network detect a dead peer, in which case the request fails early with
+//! [`RequestError::NoConnection`].
 //!
-//! # Who receives the answers
+//! # Response dispatch
 //!
-//! Nobody has to run for it, so nothing can be orphaned: the waker that the
-//! requester leaves in its inbox sorts the arrived answers itself and wakes
-//! exactly the requests that they belong to. A request that is held without
-//! being polled holds up no other. The waker calls back into nothing of the
-//! runtime, so an adapter may deliver with its own locks held.
+//! There is no background task, so none can be orphaned. The waker that the requester
+//! registers with its inbox dispatches the received responses and wakes only the matching
+//! requests. A request that is not polled does not block others. The waker does not call
+//! back into the runtime, so an adapter can deliver messages with its own locks held.
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
-//! | `envelope.rs` | the bytes on the wire |
-//! | `pending.rs` | the requests in flight and what has become of them |
-//! | `requester.rs` | the asking side |
-//! | `responder.rs` | the answering side |
-//! | `error.rs` | why there is no answer |
+//! | `envelope.rs` | the wire format |
+//! | `pending.rs` | the table of requests in flight |
+//! | `requester.rs` | the client side |
+//! | `responder.rs` | the server side |
+//! | `error.rs` | errors |
 
 mod envelope;
 mod error;

@@ -1,4 +1,4 @@
-//! The requests in flight and what has become of them. Plain bookkeeping.
+//! The table of requests in flight and their outcomes.
 
 use std::collections::BTreeMap;
 use std::task::Waker;
@@ -6,7 +6,7 @@ use std::task::Waker;
 use super::envelope::{Header, Kind};
 use crate::runtime::{Incarnation, Message, NodeId};
 
-/// What has become of a request.
+/// The outcome of a request.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     Answered(Vec<u8>),
@@ -46,7 +46,8 @@ impl Pending {
         self.slots.len()
     }
 
-    /// Begins a request to `peer`; `None` if the inbox is closed.
+    /// Registers a request to `peer` and returns its number, or `None` if the inbox is
+    /// closed.
     pub(super) fn begin(&mut self, peer: NodeId) -> Option<u64> {
         if self.closed {
             return None;
@@ -66,7 +67,7 @@ impl Pending {
         self.slots.remove(&number);
     }
 
-    /// What has become of a request; remembers whom to wake if nothing yet.
+    /// Takes the outcome of a request, or registers `waker` if there is none yet.
     pub(super) fn outcome(&mut self, number: u64, waker: &Waker) -> Option<Outcome> {
         let slot = self.slots.get_mut(&number)?;
         if slot.outcome.is_none() {
@@ -78,7 +79,8 @@ impl Pending {
         slot.outcome.take()
     }
 
-    /// Sorts a received message in. Answers whom to wake.
+    /// Dispatches a received message, and returns the waker of the request that it
+    /// completes.
     pub(super) fn take(&mut self, message: Message) -> Option<Waker> {
         let Some((header, payload)) = Header::decode(message.payload) else {
             self.garbage += 1;
@@ -99,7 +101,8 @@ impl Pending {
                 slot.outcome = Some(outcome);
                 slot.waker.take()
             }
-            // Given up, answered before, or of an earlier incarnation.
+            // The request was cancelled, already completed, or made by an earlier
+            // incarnation.
             None => {
                 self.late += 1;
                 None
@@ -107,7 +110,7 @@ impl Pending {
         }
     }
 
-    /// No answer can come any more. Answers whom to wake.
+    /// Fails all pending requests and returns their wakers.
     pub(super) fn close(&mut self) -> Vec<Waker> {
         self.closed = true;
         let unanswered = self

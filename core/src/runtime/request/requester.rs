@@ -1,4 +1,4 @@
-//! The asking side.
+//! The client side of requests.
 
 use std::fmt;
 use std::future::Future;
@@ -14,18 +14,18 @@ use crate::runtime::{
     BindError, Clock, Identity, Inbox, Incarnation, Network, NodeId, Port, timeout,
 };
 
-/// Below this a probe interval would be a busy loop.
+/// The minimum probe interval, which prevents a busy loop.
 const PROBE_INTERVAL_MIN: Duration = Duration::from_millis(1);
 
-/// What a requester may use.
+/// The limits of a requester.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RequestLimits {
-    /// How many requests may wait for answers at the same time. Also the capacity of
-    /// the inbox for answers. 1,024 if not set.
+    /// The maximum number of requests in flight, and the capacity of the response inbox.
+    /// Defaults to 1,024.
     pub in_flight_max: usize,
-    /// How often the peer of a waiting request is probed. One second if not set; at
-    /// least one millisecond.
+    /// The interval between probes while a request is pending. Defaults to one second, with
+    /// a minimum of one millisecond.
     pub probe_interval: Duration,
 }
 
@@ -54,17 +54,17 @@ impl RequestLimits {
     }
 }
 
-/// What a requester has dropped so far.
+/// Counts of the messages that a requester has dropped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct RequestCounts {
-    /// Answers to requests that had ended, or were answered before.
+    /// Responses to requests that had already completed or been cancelled.
     pub late: u64,
-    /// Messages that are no answers.
+    /// Messages that are not valid responses.
     pub garbage: u64,
 }
 
-/// Sends requests and sorts their answers. Cheap to clone; the port is free again
-/// once the last clone is dropped.
+/// Sends requests and dispatches their responses. Cheap to clone. The port is released when
+/// the last clone is dropped.
 pub struct Requester<N> {
     network: N,
     port: Port,
@@ -87,15 +87,15 @@ impl<N> Requester<N>
 where
     N: Identity + Clock + Network + Clone,
 {
-    /// A requester that receives its answers on `port`.
+    /// Opens a requester that receives responses on `port`.
     ///
     /// # Errors
     ///
-    /// See [`BindError`]; `NoCapacity` also if no request may be in flight.
+    /// See [`BindError`]. Returns `NoCapacity` if `in_flight_max` is zero.
     pub fn open(network: &N, port: Port, limits: RequestLimits) -> Result<Self, BindError> {
         let inbox = network.bind(port, limits.in_flight_max)?;
-        // Numbers begin at the time, so that an earlier requester on this port has
-        // used lower ones and its late answers are not taken for ours.
+        // Start numbering at the current time, so that an earlier requester on this port
+        // used lower numbers and its late responses cannot be mistaken for ours.
         let desk = Desk::open(inbox, network.incarnation(), network.now().0);
         Ok(Self {
             network: network.clone(),
@@ -105,7 +105,7 @@ where
         })
     }
 
-    /// Asks `peer` on `port`, and waits for the answer for at most `limit`.
+    /// Sends a request to `port` on `peer`, and waits up to `limit` for the response.
     ///
     /// # Errors
     ///
@@ -113,8 +113,8 @@ where
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future withdraws the request: its place is free at once and its
-    /// answer, should one come, is dropped. The peer may still handle it.
+    /// Dropping the future cancels the request. Its slot is freed immediately and any
+    /// response is dropped. The peer may still handle the request.
     pub async fn request(
         &self,
         peer: NodeId,
@@ -142,13 +142,13 @@ where
         }
     }
 
-    /// How many requests wait for answers.
+    /// Returns the number of requests in flight.
     #[must_use]
     pub fn in_flight(&self) -> usize {
         self.desk.lock().pending.len()
     }
 
-    /// What was dropped so far.
+    /// Returns the counts of dropped messages.
     #[must_use]
     pub fn counts(&self) -> RequestCounts {
         let state = self.desk.lock();
@@ -176,7 +176,7 @@ where
     fn probe(&self, peer: NodeId, port: Port, number: u64) -> Result<(), RequestError> {
         let probe = self.header(Kind::Probe, number).encode(&[]);
         match self.network.send(peer, port, probe).map_err(Into::into) {
-            // The peer is slow, not gone; the limit of the request still holds.
+            // The peer is slow, not dead. The request's timeout still applies.
             Err(RequestError::QueueFull { .. }) => Ok(()),
             result => result,
         }
@@ -209,7 +209,7 @@ impl<N> fmt::Debug for Requester<N> {
     }
 }
 
-/// One request in flight. Dropping it withdraws the request.
+/// A request in flight. Dropping it cancels the request.
 struct Ticket<'a> {
     desk: &'a Desk,
     number: u64,
@@ -236,7 +236,7 @@ struct State {
     pending: Pending,
 }
 
-/// Where answers are sorted.
+/// The response dispatcher.
 struct Desk {
     state: Mutex<State>,
     bell: Waker,
@@ -258,7 +258,7 @@ impl Desk {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes every message that has arrived, and leaves the bell for the next.
+    /// Dispatches all received messages, and registers the waker for the next one.
     fn sort(&self) {
         let mut context = Context::from_waker(&self.bell);
         let mut wakers = Vec::new();
@@ -280,7 +280,8 @@ impl Desk {
     }
 }
 
-/// Rung by the inbox. Weak, because the inbox keeps the bell and the desk the inbox.
+/// The inbox's waker. The reference is weak because the dispatcher owns the inbox, which
+/// owns this waker.
 struct Bell(Weak<Desk>);
 
 impl Wake for Bell {

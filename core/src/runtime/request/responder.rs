@@ -1,12 +1,12 @@
-//! The answering side.
+//! The server side of requests.
 
 use std::fmt;
 
 use super::envelope::{Header, Kind};
 use crate::runtime::{BindError, Inbox, Network, NodeId, Port, SendError};
 
-/// Receives requests on a port. Dropping it frees the port; requests that were
-/// received before can still be answered.
+/// Receives requests on a port. Dropping it releases the port. Requests that were already
+/// received can still be responded to.
 pub struct Responder<N> {
     network: N,
     inbox: Inbox,
@@ -14,7 +14,7 @@ pub struct Responder<N> {
 }
 
 impl<N: Network + Clone> Responder<N> {
-    /// A responder on `port` with room for `capacity` requests that wait to be received.
+    /// Opens a responder on `port` that queues up to `capacity` requests.
     ///
     /// # Errors
     ///
@@ -27,11 +27,11 @@ impl<N: Network + Clone> Responder<N> {
         })
     }
 
-    /// Waits for the next request; `None` once the runtime has closed the port.
+    /// Waits for the next request. Returns `None` once the runtime has closed the port.
     ///
     /// # Cancel safety
     ///
-    /// Cancel-safe: a dropped call takes no request.
+    /// This method is cancel safe: dropping the future does not consume a request.
     pub async fn receive(&mut self) -> Option<Request<N>> {
         loop {
             let message = self.inbox.receive().await?;
@@ -51,7 +51,7 @@ impl<N: Network + Clone> Responder<N> {
         }
     }
 
-    /// How many messages were dropped because they are no requests.
+    /// Returns the number of messages dropped because they were not valid requests.
     #[must_use]
     pub const fn garbage(&self) -> u64 {
         self.garbage
@@ -66,32 +66,32 @@ impl<N> fmt::Debug for Responder<N> {
     }
 }
 
-/// A received request. One that is dropped leaves the asker to its time limit.
+/// A received request. If it is dropped without a response, the requester times out.
 #[must_use = "the asker waits: answer the request or decline it"]
 pub struct Request<N> {
-    /// Who asks.
+    /// The requesting node.
     pub from: NodeId,
-    /// What is asked.
+    /// The request contents.
     pub payload: Vec<u8>,
     header: Header,
     network: N,
 }
 
 impl<N: Network> Request<N> {
-    /// Sends the answer.
+    /// Sends the response.
     ///
     /// # Errors
     ///
-    /// See [`SendError`]; the asker then waits until its limit.
+    /// See [`SendError`]. On error, the requester waits until its timeout.
     pub fn answer(self, payload: &[u8]) -> Result<(), SendError> {
         self.reply(Kind::Answer, payload)
     }
 
-    /// Tells the asker that it will get no answer.
+    /// Notifies the requester that the request is declined.
     ///
     /// # Errors
     ///
-    /// See [`SendError`]; the asker then waits until its limit.
+    /// See [`SendError`]. On error, the requester waits until its timeout.
     pub fn decline(self) -> Result<(), SendError> {
         self.reply(Kind::Declined, &[])
     }

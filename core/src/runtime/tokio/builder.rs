@@ -1,4 +1,4 @@
-//! How a node's runtime is made.
+//! The builder of the tokio runtime adapter.
 
 use std::io;
 use std::path::PathBuf;
@@ -19,16 +19,16 @@ use super::thread::OwnThread;
 use crate::event::Event;
 use crate::runtime::{Clock as _, Incarnation, NodeId};
 
-/// Takes the facts that core announces.
+/// A callback that receives events.
 pub(super) type EventObserver = Box<dyn Fn(&Event) + Send + Sync>;
 
-/// The network that was asked for.
+/// The configured network.
 enum Wire {
     Local(LocalNetwork),
     Tcp(Box<TcpNetwork>),
 }
 
-/// Makes a [`TokioRuntime`].
+/// A builder for a [`TokioRuntime`].
 #[must_use = "a builder does nothing until it is built"]
 pub struct TokioBuilder {
     node: NodeId,
@@ -39,15 +39,15 @@ pub struct TokioBuilder {
     own_thread: Option<bool>,
 }
 
-/// A runtime could not be made. Nothing was started; a retry helps once the cause
-/// is gone.
+/// An error building a runtime. Nothing was started, and a retry can succeed once the cause
+/// is fixed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BuildError {
     /// The call was made outside a tokio runtime.
     #[error("a node is built inside a tokio runtime")]
     NoExecutor,
-    /// The operating system gave no random bytes.
+    /// The operating system failed to provide random bytes.
     #[error("the operating system gives no random bytes")]
     Entropy(#[source] getrandom::Error),
     /// The storage directory cannot be used.
@@ -55,11 +55,11 @@ pub enum BuildError {
     Storage {
         /// The directory.
         directory: PathBuf,
-        /// What the operating system said.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
-    /// Another runtime has the storage directory. Two would destroy each other's files.
+    /// Another runtime holds the storage directory. Sharing it would corrupt the files.
     #[error(
         "{} is in use by {}: stop that one first, or give this node a directory of its own",
         .directory.display(),
@@ -68,10 +68,11 @@ pub enum BuildError {
     DirectoryInUse {
         /// The directory.
         directory: PathBuf,
-        /// The operating-system process that seems to have it.
+        /// The id of the operating-system process that appears to hold it.
         process: Option<u32>,
     },
-    /// The operating system gave no thread, or took the listening socket back.
+    /// The runtime's thread could not be spawned, or the listening socket could not be
+    /// registered with it.
     #[error("the operating system does not let the node run on a thread of its own")]
     Thread(#[source] io::Error),
     /// A file that TLS needs cannot be used.
@@ -79,7 +80,7 @@ pub enum BuildError {
     Certificate {
         /// The file.
         file: PathBuf,
-        /// What is wrong with it.
+        /// A description of the problem.
         problem: String,
     },
     /// The in-process network holds an open node with this id.
@@ -102,65 +103,71 @@ impl TokioBuilder {
         }
     }
 
-    /// Which start of the node this is. It must grow with each: other nodes take what
-    /// comes of an older one for old news, and an equal one for the same.
+    /// Sets the node's incarnation, which must increase with each start. Other nodes treat
+    /// a lower incarnation as stale, and an equal one as the same start.
     ///
-    /// If it is not said, it is the one after the last that the storage directory or the
-    /// local network knows of. Over TCP, where others remember more than this machine may,
-    /// it is also not less than the time since 2026 began, in quarters of a second: without
-    /// storage, the last start must be longer ago than that, and the machine's clock must not
-    /// have been set back since.
+    /// The default is one more than the last incarnation known to the storage directory or
+    /// the local network. Over TCP, where peers may remember more than this machine, it is
+    /// also at least the number of quarter seconds since the start of 2026. Without
+    /// storage, starts must therefore be more than a quarter second apart, and the system
+    /// clock must not be set back between them.
     pub const fn incarnation(mut self, incarnation: Incarnation) -> Self {
         self.incarnation = Some(incarnation);
         self
     }
 
-    /// Who takes the facts that core announces. See
-    /// [`Observer`](crate::runtime::Observer) for what it must not do.
+    /// Sets a callback that receives events. See [`Observer`](crate::runtime::Observer) for
+    /// its restrictions.
     pub fn observer(mut self, observer: impl Fn(&Event) + Send + Sync + 'static) -> Self {
         self.observer = Some(Box::new(observer));
         self
     }
 
-    /// Where the node's files are; the directory is created if it is missing and
-    /// belongs to this node alone. Without it every storage operation fails. Where the
-    /// file system ignores case, so do the names of files.
+    /// Sets the storage directory, which is created if missing and must be used only by
+    /// this node.
     ///
-    /// The runtime has the directory to itself until all of its tasks have ended (so that
-    /// a node that was stopped can be started again), or it is [closed](TokioRuntime::close)
-    /// or dropped. Afterwards its storage operations are refused once another runtime has
-    /// opened the directory.
+    /// Without a directory, every storage operation fails. File names are case-insensitive
+    /// if the file system is.
+    ///
+    /// The runtime holds the directory exclusively until it is
+    /// [closed](TokioRuntime::close) or dropped, or until all its tasks have finished, so
+    /// that a stopped node can be restarted. After that, its storage operations fail once
+    /// another runtime has opened the directory.
     pub fn storage(mut self, directory: impl Into<PathBuf>) -> Self {
         self.storage = Some(directory.into());
         self
     }
 
-    /// Joins the other nodes of this operating-system process that share `network`.
-    /// Without any network the node can send to itself only.
+    /// Connects to the other nodes in this operating-system process that share `network`.
+    /// Without a network, the node can send only to itself.
     pub fn local_network(mut self, network: &LocalNetwork) -> Self {
         self.network = Wire::Local(network.clone());
         self
     }
 
-    /// Reaches the other nodes over TCP.
+    /// Connects to other nodes over TCP.
     pub fn tcp_network(mut self, network: TcpNetwork) -> Self {
         self.network = Wire::Tcp(Box::new(network));
         self
     }
 
-    /// Whether what keeps the node in its cluster runs on a thread of its own: the
-    /// network, files, and [system processes](crate::process::ProcessSpec::system) such as
-    /// consensus. Other tasks can then do to the threads of the executor what they like.
+    /// Sets whether the network, file I/O and [system
+    /// processes](crate::process::ProcessSpec::system) such as consensus run on a dedicated
+    /// thread.
     ///
-    /// If it is not said, it does on an executor with several threads, and does not on a
-    /// current-thread one: there everything follows tokio's time, which tests may pause.
+    /// With a dedicated thread, other tasks can block the executor's threads without
+    /// costing the node its cluster membership.
+    ///
+    /// Enabled by default on a multi-threaded executor. Disabled by default on a
+    /// current-thread executor, so that everything follows tokio's clock, which tests can
+    /// pause.
     pub const fn own_thread(mut self, own_thread: bool) -> Self {
         self.own_thread = Some(own_thread);
         self
     }
 
-    /// Makes the runtime. If another one has the storage directory, this waits for up to a
-    /// second for it to let go.
+    /// Builds the runtime. If another runtime holds the storage directory, waits up to one
+    /// second for its release.
     ///
     /// # Errors
     ///
@@ -225,7 +232,7 @@ impl TokioBuilder {
         }))
     }
 
-    /// The start after all that others may remember.
+    /// Returns an incarnation greater than any that other nodes may have seen.
     fn next_start(
         &self,
         storage: Option<&Directory>,

@@ -1,13 +1,13 @@
-//! Who may touch the files of a directory.
+//! Exclusive locking of a storage directory.
 //!
-//! A runtime has its directory from the moment that it is built: another one is refused, in
-//! this operating-system process and in any other. It lets go when the last of its tasks
-//! has ended, so that a node that was stopped can be started again while somebody still
-//! holds the old values, or when it is closed or dropped. What holds the directory is a lock
-//! of the operating system, which ends with its process however that ends.
+//! A runtime holds its directory from the time it is built, and any other runtime is
+//! rejected, whether in the same operating-system process or not. It releases the directory
+//! when it is closed or dropped, or when its last task finishes, so that a stopped node can
+//! be restarted while old handles still exist. The lock is an OS file lock, which is
+//! released however the process exits.
 //!
-//! A runtime that has let go can still read and write for as long as nobody else has had the
-//! directory since: each operation takes the lock for itself. Afterwards all are refused.
+//! After releasing the directory, a runtime can still read and write by taking the lock for
+//! each operation. Once another runtime has held the directory, all its operations fail.
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, Read as _, Seek as _, Write as _};
@@ -16,62 +16,63 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-/// What is locked. It says who had the lock last. No [`FileName`](crate::runtime::FileName)
-/// is like it.
+/// The lock file, which records the last holder. Its name is not a valid
+/// [`FileName`](crate::runtime::FileName), so it cannot collide.
 const FILE: &str = "~lock";
 
-/// How often the lock is tried for a new runtime: an earlier holder may be about to end,
-/// with a last write that still runs.
+/// The number of lock attempts for a new runtime. The previous holder may still be
+/// finishing its last write.
 const ATTEMPTS: usize = 100;
 
-/// How often it is tried for an operation of a runtime that has let go: the operation before
-/// may be about to unlock it.
+/// The number of lock attempts for an operation after release. The previous operation may
+/// be about to unlock.
 const ATTEMPTS_AGAIN: usize = 5;
 
-/// How long to wait before the next attempt.
+/// The delay between attempts.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// The lock. Operations that run keep it.
+/// The file lock, held by running operations.
 pub(super) struct Lock(File);
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        // Said, and not left to the end of the file: an operating-system process that is
-        // just being started may have that open, too. If it fails, the end comes anyway.
+        // Unlock explicitly instead of relying on close, because a child process that is
+        // being spawned may also have the file open. If this fails, closing still releases
+        // the lock.
         drop(self.0.unlock());
     }
 }
 
 enum Held {
-    /// For as long as the runtime is at work.
+    /// Held while the runtime is active.
     Kept(Arc<Lock>),
-    /// For as long as operations run.
+    /// Held only while operations are running.
     Shared(Weak<Lock>),
 }
 
 struct State {
     held: Held,
-    /// Nothing is at work any more, whatever still runs.
+    /// Whether the claim is closed, so that running tasks do not keep the lock.
     closed: bool,
 }
 
 /// A runtime's claim to its directory.
 pub(super) struct Claim {
     root: PathBuf,
-    /// What the file says while nobody else has had the lock.
+    /// The contents of the lock file while this runtime is its last holder.
     mark: String,
     state: Mutex<State>,
     running: AtomicUsize,
 }
 
-/// The directory could not be had.
+/// An error claiming a directory.
 pub(super) enum ClaimError {
-    /// Somebody else has it.
+    /// Another runtime holds the directory.
     InUse {
         /// The operating-system process, if it is known.
         process: Option<u32>,
     },
-    /// The operating system refused.
+    /// An I/O error.
     Io(io::Error),
 }
 
@@ -82,7 +83,7 @@ impl From<io::Error> for ClaimError {
 }
 
 impl Claim {
-    /// Takes a directory. `nonce` is one that no other claim has.
+    /// Claims a directory. `nonce` must be unique to this claim.
     pub(super) fn take(root: &Path, nonce: u64) -> Result<Arc<Self>, ClaimError> {
         let mut file = OpenOptions::new()
             .read(true)
@@ -111,7 +112,8 @@ impl Claim {
         }))
     }
 
-    /// What an operation on the files must hold while it runs. May wait for the disk.
+    /// Returns the lock that a file operation must hold while it runs. May block on disk
+    /// I/O.
     pub(super) fn enter(&self) -> io::Result<Arc<Lock>> {
         let mut state = self.lock();
         let shared = match &state.held {
@@ -130,7 +132,7 @@ impl Claim {
         Ok(lock)
     }
 
-    /// Takes the lock once more, if nobody else has had it.
+    /// Reacquires the lock, unless another runtime has held it since.
     fn lock_again(&self) -> io::Result<Lock> {
         let path = self.root.join(FILE);
         let opened = OpenOptions::new().read(true).write(true).open(path);
@@ -151,7 +153,7 @@ impl Claim {
         ))
     }
 
-    /// Lets go for good once the operations that run have ended.
+    /// Permanently releases the directory once the running operations have finished.
     pub(super) fn close(&self) {
         let mut state = self.lock();
         state.closed = true;
@@ -170,7 +172,8 @@ impl Claim {
     }
 }
 
-/// Something at work on a runtime: its directory is held until the last has ended.
+/// A guard for activity on a runtime. The directory is held until the last guard is
+/// dropped.
 pub(super) struct AtWork(Arc<Claim>);
 
 impl AtWork {
@@ -186,14 +189,14 @@ impl Drop for AtWork {
             return;
         }
         let mut state = self.0.lock();
-        // Something may have begun meanwhile.
+        // New activity may have started since the check above.
         if self.0.running.load(Ordering::Acquire) == 0 {
             Claim::let_go(&mut state);
         }
     }
 }
 
-/// Locks a file. `false` if somebody else has it and keeps it.
+/// Locks a file. Returns `false` if it is still locked elsewhere after all attempts.
 #[expect(
     clippy::disallowed_methods,
     reason = "the operating system tells nobody that a lock is free"
@@ -206,7 +209,8 @@ fn lock(file: &File, attempts: usize) -> io::Result<bool> {
         match file.try_lock() {
             Ok(()) => return Ok(true),
             Err(TryLockError::WouldBlock) => {}
-            // Some file systems have no locks. Then only the marks tell.
+            // Some file systems do not support locks. Only the lock file's contents
+            // identify the holder there.
             Err(TryLockError::Error(error)) if error.kind() == io::ErrorKind::Unsupported => {
                 tracing::warn!(target: "steadfast::tokio", event = "storage.unlocked", %error);
                 return Ok(true);
@@ -224,7 +228,7 @@ fn content(file: &mut File) -> io::Result<String> {
     Ok(mark)
 }
 
-/// Who has a directory, for people.
+/// Describes the holder of a directory, for error messages.
 pub(super) fn holder(process: Option<u32>) -> String {
     match process {
         Some(process) if process == std::process::id() => {
@@ -255,7 +259,7 @@ mod tests {
             let claim = Claim::take(Path::new(&root), 1);
             assert!(claim.is_ok());
             io::stdout().write_all(b"held\n").unwrap();
-            // Until it is killed.
+            // Block until killed.
             io::stdin().read_to_end(&mut Vec::new()).unwrap();
             return;
         }

@@ -1,4 +1,4 @@
-//! Time of the machine.
+//! The system clock.
 
 #![expect(
     clippy::disallowed_methods,
@@ -16,19 +16,19 @@ use tokio::time::{Instant, Sleep};
 
 use crate::runtime::{Clock, Timestamp};
 
-/// How long a system task waits at most before it looks at the clock again: timers stand
-/// still while the machine sleeps, and whoever holds a lock must learn soon afterwards that
-/// it is lost.
+/// The longest that a system task sleeps before it rechecks the clock. Timers stop while
+/// the machine is suspended, and a lock holder must detect the loss of its lock soon after
+/// resuming.
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
 
-/// The machine's clocks since a moment.
+/// Reference readings of the system clocks.
 struct Machine {
-    /// Stands still while the machine sleeps.
+    /// A clock that stops during suspend.
     awake: std::time::Instant,
-    /// Goes on meanwhile, where there is such a clock.
+    /// A clock that keeps running during suspend, where available.
     #[cfg(any(target_os = "linux", target_os = "android", target_vendor = "apple"))]
     always: (nix::time::ClockId, Duration),
-    /// How long a test says that the machine has slept.
+    /// Simulated suspend time, for tests.
     #[cfg(test)]
     slept: AtomicU64,
 }
@@ -43,7 +43,7 @@ impl Machine {
         #[cfg(target_vendor = "apple")]
         const ALWAYS: ClockId = ClockId::from_raw(nix::libc::CLOCK_MONOTONIC_RAW);
 
-        // Read first, so that the machine is never taken to have slept when it did not.
+        // Read this clock first, so that a suspend is never detected spuriously.
         let awake = std::time::Instant::now();
         let known = nix::time::clock_gettime(ALWAYS).is_ok();
         let clock = if known {
@@ -59,7 +59,7 @@ impl Machine {
         }
     }
 
-    /// The time since then, in which the machine may have slept.
+    /// Returns the elapsed time, including time spent suspended.
     fn elapsed(&self) -> Duration {
         let (clock, start) = self.always;
         let elapsed = read(clock).saturating_sub(start);
@@ -71,7 +71,7 @@ impl Machine {
 
 #[cfg(any(target_os = "linux", target_os = "android", target_vendor = "apple"))]
 fn read(clock: nix::time::ClockId) -> Duration {
-    // A clock that was there once cannot fail.
+    // Reading a clock that has worked once cannot fail.
     nix::time::clock_gettime(clock).map_or(Duration::ZERO, Duration::from)
 }
 
@@ -94,27 +94,27 @@ impl Machine {
 }
 
 struct Shared {
-    /// Whose timers are used, and whose time is followed where it can be paused.
+    /// The executor that provides timers, and whose clock is followed if it can be paused.
     executor: Handle,
-    /// The executor of the runtime's own thread, whose tasks must not wait for timers of
-    /// the other one.
+    /// The executor of the dedicated thread, whose tasks must not depend on the main
+    /// executor's timers.
     own: Option<Handle>,
     epoch: Instant,
     machine: Machine,
-    /// How long the machine is known to have slept, in nanoseconds. Only counted where
-    /// tokio's time is followed, which stands still then.
+    /// The known suspend time, in nanoseconds. Counted only when following tokio's clock,
+    /// which stops during suspend.
     slept: AtomicU64,
 }
 
-/// Time since an epoch of its own, in which the machine may sleep.
+/// A monotonic clock with its own epoch that includes time spent suspended.
 ///
-/// Without a thread of the runtime's own it follows tokio's time, which tests may pause.
+/// Without a dedicated thread it follows tokio's clock, which tests can pause.
 #[derive(Clone)]
 pub(super) struct TokioClock(Arc<Shared>);
 
 impl TokioClock {
     pub(super) fn new(executor: Handle, own: Option<Handle>) -> Self {
-        // Before the machine's: see there.
+        // Read before the system clocks. See `Machine::new`.
         let epoch = {
             let _entered = executor.enter();
             Instant::now()
@@ -128,7 +128,7 @@ impl TokioClock {
         }))
     }
 
-    /// A timer for the present task, which may end earlier.
+    /// Returns a timer for the current task, which may fire before `rest` has elapsed.
     fn timer(&self, rest: Duration) -> Sleep {
         let Shared { executor, own, .. } = &*self.0;
         let here = |own: &Handle| Handle::try_current().is_ok_and(|here| here.id() == own.id());
@@ -139,8 +139,8 @@ impl TokioClock {
         tokio::time::sleep(rest)
     }
 
-    /// How long the machine has slept if tokio's time is so far behind its own: not at
-    /// all, if that is paused.
+    /// Updates and returns the suspend time when tokio's clock lags the system clock. A lag
+    /// caused by pausing tokio's clock does not count.
     fn look_for_sleep(&self, elapsed: Duration) -> Duration {
         let slept = elapsed.saturating_sub(self.0.machine.awake.elapsed());
         let slept = u64::try_from(slept.as_nanos()).unwrap_or(u64::MAX);
@@ -168,15 +168,15 @@ impl Clock for TokioClock {
 
     fn unix_time(&self) -> Duration {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-        // A machine that thinks it lives before 1970 has no wall clock to speak of.
+        // Clamp a system time before 1970 to the epoch.
         now.unwrap_or(Duration::ZERO)
     }
 
     fn sleep_until(&self, deadline: Timestamp) -> impl Future<Output = ()> + Send + 'static {
         let clock = self.clone();
         async move {
-            // Asked again after the timer, which counts whole milliseconds, and is late if
-            // the machine slept meanwhile.
+            // Recheck after the timer, which has millisecond resolution and is late after a
+            // suspend.
             while clock.now() < deadline {
                 let timer = clock.timer(deadline.since(clock.now()));
                 timer.await;
@@ -197,7 +197,7 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3600);
 
     impl TokioClock {
-        /// As if the machine had slept.
+        /// Simulates a suspend.
         fn sleep_through(&self, time: Duration) {
             let nanoseconds = u64::try_from(time.as_nanos()).unwrap();
             let slept = &self.0.machine.slept;
@@ -215,7 +215,7 @@ mod tests {
             clock.sleep_through(HOUR);
             let passed = clock.now().since(before);
             assert!(HOUR / 2 < passed && passed < HOUR * 2, "{passed:?}");
-            // It is over without a timer.
+            // The sleep completes without a timer.
             let sleep = pin!(clock.sleep_until(before + HOUR / 2));
             assert!(
                 sleep
@@ -234,7 +234,7 @@ mod tests {
             let mut context = Context::from_waker(Waker::noop());
             assert!(sleep.as_mut().poll(&mut context).is_pending());
             clock.sleep_through(HOUR);
-            // Otherwise in an hour.
+            // Without the recheck, this would take an hour.
             sleep.await;
         });
     }

@@ -1,10 +1,10 @@
-//! Randomness of the operating system.
+//! Randomness from the operating system.
 
 use std::sync::{Mutex, PoisonError};
 
 use crate::runtime::EntropyStream;
 
-/// Gives streams that are all different, from one draw of the operating system.
+/// A source of distinct streams, seeded once from the operating system.
 pub(super) struct Root(Mutex<EntropyStream>);
 
 impl Root {

@@ -7,36 +7,36 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use super::ports::Ports;
 use crate::runtime::{Incarnation, Message, NodeId, Port, SendError};
 
-/// Joins nodes of one operating-system process. Cheap to clone; nodes built with
-/// clones of one value reach each other.
+/// An in-process network. Cheap to clone. Nodes built with clones of the same value can
+/// reach each other.
 ///
 /// A message is in the inbox of its receiver when `send` returns. A node that was
 /// never built, was closed, or was dropped is unreachable.
 #[derive(Clone, Default)]
 pub struct LocalNetwork(Arc<Mutex<BTreeMap<NodeId, Place>>>);
 
-/// What is known of one node.
+/// The entry of one node.
 struct Place {
-    /// Its latest start.
+    /// The node's latest incarnation.
     incarnation: Incarnation,
     ports: Weak<Ports>,
 }
 
 impl Place {
-    /// What leads to the node, if it is there and open.
+    /// Returns the node's ports, if it exists and is open.
     fn open(&self) -> Option<Arc<Ports>> {
         self.ports.upgrade().filter(|ports| !ports.is_closed())
     }
 }
 
 impl LocalNetwork {
-    /// A network without nodes.
+    /// Creates an empty network.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds a node. `false`, without effect, if an open node of that name is there.
+    /// Adds a node. Returns `false` and does nothing if an open node has the same id.
     pub(super) fn attach(&self, ports: &Arc<Ports>, incarnation: Incarnation) -> bool {
         let mut nodes = self.lock();
         if nodes.get(&ports.node()).and_then(Place::open).is_some() {
@@ -53,7 +53,7 @@ impl LocalNetwork {
         true
     }
 
-    /// The start of a node that comes after all that were seen here.
+    /// Returns the incarnation after the latest one seen for `node`.
     pub(super) fn next_start(&self, node: NodeId) -> Incarnation {
         let last = self
             .lock()

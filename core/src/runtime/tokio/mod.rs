@@ -1,8 +1,8 @@
-//! The production runtime: tasks, timers, files and sockets of tokio.
+//! The production runtime, built on tokio's tasks, timers, files and sockets.
 //!
-//! The only folder of core that touches the operating system. A
-//! [`TokioRuntime`] is one incarnation of one node; build it inside a tokio
-//! runtime, which must have its timers (and for TCP its sockets) enabled.
+//! This module implements the runtime capabilities on the operating system. A
+//! [`TokioRuntime`] is one incarnation of one node. Build it inside a tokio runtime that
+//! has timers enabled, and also I/O if TCP is used.
 //!
 //! ```
 //! use steadfast::process::Node;
@@ -19,18 +19,18 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
-//! | `node.rs` | the runtime value: identity, observer, and the five capabilities handed on |
-//! | `builder.rs` | how one is made |
-//! | `starts.rs` | which start of the node it is, if nobody says so |
+//! | `node.rs` | the runtime type: identity, observer and the five capabilities |
+//! | `builder.rs` | the builder |
+//! | `starts.rs` | the default incarnation |
 //! | `clock.rs`, `entropy.rs`, `storage.rs` | time, randomness, files |
-//! | `claim.rs` | who may touch the files |
-//! | `termination.rs` | when the operating system asks the program to stop |
-//! | `thread.rs` | where runs what users' tasks must not hold up |
-//! | `ports.rs` | the inboxes of a node, and what was lost in front of them |
-//! | `local.rs` | nodes that share one operating-system process |
-//! | `tcp/` | nodes that reach each other over TCP, with or without TLS |
+//! | `claim.rs` | locking of the storage directory |
+//! | `termination.rs` | termination signals |
+//! | `thread.rs` | the dedicated thread for system tasks |
+//! | `ports.rs` | a node's inboxes and message counters |
+//! | `local.rs` | the in-process network |
+//! | `tcp/` | the TCP network, with optional TLS |
 
 mod builder;
 mod claim;

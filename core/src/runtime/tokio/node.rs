@@ -1,4 +1,4 @@
-//! The runtime value of one node.
+//! The tokio runtime of one node.
 
 use std::fmt;
 use std::future::Future;
@@ -26,7 +26,7 @@ use crate::runtime::{
     TaskEnd, TaskHandle, Timestamp, supervised_boxed_task, supervised_task,
 };
 
-/// How messages leave a node.
+/// The transport for outgoing messages.
 pub(super) enum Link {
     Local(LocalNetwork),
     Tcp(TcpLink),
@@ -47,20 +47,19 @@ pub(super) struct Shared {
 
 /// One incarnation of one node on tokio. Cheap to clone.
 ///
-/// Its network ends at [`close`](Self::close), or when the last clone is dropped, and so
-/// does its claim to its storage directory.
-/// The tasks that it spawned belong to whoever holds their handles.
+/// Calling [`close`](Self::close) or dropping the last clone shuts down the network and
+/// releases the storage directory. Spawned tasks are owned by their handles.
 ///
-/// Its clock counts the time in which the machine sleeps on Linux, Android, Windows and
-/// Apple's systems. Other systems may not tell of it.
+/// On Linux, Android, Windows and Apple platforms, the clock includes time during which the
+/// machine is suspended. On other platforms it may not.
 #[derive(Clone)]
 pub struct TokioRuntime(Arc<Shared>);
 
 impl TokioRuntime {
-    /// The longest payload of a message, in bytes.
+    /// The maximum length of a message payload, in bytes.
     pub const PAYLOAD_LEN_MAX: usize = 1 << 22;
 
-    /// Begins to make a runtime for `node`.
+    /// Returns a builder for the runtime of `node`.
     pub fn builder(node: NodeId) -> TokioBuilder {
         TokioBuilder::new(node)
     }
@@ -69,14 +68,15 @@ impl TokioRuntime {
         Self(Arc::new(shared))
     }
 
-    /// Takes the node off the network for good: open inboxes end, sends and binds
-    /// are refused, and nothing of the network runs any more when this returns. Another
-    /// runtime can have its storage directory from then on. Idempotent.
+    /// Permanently disconnects the node and releases its storage directory.
+    ///
+    /// Open inboxes are closed, sends and binds fail, and no network task is running when
+    /// this returns. Idempotent.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future may leave connections that end on their own soon after;
-    /// calling again waits for them.
+    /// If the future is dropped, some connections may remain and close shortly afterwards.
+    /// Call this method again to wait for them.
     pub async fn close(&self) {
         self.0.ports.close();
         match &self.0.link {
@@ -88,14 +88,14 @@ impl TokioRuntime {
         }
     }
 
-    /// What became of the messages so far.
+    /// Returns the message counters.
     #[must_use]
     pub fn network_counts(&self) -> NetworkCounts {
         self.0.ports.counts()
     }
 
-    /// Where the other nodes listen, to be changed while the node runs. `None` on a network
-    /// within one operating-system process, which needs no addresses.
+    /// Returns the peer address table, which can be changed at run time. Returns `None` on
+    /// an in-process network, which has no addresses.
     #[must_use]
     pub fn peers(&self) -> Option<Peers> {
         match &self.0.link {
@@ -104,8 +104,8 @@ impl TokioRuntime {
         }
     }
 
-    /// Hands a task to an executor: for system tasks the thread of the runtime's own, if
-    /// there is one.
+    /// Spawns a task on the executor, or a system task on the dedicated thread if there is
+    /// one.
     fn start<F>(
         &self,
         system: bool,
@@ -124,7 +124,7 @@ impl TokioRuntime {
             _kept: (at_work, own.cloned()),
         };
         let executor = own.map_or(&self.0.executor, OwnThread::handle);
-        // Detached on purpose: the handle above aborts the task and learns its end.
+        // Detached on purpose: `handle` aborts the task and receives its outcome.
         drop(executor.spawn(task));
         handle
     }
@@ -138,7 +138,7 @@ impl TokioRuntime {
     }
 }
 
-/// A task, and what must last as long as it does.
+/// A task and the resources that must live as long as it does.
 struct Lasting<T, K> {
     task: T,
     _kept: K,

@@ -1,4 +1,4 @@
-//! Runtimes that break one promise each, and the cases that must notice.
+//! Runtimes with one planted flaw each, and the contract cases that must detect it.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -22,7 +22,7 @@ use crate::runtime::{
     supervised_task,
 };
 
-/// What is wrong with a runtime.
+/// A flaw in a runtime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Flaw {
     Nothing,
@@ -47,7 +47,7 @@ enum Flaw {
     SyncedDataLost,
 }
 
-/// Every flaw with a case that must notice it.
+/// Each flaw, with a case that must detect it.
 const PLANTED: &[(Flaw, &str)] = &[
     (Flaw::IncarnationStays, "identity.grows"),
     (Flaw::PanicLooksLikeReturn, "spawner.panicked"),
@@ -150,7 +150,7 @@ impl Harness for FlawedHarness {
     }
 
     fn pass(&self, duration: Duration) -> impl Future<Output = ()> + Send {
-        // What a flawed runtime never does need not be waited for as long.
+        // Shorten the timeouts, which a flawed runtime is expected to reach.
         self.inner.pass(duration.min(Duration::from_secs(1)))
     }
 }
@@ -159,7 +159,7 @@ impl Harness for FlawedHarness {
 #[derive(Clone)]
 struct Flawed {
     inner: TokioRuntime,
-    /// Whose files it uses.
+    /// The runtime whose storage is used.
     files: TokioRuntime,
     sibling: Option<TokioRuntime>,
     flaw: Flaw,
@@ -185,7 +185,7 @@ impl Observer for Flawed {
     }
 }
 
-/// Runs a task, and does something else than to let its panic through.
+/// Runs a task, and swallows or replaces its panic.
 async fn caught(task: impl Future<Output = ()>, panics_anew: bool) {
     let mut task = std::pin::pin!(task);
     let polled = std::future::poll_fn(|context| {
@@ -210,7 +210,7 @@ impl Spawner for Flawed {
             Flaw::PanicLooksLikeReturn => self.inner.spawn(name, caught(task, false)),
             Flaw::TextOfPanicLost => self.inner.spawn(name, caught(task, true)),
             Flaw::DroppedHandleDetaches => {
-                // What the holder aborts is only the shell around the task.
+                // The returned handle controls only a dummy task.
                 let running = self.inner.spawn(name.clone(), task);
                 let (shell, handle) = supervised_task(async {});
                 drop(self.inner.spawn(name, async move {

@@ -1,4 +1,4 @@
-//! The inboxes of a node, and what was lost in front of them.
+//! A node's inboxes and message counters.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -6,16 +6,16 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::runtime::{BindError, Inbox, InboxSender, Message, NodeId, Offer, Port};
 
-/// What became of the messages of one node, counted since it was built.
+/// Message counters of one node since it was built.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct NetworkCounts {
-    /// Received messages that went into an inbox.
+    /// Received messages that were delivered to an inbox.
     pub delivered: u64,
     /// Received messages that were lost because their inbox was full.
     pub inbox_full: u64,
-    /// Received messages that were lost because nobody held their port.
+    /// Received messages that were lost because their port was not bound.
     pub unbound: u64,
-    /// Messages taken for sending that were lost with their connection.
+    /// Messages accepted for sending that were lost with their connection.
     pub link_lost: u64,
 }
 
@@ -69,7 +69,7 @@ impl Ports {
         Ok(inbox)
     }
 
-    /// Puts a received message into its inbox, or loses and counts it.
+    /// Delivers a received message to its inbox, or drops it. Both outcomes are counted.
     pub(super) fn deliver(&self, port: Port, message: Message) {
         let inbox = self.lock().inboxes.get(&port).cloned();
         let count = match inbox.map_or(Offer::Closed, |inbox| inbox.offer(message)) {
@@ -88,7 +88,7 @@ impl Ports {
         self.lock().closed
     }
 
-    /// Ends every inbox; nothing can be bound or delivered any more.
+    /// Closes all inboxes. Later binds and deliveries fail.
     pub(super) fn close(&self) {
         let inboxes = {
             let mut table = self.lock();
@@ -116,7 +116,7 @@ impl Ports {
 
 impl Drop for Ports {
     fn drop(&mut self) {
-        // Whoever still receives learns that nothing can come any more.
+        // Notify the remaining receivers that no more messages can arrive.
         self.close();
     }
 }

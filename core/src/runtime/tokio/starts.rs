@@ -1,4 +1,4 @@
-//! Which start of a node this is, if nobody says so.
+//! Chooses the default incarnation of a node.
 
 use std::fs;
 use std::io;
@@ -8,22 +8,22 @@ use std::time::Duration;
 use super::storage::replace_file;
 use crate::runtime::Incarnation;
 
-/// Where a directory keeps the last start. No [`FileName`](crate::runtime::FileName) is
-/// like it.
+/// The file that stores the last incarnation. Its name is not a valid
+/// [`FileName`](crate::runtime::FileName), so it cannot collide.
 const FILE: &str = "~incarnation";
 
-/// When 2026 began, in seconds.
+/// The start of 2026 in Unix time.
 const BEGINNING: Duration = Duration::from_secs(1_767_225_600);
 
-/// A start that is later than all before it, wherever they are remembered: quarters of a
-/// second since 2026 began, which last until 2060.
+/// Returns an incarnation later than all previous ones, wherever they are recorded: the
+/// number of quarter seconds since the start of 2026. The range lasts until 2060.
 pub(super) fn by_the_clock(unix_time: Duration) -> Incarnation {
     let quarters = unix_time.saturating_sub(BEGINNING).as_millis() / 250;
     Incarnation(u32::try_from(quarters).unwrap_or(u32::MAX).max(1))
 }
 
-/// The start after the last that a directory knows of, and not before `earliest`. The
-/// directory knows of it once this returns, whatever crashes.
+/// Returns the incarnation after the directory's last one, and at least `earliest`. The
+/// result is durable when this returns.
 pub(super) fn counted(root: &Path, earliest: Incarnation) -> io::Result<Incarnation> {
     let path = root.join(FILE);
     let next = match fs::read_to_string(&path) {

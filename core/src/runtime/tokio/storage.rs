@@ -1,8 +1,8 @@
-//! Files of one node in one directory.
+//! File storage for one node in one directory.
 //!
-//! All files lie side by side: the `/` of a [`FileName`] is a `+` on the disk, so
-//! that `a` and `a/b` can both exist and one directory sync covers every name.
-//! A name that ends in `~` is a replacement that was not finished.
+//! The layout is flat: a `/` in a [`FileName`] is stored as `+`, so that `a` and `a/b` can
+//! both exist and one directory fsync covers all names. A name that ends in `~` is an
+//! unfinished replacement.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
@@ -16,30 +16,30 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 use super::claim::{AtWork, Claim, ClaimError};
 use crate::runtime::{FileName, StorageError, StorageOperation};
 
-/// How many files can be worked on at the same time.
+/// The number of lock stripes, which bounds concurrent file operations.
 const STRIPES: usize = 64;
 
-/// How many names a stripe remembers to be durable.
+/// The maximum number of durable names cached per stripe.
 const DURABLE_MAX: usize = 256;
 
-/// What is remembered of the files of one stripe, so that adding to a file again and
-/// again neither opens it each time nor syncs the directory.
+/// Cached state for the files of one stripe, so that repeated appends do not reopen the
+/// file or fsync the directory.
 #[derive(Default)]
 struct Stripe {
-    /// The file that was added to last.
+    /// The file most recently appended to.
     open: Option<(FileName, File)>,
-    /// Files whose names, as they are now, survive a crash.
+    /// Files whose current directory entries are durable.
     durable: BTreeSet<FileName>,
 }
 
 impl Stripe {
-    /// The name of a file is about to mean something else.
+    /// Invalidates the cache for a file that is about to be replaced or removed.
     fn forget(&mut self, file: &FileName) {
         self.durable.remove(file);
         self.open.take_if(|(open, _)| open == file);
     }
 
-    /// The file, open for adding.
+    /// Returns the file, opened for appending.
     fn appending(&mut self, file: &FileName, path: &Path) -> io::Result<&mut File> {
         let known = self.open.take().filter(|(open, _)| open == file);
         let known = match known {
@@ -52,13 +52,13 @@ impl Stripe {
         Ok(&mut self.open.insert(known).1)
     }
 
-    /// Makes the content of a file durable, and its name.
+    /// Makes a file's contents and directory entry durable.
     fn sync(&mut self, file: &FileName, path: &Path, root: &Path) -> io::Result<()> {
         match &self.open {
             Some((open, handle)) if open == file => handle.sync_data()?,
             Some(_) | None => match File::open(path) {
                 Ok(handle) => handle.sync_data()?,
-                // A removal is what is to be made durable then.
+                // The file was removed, so make the removal durable.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {
                     return sync_directory(root);
                 }
@@ -82,15 +82,15 @@ pub(super) struct Directory {
     root: Arc<Path>,
     claim: Arc<Claim>,
     handle: Handle,
-    // A file always falls on the same stripe. The lock is fair, so operations on
-    // one file run in the order in which they asked for it; it travels with the
-    // work, so that a caller who leaves does not let the next one in too early.
+    // A file always maps to the same stripe. The lock is fair, so operations on one file
+    // run in request order. The guard moves into the blocking task, so that a cancelled
+    // caller does not admit the next operation early.
     stripes: Vec<Arc<Mutex<Stripe>>>,
 }
 
 impl Directory {
-    /// Opens the directory for one runtime, creating it if it is missing. `nonce` is one
-    /// that no other has; `handle` leads to the threads that do the work.
+    /// Opens the directory for one runtime, creating it if necessary. `nonce` must be
+    /// unique. `handle` provides the blocking thread pool.
     pub(super) fn open(root: &Path, nonce: u64, handle: Handle) -> Result<Self, ClaimError> {
         fs::create_dir_all(root)?;
         let root = root.canonicalize()?;
@@ -105,17 +105,17 @@ impl Directory {
         })
     }
 
-    /// Where it is.
+    /// Returns the directory's path.
     pub(super) fn root(&self) -> &Path {
         &self.root
     }
 
-    /// Holds the directory for whoever is at work.
+    /// Returns a guard that keeps the directory held.
     pub(super) fn at_work(&self) -> AtWork {
         AtWork::on(&self.claim)
     }
 
-    /// Lets another runtime have it.
+    /// Releases the directory for other runtimes.
     pub(super) fn close(&self) {
         self.claim.close();
     }
@@ -126,7 +126,7 @@ impl Directory {
             .await
     }
 
-    /// Adds to a file; durably, if that is asked for.
+    /// Appends to a file, and syncs it if `sync` is `true`.
     pub(super) async fn append(
         &self,
         file: &FileName,
@@ -153,8 +153,8 @@ impl Directory {
             let written = write_whole(&unfinished, &data);
             let replaced = written.and_then(|()| fs::rename(&unfinished, &path));
             if replaced.is_err() {
-                // The first error is the one that matters; a leftover is overwritten
-                // by the next replacement and never listed.
+                // Return the first error. A leftover file is never listed, and the next
+                // replacement overwrites it.
                 drop(fs::remove_file(&unfinished));
             }
             replaced
@@ -187,7 +187,7 @@ impl Directory {
             for entry in fs::read_dir(root)? {
                 let name = entry?.file_name();
                 let name = name.to_str().map(|name| name.replace('+', "/"));
-                // What is not a file name was not written by this node.
+                // Skip entries that are not valid file names.
                 let file = name.and_then(|name| FileName::new(name).ok());
                 found.extend(file.filter(|file| file.as_str().starts_with(&wanted)));
             }
@@ -198,7 +198,7 @@ impl Directory {
         result.map_err(|error| io_error(StorageOperation::List, prefix, &error))
     }
 
-    /// Does `work` on a file after everything that was asked of the file before.
+    /// Runs `work` on a file after all earlier operations on that file.
     async fn on_file<T: Send + 'static>(
         &self,
         operation: StorageOperation,
@@ -243,7 +243,7 @@ impl Directory {
     }
 
     fn stripe(&self, file: &FileName) -> Arc<Mutex<Stripe>> {
-        // FNV-1a; only has to spread.
+        // FNV-1a, which only needs to distribute names evenly.
         let hash = file
             .as_str()
             .bytes()
@@ -262,21 +262,21 @@ impl Directory {
     }
 }
 
-/// Writes a file whose content must be on the disk before its name is.
+/// Writes and syncs a file, so that its contents are durable before it is renamed.
 fn write_whole(path: &Path, data: &[u8]) -> io::Result<()> {
     let mut open = File::create(path)?;
     open.write_all(data)?;
     open.sync_all()
 }
 
-/// Replaces a file whole or not at all. It is durable when this returns.
+/// Atomically replaces a file. The change is durable when this returns.
 pub(crate) fn replace_file(path: &Path, data: &[u8]) -> io::Result<()> {
     let mut unfinished = path.as_os_str().to_owned();
     unfinished.push("~");
     let written = write_whole(unfinished.as_ref(), data);
     let replaced = written.and_then(|()| fs::rename(&unfinished, path));
     if replaced.is_err() {
-        // The first error is the one that matters.
+        // Return the first error.
         drop(fs::remove_file(&unfinished));
     }
     replaced?;

@@ -1,13 +1,13 @@
-//! When the operating system asks the program to stop.
+//! Termination signals from the operating system.
 
 use std::io;
 
-/// Waits until the program is asked to stop: by Ctrl-C, or by SIGTERM, which service
-/// managers and containers send. From the first poll on, neither ends the program by itself.
+/// Waits for Ctrl-C or SIGTERM, which service managers and container runtimes send. After
+/// the first poll, neither signal terminates the program by default.
 ///
 /// # Errors
 ///
-/// The operating system lets nobody listen to these signals.
+/// Returns an error if the signal handlers cannot be installed.
 #[cfg(unix)]
 pub async fn termination_requested() -> io::Result<()> {
     use std::future::poll_fn;
@@ -28,12 +28,11 @@ pub async fn termination_requested() -> io::Result<()> {
     .await
 }
 
-/// Waits until the program is asked to stop by Ctrl-C, which does not end the program by
-/// itself from the first poll on.
+/// Waits for Ctrl-C. After the first poll, it does not terminate the program by default.
 ///
 /// # Errors
 ///
-/// The operating system lets nobody listen to it.
+/// Returns an error if the signal handler cannot be installed.
 #[cfg(not(unix))]
 pub async fn termination_requested() -> io::Result<()> {
     tokio::signal::ctrl_c().await

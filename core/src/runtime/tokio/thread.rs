@@ -1,8 +1,8 @@
-//! A thread that only the runtime uses.
+//! The runtime's dedicated thread.
 //!
-//! Users' tasks may do to the threads of their executor what they like: compute for
-//! seconds, wait for a lock, print a backtrace. What keeps a node in its cluster runs here
-//! instead: connections and their timers, system processes, the work on files.
+//! User tasks can stall their executor's threads by computing for seconds, waiting for a
+//! lock or printing a backtrace. The work that keeps a node in its cluster therefore runs
+//! here: connections and their timers, system processes, and file I/O.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -18,8 +18,8 @@ use tokio::sync::oneshot;
 
 use crate::runtime::NodeId;
 
-/// Keeps the thread going. It ends when the last is dropped, or when the executor that
-/// the node was built on goes away, and with it the tasks that still run on it.
+/// A handle that keeps the thread running. The thread and its tasks stop when the last
+/// handle is dropped, or when the executor that the node was built on shuts down.
 #[derive(Clone)]
 pub(super) struct OwnThread {
     handle: Handle,
@@ -27,19 +27,20 @@ pub(super) struct OwnThread {
 }
 
 impl OwnThread {
-    /// Starts one beside `executor`.
+    /// Spawns a thread whose lifetime is tied to `executor`.
     pub(super) fn start(node: NodeId, executor: &Handle) -> io::Result<Self> {
         let (kept, dropped) = oneshot::channel();
         let (mut present, gone) = oneshot::channel::<Infallible>();
-        // An executor that goes away drops its tasks.
+        // An executor drops its tasks when it shuts down, which closes the channel.
         drop(executor.spawn(async move { present.closed().await }));
         let (started, start) = mpsc::sync_channel(1);
         let name = format!("steadfast {node}");
         thread::Builder::new().name(name).spawn(move || {
-            // Made here and dropped here: neither may happen inside another executor.
+            // Create and drop the executor on this thread, because neither is allowed
+            // inside another executor.
             match Builder::new_current_thread().enable_all().build() {
                 Ok(own) => {
-                    // Whoever started it waits for the answer.
+                    // The spawning thread is waiting for this result.
                     drop(started.send(Ok(own.handle().clone())));
                     own.block_on(either(dropped, gone));
                 }
@@ -56,7 +57,7 @@ impl OwnThread {
     }
 }
 
-/// Waits until one of two is done.
+/// Waits for either future to complete.
 async fn either(one: impl Future, other: impl Future) {
     let (mut one, mut other) = (pin!(one), pin!(other));
     std::future::poll_fn(|context| {

@@ -1,4 +1,4 @@
-//! `host:port`, and where that leads.
+//! Parsing and resolution of `host:port` addresses.
 
 use std::fmt;
 use std::io;
@@ -8,20 +8,20 @@ use std::time::Duration;
 use crate::runtime::tokio::clock::TokioClock;
 use crate::runtime::{BoxFuture, timeout};
 
-/// How long to wait for the name service before what it said last is used.
+/// The DNS timeout, after which the cached result is used.
 const LOOK_UP_LIMIT: Duration = Duration::from_secs(1);
 
-/// The longest name of a host is 253 bytes, with `:65535`.
+/// The maximum address length: a 253-byte host name plus `:65535`.
 pub(super) const ADDRESS_LEN_MAX: usize = 259;
 
-/// An address that is no `host:port`.
+/// An error parsing a `host:port` address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{text:?} is no address: write `host:port`, or `[::1]:7100` for IPv6")]
 pub struct AddressError {
     text: String,
 }
 
-/// `host:port`. The name of the host is looked up whenever a connection is made.
+/// A `host:port` address. The host name is resolved for each connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Address(String);
 
@@ -43,7 +43,7 @@ impl Address {
         if valid {
             return Ok(Self(text.to_owned()));
         }
-        // It may come from anywhere.
+        // Truncate untrusted input.
         let text = text.chars().take(ADDRESS_LEN_MAX).collect();
         Err(AddressError { text })
     }
@@ -52,12 +52,12 @@ impl Address {
         &self.0
     }
 
-    /// The address itself, if it needs no name service.
+    /// Returns the socket address if the host is an IP literal.
     fn literal(&self) -> Option<SocketAddr> {
         self.0.parse().ok()
     }
 
-    /// Whether it is known to lead to this machine only.
+    /// Returns `true` if the address is known to be a loopback address.
     pub(super) fn is_loopback(&self) -> bool {
         match self.literal() {
             Some(address) => address.ip().is_loopback(),
@@ -65,8 +65,7 @@ impl Address {
         }
     }
 
-    /// Whether a node can be reached by it from elsewhere: not if it stands for all
-    /// addresses of a machine.
+    /// Returns `false` for a wildcard address, which other nodes cannot connect to.
     pub(super) fn is_specified(&self) -> bool {
         self.literal().is_none_or(|it| !it.ip().is_unspecified())
     }
@@ -84,12 +83,12 @@ impl fmt::Display for Address {
     }
 }
 
-/// Looks one address up again and again.
+/// A caching resolver for one address.
 pub(super) struct Resolver {
     address: Address,
-    /// The request that runs. Only one at a time, however long the name service is silent.
+    /// The lookup in flight. There is at most one, however long DNS is unresponsive.
     request: Option<BoxFuture<'static, io::Result<Vec<SocketAddr>>>>,
-    /// What it said last.
+    /// The last successful result.
     known: Vec<SocketAddr>,
 }
 
@@ -106,8 +105,7 @@ impl Resolver {
         &self.address
     }
 
-    /// All addresses that the name has now; those that it had last, if the name service does
-    /// not say.
+    /// Resolves the address, and falls back to the cached result if the lookup fails.
     pub(super) async fn look_up(&mut self, clock: &TokioClock) -> io::Result<&[SocketAddr]> {
         if let Some(literal) = self.address.literal() {
             self.known = vec![literal];

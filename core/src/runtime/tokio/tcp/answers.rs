@@ -1,17 +1,17 @@
-//! What a listening node says to one that has connected.
+//! Responses from the listening node to the connecting node.
 //!
-//! One byte for each sign of life. A refusal is a byte, the length of its text (2 bytes) and
-//! the text. Release `aa53557` takes any byte for a sign of life.
+//! Each heartbeat gets a one-byte response. A rejection is one byte, a 2-byte text length
+//! and the text. Release `aa53557` treats any byte as a heartbeat response.
 
-/// The connection is in use.
+/// The connection is accepted and in use.
 pub(super) const ALIVE: u8 = 1;
-/// Whether the connection can be used is still to be decided.
+/// Admission of the connection is pending.
 pub(super) const WAITING: u8 = 2;
-/// The certificates of the listening node have changed: connect anew.
+/// The listening node's certificates have changed, and the peer must reconnect.
 pub(super) const RENEW: u8 = 3;
 const REFUSED: u8 = 4;
 
-/// The longest text of a refusal, in bytes.
+/// The maximum length of a rejection text, in bytes.
 const TEXT_LEN_MAX: usize = 1_024;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,15 +28,15 @@ pub(super) fn refused(text: &str) -> Vec<u8> {
     [&[REFUSED][..], &len, text].concat()
 }
 
-/// Reads answers however they are cut into pieces.
+/// An incremental decoder for responses.
 #[derive(Default)]
 pub(super) struct Answers {
-    /// A refusal that is not complete.
+    /// A partially received rejection.
     refusal: Vec<u8>,
 }
 
 impl Answers {
-    /// Takes a byte. Answers what is complete with it.
+    /// Consumes one byte, and returns the response that it completes, if any.
     pub(super) fn take(&mut self, byte: u8) -> Option<Answer> {
         if !self.refusal.is_empty() || byte == REFUSED {
             self.refusal.push(byte);
@@ -45,7 +45,7 @@ impl Answers {
         match byte {
             WAITING => Some(Answer::Waiting),
             RENEW => Some(Answer::Renew),
-            // What a later release may say is a sign of life at least.
+            // Treat unknown bytes from a later release as heartbeat responses.
             _ => Some(Answer::Alive),
         }
     }
@@ -58,7 +58,7 @@ impl Answers {
         if text.len() < len {
             return None;
         }
-        // It comes from elsewhere, and goes into the log.
+        // Sanitize the text, which is untrusted and will be logged.
         let text = String::from_utf8_lossy(text);
         let text = text.replace(char::is_control, " ");
         self.refusal.clear();

@@ -1,4 +1,4 @@
-//! The connections that others have made to this node.
+//! The table of inbound connections.
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,38 +7,38 @@ use std::time::Duration;
 
 use crate::runtime::{NodeId, TaskHandle, Timestamp};
 
-/// How many connections are read from at the same time. One more takes the place of that
-/// which has been silent for longest, or is closed at once if none is silent.
+/// The maximum number of inbound connections. At the limit, a new connection evicts the one
+/// that has been silent longest, or is closed if none is silent.
 pub(super) const CONNECTIONS_MAX: usize = if cfg!(test) { 16 } else { 1_024 };
 
-/// How many of them may not have said yet who they are. One more takes the place of the
-/// oldest, so that strangers keep no node out.
+/// The maximum number of unidentified connections. At the limit, a new one evicts the
+/// oldest, so that unknown clients cannot lock out peers.
 pub(super) const STRANGERS_MAX: usize = CONNECTIONS_MAX / 2;
 
-/// How many long messages may arrive at the same time. One more takes the place of that
-/// which has been arriving for longest.
+/// The maximum number of large messages received concurrently. At the limit, a new one
+/// evicts the oldest.
 pub(super) const LONG_MESSAGES_MAX: usize = if cfg!(test) { 4 } else { 64 };
 
-/// Who has connected.
+/// The identity of a connected peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Visitor {
     pub(super) node: NodeId,
-    /// Which start of it, if it says so.
+    /// The peer's run id, if it sent one.
     pub(super) run: Option<u64>,
-    /// How long it may be silent before its connection is closed.
+    /// The idle timeout of the connection.
     pub(super) silence_limit: Duration,
 }
 
 struct Connection {
-    /// Its place in the order in which connections came.
+    /// The sequence number, in accept order.
     number: u64,
     from: IpAddr,
     task: TaskHandle,
-    /// When something came last, in nanoseconds.
+    /// The time of the last received data, in nanoseconds.
     heard: Arc<AtomicU64>,
-    /// `None` until it has said who it is.
+    /// `None` until the peer has identified itself.
     visitor: Option<Visitor>,
-    /// Since when a long message has been arriving.
+    /// The start time of the large message being received, if any.
     long_message: Option<Timestamp>,
 }
 
@@ -53,7 +53,7 @@ impl Connection {
 
     fn is_over(&self, now: Timestamp) -> bool {
         let limit = self.visitor.map(|visitor| visitor.silence_limit);
-        // A task limits the time of a stranger by itself.
+        // The task of an unidentified connection enforces its own timeout.
         self.task.end().is_some() || limit.is_some_and(|limit| self.silence(now) >= limit)
     }
 }
@@ -72,31 +72,31 @@ impl State {
     }
 }
 
-/// Another start of a node that is connected.
+/// A connected peer with the same node id but another run id.
 pub(super) struct Holder {
     pub(super) from: IpAddr,
     pub(super) heard: Timestamp,
 }
 
-/// Held by the owner of the network and by the task that accepts. Dropping a connection ends
-/// its task.
+/// The connection table, shared by the network's owner and the accept task. Dropping a
+/// connection aborts its task.
 #[derive(Clone, Default)]
 pub(super) struct Connections(Arc<Mutex<State>>);
 
 impl Connections {
-    /// Takes all tasks out, leaving none.
+    /// Removes all connections and returns their tasks.
     pub(super) fn take(&self) -> Vec<TaskHandle> {
         let connections = std::mem::take(&mut lock(&self.0).connections);
         connections.into_iter().map(|it| it.task).collect()
     }
 
-    /// Forgets those that have ended, and ends those that were silent for too long.
+    /// Removes finished connections and closes idle ones.
     pub(super) fn tidy(&self, now: Timestamp) {
         lock(&self.0).connections.retain(|it| !it.is_over(now));
     }
 
-    /// Adds a connection, with the task that `start` makes for it. `false` if there are too
-    /// many, and none was silent for `silence_limit`.
+    /// Adds a connection, whose task `start` spawns. Returns `false` if the table is full
+    /// and no connection has been silent for `silence_limit`.
     pub(super) fn add(
         &self,
         now: Timestamp,
@@ -142,7 +142,8 @@ impl Connections {
     }
 }
 
-/// One connection, as its own task sees it. It keeps nothing that keeps the task.
+/// A connection task's handle to its own entry. The reference is weak, so that the task
+/// does not keep itself alive.
 #[derive(Clone)]
 pub(super) struct OwnConnection {
     number: u64,
@@ -151,18 +152,18 @@ pub(super) struct OwnConnection {
 }
 
 impl OwnConnection {
-    /// Something has come.
+    /// Records that data was received.
     pub(super) fn heard(&self, now: Timestamp) {
         self.heard.store(now.0, Ordering::Relaxed);
     }
 
-    /// The other end has said who it is.
+    /// Records the peer's identity.
     pub(super) fn identify(&self, visitor: Visitor) {
         self.with(|state, number| state.identify(number, visitor));
     }
 
-    /// The other end has said which start of its node it is. Answers another start that is
-    /// connected, and may be at work still: then nothing has changed.
+    /// Claims the node id for the peer's run. If another run of that node is connected and
+    /// may still be alive, returns it and changes nothing.
     pub(super) fn claim(&self, now: Timestamp, visitor: Visitor) -> Option<Holder> {
         let other = |it: &Connection| {
             let known = it.visitor.filter(|it| it.node == visitor.node);
@@ -174,7 +175,7 @@ impl OwnConnection {
                 let (from, heard) = (it.from, it.heard());
                 return Some(Holder { from, heard });
             }
-            // One that was stopped for a while must not come back on its old connection.
+            // A run that was paused must not resume on its old connection.
             state.connections.retain(|it| !other(it));
             state.identify(number, visitor);
             None
@@ -182,7 +183,7 @@ impl OwnConnection {
         .flatten()
     }
 
-    /// A long message has been arriving since then, or none.
+    /// Records the start time of a large message, or its completion if `None`.
     pub(super) fn long_message(&self, since: Option<Timestamp>) {
         self.with(|state, number| {
             let connections = &mut state.connections;

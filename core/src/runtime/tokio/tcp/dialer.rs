@@ -24,25 +24,25 @@ use crate::runtime::tokio::clock::TokioClock;
 use crate::runtime::tokio::ports::Ports;
 use crate::runtime::{Clock, Elapsed, NodeId, timeout};
 
-/// A peer that has not accepted within this time is down.
+/// The connect timeout, after which the peer is considered down.
 const CONNECT_LIMIT: Duration = Duration::from_secs(2);
 
-/// After this time without an answer another attempt to connect begins beside the others.
-/// What a cut path loses of an attempt is sent again only after a second and more, so that
-/// an older attempt learns late that the path is back.
+/// The delay before another connection attempt is started in parallel. TCP retransmits a
+/// lost SYN only after a second or more, so an older attempt is slow to detect that a
+/// partition has healed.
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(250);
 
-/// A peer that has taken nothing for this time is lost.
+/// The write timeout, after which the connection is considered lost.
 const WRITE_LIMIT: Duration = Duration::from_secs(10);
 
 type Attempt<'a> = Pin<Box<dyn Future<Output = io::Result<Stream>> + Send + 'a>>;
 
-/// Why a connection has ended.
+/// The reason a connection ended.
 enum End {
     Lost(io::Error),
-    /// The peer refuses this node, or is another one than was wanted.
+    /// The peer rejected this node, or is not the expected node.
     Rejected(String),
-    /// In good order, to be made anew.
+    /// The connection was closed gracefully, to be re-established.
     Renewed,
 }
 
@@ -52,7 +52,7 @@ impl From<io::Error> for End {
     }
 }
 
-/// Everything that the task needs; it holds nothing that holds the task.
+/// The state of a dialer task. Holds no reference that keeps the task alive.
 pub(super) struct Dialer {
     pub(super) peer: NodeId,
     pub(super) own: Arc<NodeIdentity>,
@@ -61,16 +61,16 @@ pub(super) struct Dialer {
     pub(super) ports: Arc<Ports>,
     pub(super) clock: TokioClock,
     pub(super) tls: Option<Arc<Tls>>,
-    /// What keeps this node from the peer, if it was logged and still does.
+    /// The last logged connection problem, while it persists.
     pub(super) problem: Mutex<Option<String>>,
 }
 
 impl Dialer {
-    /// Connects whenever there is a reason to, and writes for as long as the
-    /// connection lasts. Ends when the peer has no address any more, or by being aborted.
+    /// Connects on demand and writes for as long as the connection lasts. Runs until the
+    /// peer's address is removed or the task is aborted.
     pub(super) async fn run(self) {
         let mut resolvers = Vec::new();
-        // Which address is tried first: the one that worked last.
+        // The index of the address to try first: the one that worked last.
         let mut first = 0;
         while std::future::poll_fn(|context| self.outbox.poll_wanted(context.waker())).await {
             let stream = match self.connect(&mut resolvers, first).await {
@@ -98,12 +98,12 @@ impl Dialer {
                     self.tell(problem);
                 }
             }
-            // A peer that accepts and closes at once must not be hammered.
+            // Back off, in case the peer accepts and immediately closes.
             self.clock.sleep(RETRY_PAUSE).await;
         }
     }
 
-    /// No connection could be made.
+    /// Handles a failed connection attempt.
     fn refused(&self, error: io::Error) {
         let now = self.clock.now();
         self.trace("link.refused", &error);
@@ -117,8 +117,7 @@ impl Dialer {
         self.ports.count_link_lost(lost);
     }
 
-    /// Makes a connection to one of the addresses of the peer, beginning with that at
-    /// `first`.
+    /// Connects to one of the peer's addresses, starting at index `first`.
     async fn connect(&self, resolvers: &mut Vec<Resolver>, first: usize) -> io::Result<Stream> {
         let addresses = self.look_up(resolvers).await?;
         let deadline = self.clock.now() + CONNECT_LIMIT;
@@ -142,7 +141,7 @@ impl Dialer {
         }
     }
 
-    /// Where the peer may be now: at least one address.
+    /// Resolves the peer's addresses. On success there is at least one.
     async fn look_up(&self, resolvers: &mut Vec<Resolver>) -> io::Result<Vec<SocketAddr>> {
         let named = self.peers.addresses(self.peer);
         resolvers.retain(|resolver| named.contains(resolver.address()));
@@ -172,7 +171,7 @@ impl Dialer {
         Ok(found)
     }
 
-    /// Tries one address after the other.
+    /// Tries the addresses sequentially.
     async fn attempt(&self, addresses: Vec<SocketAddr>) -> io::Result<Stream> {
         let mut refused = io::Error::from(io::ErrorKind::NotFound);
         for address in addresses {
@@ -201,8 +200,8 @@ impl Dialer {
         Ok(stream)
     }
 
-    /// Writes until the connection is lost. Answers why, how many messages were being
-    /// written then, and whether the peer had answered at all.
+    /// Writes until the connection ends. Returns the reason, the number of messages being
+    /// written at that time, and whether the peer ever responded.
     async fn serve(&self, stream: Stream) -> (End, usize, bool) {
         let messages = AtomicUsize::new(0);
         let mut answered = false;
@@ -217,7 +216,7 @@ impl Dialer {
             .await
         };
         if matches!(end, End::Renewed) {
-            // The peer reads all, and closes then.
+            // The peer reads the remaining data and then closes.
             let orderly = async {
                 stream.shutdown().await?;
                 while answers.read(&mut [0; 64]).await? > 0 {}
@@ -228,12 +227,13 @@ impl Dialer {
         (end, messages.load(Ordering::Relaxed), answered)
     }
 
-    /// Waits until the peer closes the connection, or is silent for too long. TCP itself
-    /// notices a path that is cut only after many seconds, and one that is back as late.
+    /// Reads responses until the peer closes the connection or the silence timeout elapses.
+    /// TCP alone takes many seconds to detect a partition or its healing.
     async fn listen(&self, stream: &mut ReadHalf<Stream>, answered: &mut bool) -> End {
         let mut bytes = [0; 64];
         let mut answers = Answers::default();
-        // One that was made while the path was cut, through a relay, must not be waited for.
+        // Use a short timeout for the first response, because a relay can accept a
+        // connection during a partition.
         let mut limit = self.own.silence_limit / 4;
         loop {
             let read = stream.read(&mut bytes);
@@ -264,12 +264,11 @@ impl Dialer {
         }
     }
 
-    /// Writes messages, and signs of life. `underway` is how many messages are being
-    /// written.
+    /// Writes messages and heartbeats. `underway` is the number of messages being written.
     async fn write(&self, stream: &mut WriteHalf<Stream>, underway: &AtomicUsize) -> End {
         let pause = self.own.silence_limit / 4;
         let mut told = 0;
-        // If there are addresses to tell, that begins at once.
+        // Send the first heartbeat immediately if there are addresses to share.
         let begin = self.peers.news(told).map_or(pause, |_| Duration::ZERO);
         let mut due = Box::pin(self.clock.sleep(begin));
         loop {
@@ -298,7 +297,8 @@ impl Dialer {
         }
     }
 
-    /// A sign of life, with the addresses that were learned since `told`.
+    /// Encodes a heartbeat, with the learned addresses if they changed since revision
+    /// `told`.
     fn sign_of_life(&self, told: &mut u64) -> Vec<u8> {
         let mut bytes = Vec::new();
         match self.peers.news(*told) {
@@ -311,7 +311,7 @@ impl Dialer {
         bytes
     }
 
-    /// Logs what keeps this node from the peer, unless that was the last that was logged.
+    /// Logs a connection problem, unless it repeats the last one logged.
     fn tell(&self, problem: String) {
         let mut known = self.problem.lock().unwrap_or_else(PoisonError::into_inner);
         if known.as_ref() != Some(&problem) {

@@ -1,14 +1,14 @@
-//! The bytes on the wire.
+//! The wire format.
 //!
-//! A connection begins with a hello: seven bytes that name this protocol, one for its
-//! version, then the number of the sending node. Each message follows as the length of its
-//! payload (4 bytes), its port (2 bytes) and the payload. Numbers are big-endian.
+//! A connection starts with a hello: a 7-byte protocol magic, a 1-byte version, and the
+//! sender's node id. Each message follows as a payload length (4 bytes), a port (2 bytes)
+//! and the payload. Integers are big-endian.
 //!
-//! Signs of life are messages too, to a port that nobody has, and may carry a
-//! [note](super::notes). The first of them introduces the node that connects. The other end
-//! answers each with a byte. Release `23b4237` knows no signs of life, and loses them as it
-//! does every message that nobody waits for. One who sends them says so with the first of
-//! his frames, so that nobody waits for answers of that release.
+//! Heartbeats are messages to an unbound port, and can carry a [note](super::notes). The
+//! first one introduces the connecting node. The listener responds to each with one byte.
+//! Release `23b4237` does not support heartbeats, and drops them like any message to an
+//! unbound port. A node that supports them sends one as its first frame, so that peers can
+//! recognize that release and do not wait for its responses.
 
 use std::io;
 
@@ -21,22 +21,23 @@ use crate::runtime::{NodeId, Port};
 const PROTOCOL: [u8; 7] = *b"stdfst\x00";
 const VERSION: u8 = 1;
 
-/// Where signs of life go, and what they begin with.
+/// The port and payload prefix of heartbeats.
 const LIFE_PORT: Port = Port(u16::MAX);
 const LIFE: &[u8] = b"stdfst alive";
 
-/// How much room a payload gets before any of it has arrived.
+/// The maximum buffer size allocated before any of a payload has arrived.
 const ROOM: usize = 16 << 10;
 
-/// The first bytes of a connection.
+/// Returns the hello that starts a connection.
 pub(super) fn hello(node: NodeId) -> Vec<u8> {
     [&PROTOCOL[..], &[VERSION], &node.0.to_be_bytes()].concat()
 }
 
-/// Reads who is at the other end.
+/// Reads the hello and returns the peer's node id.
 pub(super) async fn read_hello(stream: &mut (impl AsyncRead + Unpin)) -> Result<NodeId, Failure> {
     for expected in PROTOCOL {
-        // One by one, so that nobody waits for the rest of what is something else.
+        // Compare byte by byte, so that another protocol is rejected without waiting for
+        // more data.
         if stream.read_u8().await? != expected {
             return Err(Refusal::OtherProtocol("something else").into());
         }
@@ -58,24 +59,24 @@ pub(super) fn write(buffer: &mut Vec<u8>, port: Port, payload: &[u8]) {
     buffer.extend(payload);
 }
 
-/// Adds a sign of life to `buffer`.
+/// Appends a heartbeat to `buffer`.
 pub(super) fn write_life(buffer: &mut Vec<u8>) {
     write(buffer, LIFE_PORT, LIFE);
 }
 
-/// Adds a sign of life with a note to `buffer`.
+/// Appends a heartbeat with a note to `buffer`.
 pub(super) fn write_note(buffer: &mut Vec<u8>, note: &Note) {
     write(buffer, LIFE_PORT, &[LIFE, &note.encode()].concat());
 }
 
-/// What a sign of life says; `None` if the message is another one.
+/// Decodes the note of a heartbeat. Returns `None` if the message is not a heartbeat.
 pub(super) fn read_life(port: Port, payload: &[u8]) -> Option<Result<Option<Note>, Refusal>> {
     let note = payload.strip_prefix(LIFE).filter(|_| port == LIFE_PORT)?;
     Some(Note::decode(note))
 }
 
-/// Reads where the next message goes and how long it is; `None` if the connection ended
-/// between two messages.
+/// Reads the port and length of the next message. Returns `None` if the connection closed
+/// between messages.
 pub(super) async fn read_header(
     stream: &mut (impl AsyncRead + Unpin),
     len_max: usize,
@@ -93,7 +94,7 @@ pub(super) async fn read_header(
     Ok(Some((Port(u16::from_be_bytes([p0, p1])), len)))
 }
 
-/// Reads a payload. It takes about as much memory as has arrived of it.
+/// Reads a payload. Memory use is proportional to the number of bytes received.
 pub(super) async fn read_payload(
     stream: &mut (impl AsyncRead + Unpin),
     len: usize,

@@ -1,4 +1,4 @@
-//! Who a node is to those that it connects to, and whom it lets in.
+//! A node's identity on the wire, and the admission of peers.
 
 use std::time::Duration;
 
@@ -8,21 +8,21 @@ use super::refusal::Refusal;
 use crate::label::Label;
 use crate::runtime::{Incarnation, NodeId};
 
-/// What a node says of itself.
+/// The identity that a node presents to its peers.
 #[derive(Debug, Clone)]
 pub(super) struct NodeIdentity {
     pub(super) node: NodeId,
     pub(super) incarnation: Incarnation,
-    /// A random number that each start of a node has of its own.
+    /// A random id, unique to each start of a node.
     pub(super) run: u64,
     pub(super) cluster: Option<Label>,
-    /// Where others reach it, if they are to know.
+    /// The advertised address, if any.
     pub(super) address: Option<Address>,
     pub(super) silence_limit: Duration,
 }
 
 impl NodeIdentity {
-    /// What it says first to the node that it wants to reach.
+    /// Returns the introduction to send to the node `to`.
     pub(super) fn introduction(&self, to: NodeId) -> Note {
         let silence_limit = self.silence_limit.as_millis();
         Note::Introduction(Introduction {
@@ -35,8 +35,8 @@ impl NodeIdentity {
         })
     }
 
-    /// Whether a node may connect that calls itself `from`, and says this of itself. One of an
-    /// earlier release says nothing.
+    /// Checks whether a peer that identifies as `from` may connect. Peers of earlier
+    /// releases send no introduction.
     pub(super) fn admit(
         &self,
         from: NodeId,
@@ -58,7 +58,7 @@ impl NodeIdentity {
             }
         }
         if from == self.node {
-            // Nothing that it says may pass for something that this node said.
+            // A peer must not be able to impersonate this node.
             return Err(Refusal::SameId(from));
         }
         Ok(())

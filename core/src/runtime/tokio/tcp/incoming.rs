@@ -1,4 +1,4 @@
-//! What comes from a node that has connected, and the answers to it.
+//! The stream of an inbound connection, and the responses sent on it.
 
 use std::io;
 use std::pin::Pin;
@@ -15,21 +15,23 @@ use super::{Stream, answers};
 use crate::runtime::tokio::clock::TokioClock;
 use crate::runtime::{Clock, Timestamp, timeout};
 
-/// How often a node that listens for it is told that a long message arrives.
+/// The interval between heartbeat responses while a large message is being received.
 const ANSWER_PAUSE: Duration = Duration::from_millis(100);
 
-/// How long to go on with a connection that was refused, so that the other end learns why.
+/// The time for which a rejected connection stays open, so that the peer can read the
+/// reason.
 const REFUSAL_LIMIT: Duration = Duration::from_secs(1);
 
-/// How many bytes are read meanwhile.
+/// The maximum number of bytes drained from a rejected connection.
 const REFUSAL_LEN_MAX: u64 = 1 << 20;
 
-/// Notes when something comes, and tells a node that listens for it.
+/// A stream that records the time of received data and sends heartbeat responses to peers
+/// that expect them.
 pub(super) struct Incoming {
     stream: Stream,
     clock: TokioClock,
     own: OwnConnection,
-    /// When the other end was last told, if it listens.
+    /// The time of the last response, if the peer expects responses.
     answered: Option<Timestamp>,
 }
 
@@ -43,7 +45,8 @@ impl Incoming {
         })
     }
 
-    /// Sends one byte, if there is room for it: a node that reads nothing needs no answer.
+    /// Sends one byte if the socket is writable. A peer that is not reading needs no
+    /// response.
     fn poll_answer(&mut self, context: &mut Context<'_>, answer: u8) {
         self.answered = Some(self.clock.now());
         let written = Pin::new(&mut self.stream).poll_write(context, &[answer]);
@@ -86,10 +89,10 @@ impl AsyncRead for Incoming {
     }
 }
 
-/// Says why a connection is refused, and ends it. What still comes is read: otherwise the
-/// operating system would take the answer back.
+/// Sends the rejection reason and closes the connection. Incoming data is drained, because
+/// closing with unread data resets the connection and discards the response.
 pub(super) async fn refuse(mut stream: Stream, clock: &TokioClock, why: &Refusal) {
-    // TLS has its own way to say so.
+    // TLS reports handshake failures with its own alerts.
     let answer = if matches!(why, Refusal::Handshake(_)) {
         Vec::new()
     } else {
@@ -102,6 +105,6 @@ pub(super) async fn refuse(mut stream: Stream, clock: &TokioClock, why: &Refusal
         while rest.read(&mut [0; 1 << 10]).await? > 0 {}
         Ok::<_, io::Error>(())
     };
-    // A node that does not listen has no use for it.
+    // Ignore errors: the peer may not be reading.
     drop(timeout(clock, REFUSAL_LIMIT, said).await);
 }

@@ -1,4 +1,4 @@
-//! The network of one node at work.
+//! The running TCP network of one node.
 
 use std::future::Future;
 use std::io;
@@ -26,31 +26,31 @@ use crate::runtime::{
     Clock, Incarnation, Message, NodeId, Port, SendError, TaskHandle, supervised_task,
 };
 
-/// How often the files of the certificates are read again.
+/// The interval between reloads of the certificate files.
 const RELOAD_PAUSE: Duration = if cfg!(test) {
     Duration::from_millis(100)
 } else {
     Duration::from_secs(10)
 };
 
-/// How long before its end a certificate is warned of, and how often.
+/// The lead time and repeat interval of certificate expiry warnings.
 const EXPIRY_NOTICE: Duration = Duration::from_secs(14 * 24 * 60 * 60);
 const EXPIRY_PAUSE: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// The cluster of nodes that do not say which they belong to.
+/// The default cluster name.
 #[cfg(feature = "tls")]
 const CLUSTER: &str = "steadfast";
 
-/// The network could not be started.
+/// An error starting the network.
 pub(in crate::runtime::tokio) enum LinkError {
-    /// The operating system refused.
+    /// An I/O error.
     Io(io::Error),
     /// The certificates cannot be used.
     #[cfg_attr(not(feature = "tls"), expect(dead_code, reason = "there are none"))]
     Certificate { file: PathBuf, problem: String },
 }
 
-/// The network of one node at work. Owns every task of it, so that none outlives it.
+/// The running TCP network of one node. Owns all its tasks, so that none outlives it.
 pub(in crate::runtime::tokio) struct TcpLink {
     own: Arc<NodeIdentity>,
     ports: Arc<Ports>,
@@ -58,15 +58,15 @@ pub(in crate::runtime::tokio) struct TcpLink {
     handle: Handle,
     peers: Peers,
     tls: Option<Arc<Tls>>,
-    /// One for each peer that something was sent to.
+    /// One task for each peer that has been sent a message.
     dialers: Mutex<Vec<TaskHandle>>,
-    /// What accepts connections, and what looks for new certificates.
+    /// The accept task and the certificate reload task.
     tasks: Mutex<Vec<TaskHandle>>,
     connections: Connections,
 }
 
 impl TcpLink {
-    /// `run` is a random number of this start alone.
+    /// Starts the network. `run` is a random id unique to this start.
     pub(in crate::runtime::tokio) fn start(
         network: TcpNetwork,
         (incarnation, run): (Incarnation, u64),
@@ -98,7 +98,7 @@ impl TcpLink {
             address: network.advertised,
             silence_limit: network.silence_limit,
         });
-        // It was made on an executor that others use.
+        // Move the socket off the shared executor on which it was created.
         let socket = {
             let _entered = handle.enter();
             let socket = network.listener.into_std();
@@ -143,7 +143,7 @@ impl TcpLink {
         }
     }
 
-    /// Where the other nodes are.
+    /// Returns the peer address table.
     pub(in crate::runtime::tokio) const fn peers(&self) -> &Peers {
         &self.peers
     }
@@ -173,20 +173,20 @@ impl TcpLink {
         }
     }
 
-    /// Ends every task and waits until all have ended. The ports must be closed.
+    /// Aborts all tasks and waits for them to finish. The ports must already be closed.
     pub(in crate::runtime::tokio) async fn close(&self) {
         let tasks = std::mem::take(&mut *lock(&self.tasks));
-        // Nothing is accepted any more once these have ended, so no connection is added.
+        // Stop the accept task first, so that no connection is added afterwards.
         end(tasks).await;
         end(self.connections.take()).await;
         let dialers = std::mem::take(&mut *lock(&self.dialers));
         end(dialers).await;
     }
 
-    /// Starts what connects to a peer, with the first message to it.
+    /// Spawns the dialer for a peer, on the first message to it.
     fn dial(&self, peer: NodeId, outbox: &Arc<Outbox>) -> Result<(), SendError> {
         let mut dialers = lock(&self.dialers);
-        // Looked at under the lock: `close` takes the dialers under it afterwards.
+        // Check under the lock, which `close` acquires later to take the dialers.
         if self.ports.is_closed() {
             let node = self.ports.node();
             return Err(SendError::Closed { node });
@@ -205,15 +205,15 @@ impl TcpLink {
             tls: self.tls.clone(),
             problem: Mutex::default(),
         };
-        // Those of peers that were removed have ended.
+        // Remove the finished dialers of removed peers.
         dialers.retain(|dialer| dialer.end().is_none());
         dialers.push(spawn(&self.handle, dialer.run()));
         Ok(())
     }
 }
 
-/// Looks for new certificates now and then, and has all connections made anew with them.
-/// Warns before the present one expires.
+/// Periodically reloads the certificates, and re-establishes all connections if they
+/// changed. Warns before the current certificate expires.
 async fn reload(tls: Arc<Tls>, peers: Peers, clock: TokioClock, handle: Handle) {
     let mut told = None;
     let mut warned = None;
@@ -226,7 +226,7 @@ async fn reload(tls: Arc<Tls>, peers: Peers, clock: TokioClock, handle: Handle) 
         }
         clock.sleep(RELOAD_PAUSE).await;
         let again = tls.clone();
-        // Files may be slow.
+        // File I/O can block.
         let problem = match handle.spawn_blocking(move || again.reload()).await {
             Ok(Ok(true)) => {
                 tracing::info!(target: "steadfast::tokio", event = "link.certificates", "new certificates are in use");

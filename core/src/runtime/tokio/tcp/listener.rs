@@ -1,4 +1,4 @@
-//! The tasks that accept and read.
+//! The tasks that accept and read inbound connections.
 
 use std::io;
 use std::net::IpAddr;
@@ -22,27 +22,26 @@ use crate::runtime::tokio::node::TokioRuntime;
 use crate::runtime::tokio::ports::Ports;
 use crate::runtime::{Clock, Message, NodeId, Port, supervised_task, timeout};
 
-/// After how many silence limits a connection is closed on which nothing comes, of a node
-/// that shows signs of life.
+/// The idle timeout for peers that send heartbeats, as a multiple of the silence limit.
 const SILENT_LIMITS: u32 = 2;
 
-/// The same for an older release. It may have nothing to say for a while, and connects again
-/// when it has.
+/// The idle timeout for older releases without heartbeats, as a multiple of the silence
+/// limit. Such a peer can be idle for long periods, and reconnects when it needs to send.
 const IDLE_LIMITS: u32 = 30;
 
-/// How many silence limits a long message may take to arrive.
+/// The timeout for receiving a large message, as a multiple of the silence limit.
 const MESSAGE_LIMITS: u32 = 15;
 
-/// From this length on a message is a long one.
+/// The length from which a message counts as large.
 const LONG_MESSAGE: usize = 64 << 10;
 
-/// A connection that has not said who it is within this time is closed.
+/// The timeout for a peer to identify itself.
 const HELLO_LIMIT: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 5 });
 
-/// How long to wait after a failed accept, which usually means too many open files.
+/// The delay after a failed accept, which usually means too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// What the tasks of all connections share. It holds nothing that holds a task.
+/// State shared by all connection tasks. Holds no reference that keeps a task alive.
 pub(super) struct Listener {
     pub(super) own: Arc<NodeIdentity>,
     pub(super) peers: Peers,
@@ -52,17 +51,17 @@ pub(super) struct Listener {
     pub(super) refusals: Refusals,
 }
 
-/// A connection whose other end has said who it is.
+/// A connection whose peer has sent its hello.
 struct Opened {
     stream: BufReader<Incoming>,
     node: NodeId,
-    /// Whether the other end understands why it is refused.
+    /// Whether the peer can decode a rejection.
     listens: bool,
-    /// Which certificates are in use.
+    /// The certificate generation at the time of the handshake.
     generation: u64,
 }
 
-/// Why a connection ends, and the connection if that is to be said on it.
+/// The reason a connection ended, and the stream if the reason should be sent on it.
 struct Rejected(Failure, Option<Stream>);
 
 impl<E: Into<Failure>> From<E> for Rejected {
@@ -71,11 +70,11 @@ impl<E: Into<Failure>> From<E> for Rejected {
     }
 }
 
-/// What a connection between nodes begins with, and what TLS does.
+/// The first byte of a plaintext connection and of a TLS connection.
 const PLAIN: u8 = b's';
 const TLS: u8 = 0x16;
 
-/// Accepts connections. Ends only by being aborted.
+/// Accepts connections until the task is aborted.
 pub(super) async fn accept(
     socket: TcpListener,
     listener: Arc<Listener>,
@@ -84,7 +83,7 @@ pub(super) async fn accept(
 ) {
     let (clock, silence_limit) = (&listener.clock, listener.own.silence_limit);
     loop {
-        // Now and then it looks for those that have gone.
+        // Wake periodically to clean up dead connections.
         match timeout(clock, silence_limit, socket.accept()).await {
             Ok(Ok((stream, from))) => {
                 let added = connections.add(clock.now(), from.ip(), silence_limit, |own| {
@@ -141,7 +140,7 @@ impl Listener {
         }
     }
 
-    /// Waits until the other end has said who it is.
+    /// Waits for the peer to identify itself.
     async fn open(&self, stream: TcpStream, own: &OwnConnection) -> Result<Opened, Rejected> {
         let mut first = [0];
         let peeked = timeout(&self.clock, HELLO_LIMIT, stream.peek(&mut first)).await;
@@ -198,7 +197,7 @@ impl Listener {
         })
     }
 
-    /// Lets a node in, and takes what it says until it closes the connection.
+    /// Admits a peer and reads its messages until it closes the connection.
     async fn talk(&self, opened: &mut Opened, own: &OwnConnection) -> Result<(), Failure> {
         let node = opened.node;
         own.identify(Visitor {
@@ -234,8 +233,9 @@ impl Listener {
         self.read(opened, (port, payload), own).await
     }
 
-    /// Waits until no other start of the node is at work. One that has ended may seem to be
-    /// there for a while; one that is there shows a sign of life.
+    /// Waits until no other run of the peer's node is connected. A dead run can appear
+    /// connected for some time. A live one sends heartbeats, in which case the peer is
+    /// rejected.
     async fn claim(
         &self,
         opened: &mut Opened,
@@ -261,7 +261,7 @@ impl Listener {
         Ok(())
     }
 
-    /// Delivers messages and answers signs of life.
+    /// Delivers messages and responds to heartbeats.
     async fn read(
         &self,
         opened: &mut Opened,
@@ -296,7 +296,7 @@ impl Listener {
         Ok(())
     }
 
-    /// Reads a message; `None` at the end of the connection.
+    /// Reads a message. Returns `None` if the connection is closed.
     async fn next(
         &self,
         stream: &mut BufReader<Incoming>,
@@ -317,7 +317,7 @@ impl Listener {
         Ok(Some((port, payload)))
     }
 
-    /// Which certificates are to be used.
+    /// Returns the current certificate generation.
     fn generation(&self) -> u64 {
         self.tls.as_ref().map_or(0, |tls| tls.generation())
     }

@@ -1,23 +1,23 @@
-//! Nodes that reach each other over TCP.
+//! The TCP network between nodes.
 //!
-//! Each node listens on one address. Towards each peer that it sends to it keeps
-//! one connection, on which it writes a hello that says who it is, then one frame a
-//! message, and signs of life in between. Nothing but answers to those comes back.
+//! Each node listens on one address, and keeps one outbound connection to each peer that it
+//! sends to. On that connection it writes a hello that identifies it, then one frame per
+//! message, interleaved with heartbeats. The peer sends only heartbeat responses.
 //!
-//! With TLS, a certificate proves at both ends which node of which cluster it is. Without,
-//! nothing is encrypted and the hello is believed, so that is for one machine or a network
-//! that is trusted.
+//! With TLS, both ends authenticate their node id and cluster with certificates. Without
+//! TLS, traffic is unencrypted and the hello is trusted, which is suitable only for a
+//! single machine or a trusted network.
 //!
-//! | file | what it holds |
+//! | file | contents |
 //! |---|---|
 //! | `network.rs`, `link.rs` | the configuration, and the tasks of one node |
-//! | `frame.rs`, `notes.rs`, `answers.rs` | the bytes on the wire: messages, what nodes tell each other beside them, answers |
-//! | `identity.rs`, `refusal.rs` | who is let in, and why others are not |
-//! | `address.rs`, `peers.rs` | where the others are |
-//! | `outbox.rs` | what waits for one peer, and whether that peer is known to be down |
+//! | `frame.rs`, `notes.rs`, `answers.rs` | the wire format: messages, control notes and responses |
+//! | `identity.rs`, `refusal.rs` | peer admission and rejection reasons |
+//! | `address.rs`, `peers.rs` | peer addresses |
+//! | `outbox.rs` | the send queue and reachability state of one peer |
 //! | `dialer.rs` | the task that connects to one peer and writes |
 //! | `listener.rs`, `incoming.rs`, `connections.rs` | the tasks that accept and read |
-//! | `tls.rs`, `without_tls.rs` | certificates; what stands in for them without the feature |
+//! | `tls.rs`, `without_tls.rs` | TLS, and its stub when the feature is disabled |
 
 mod address;
 mod answers;

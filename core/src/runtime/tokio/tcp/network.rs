@@ -1,4 +1,4 @@
-//! How a node reaches the others over TCP.
+//! TCP network configuration.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,28 +13,27 @@ use crate::runtime::NodeId;
 #[cfg(feature = "tls")]
 use crate::runtime::TlsFiles;
 
-/// Whether connections are encrypted and both ends prove who they are.
+/// Whether connections are encrypted and mutually authenticated.
 #[derive(Debug)]
 pub(super) enum Security {
-    /// Nobody has said so: they are not.
+    /// Not configured. Connections are plaintext.
     Unset,
-    /// They are not, on purpose.
+    /// TLS is explicitly disabled.
     Off,
     #[cfg(feature = "tls")]
     Tls(TlsFiles),
 }
 
-/// A listening address, and where the peers are.
+/// A listening socket and the addresses of the node's peers.
 ///
-/// A message waits in a bounded queue for the connection to its peer, which is made
-/// on demand. A peer that refuses is unreachable until a later attempt, made on
-/// demand too, succeeds.
+/// Connections are made on demand, and messages wait for them in a bounded per-peer queue.
+/// A peer that refuses a connection is unreachable until a later on-demand attempt
+/// succeeds.
 ///
-/// Nodes show each other signs of life. A connection to a peer that is silent for longer
-/// than the [limit](Self::silence_limit), because it is gone or the path to it is cut, is
-/// given up, and another is tried. Once the path is back a new connection is there within a
-/// second, if there is something to send. (Release `23b4237` shows no such signs. Until it is
-/// replaced, its silence is noticed as late as TCP notices it.)
+/// Nodes exchange heartbeats. If a crash or partition keeps a peer silent for longer than
+/// the [silence limit](Self::silence_limit), the connection is dropped and retried. After a
+/// partition heals, a new connection is established within a second if there is data to
+/// send. (Release `23b4237` sends no heartbeats, so its failures are detected only by TCP.)
 #[derive(Debug)]
 pub struct TcpNetwork {
     pub(super) listener: TcpListener,
@@ -47,17 +46,17 @@ pub struct TcpNetwork {
 }
 
 impl TcpNetwork {
-    /// How long a peer may be silent if nothing else is said.
+    /// The default silence limit.
     const SILENCE_LIMIT: Duration = Duration::from_secs(2);
 
-    /// Below this, a machine that is busy for a moment would seem to be gone.
+    /// The minimum silence limit. Below it, a briefly busy machine would appear dead.
     const SILENCE_LIMIT_MIN: Duration = Duration::from_millis(40);
 
     /// Listens on `address`; port 0 lets the operating system choose.
     ///
     /// # Errors
     ///
-    /// Those of the operating system, with the address.
+    /// Returns the operating system's error, with the address added to its message.
     pub async fn bind(address: SocketAddr) -> io::Result<Self> {
         let listener = TcpListener::bind(address).await.map_err(|error| {
             let why = format!("cannot listen on {address}: {error}");
@@ -75,51 +74,51 @@ impl TcpNetwork {
         })
     }
 
-    /// The address that it listens on.
+    /// Returns the local listening address.
     #[must_use]
     pub const fn local_address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Says where `node` listens. A node without an address is unreachable.
+    /// Sets the address of `node`. A node without an address is unreachable.
     #[must_use]
     pub fn peer(mut self, node: NodeId, address: SocketAddr) -> Self {
         self.peers.insert(node, address.into());
         self
     }
 
-    /// Says where `node` listens, as `host:port`. The host may be a name, which is looked up
-    /// whenever a connection is made; all of its addresses are tried.
+    /// Sets the address of `node` as `host:port`. A host name is resolved for each
+    /// connection, and all its addresses are tried.
     ///
     /// # Errors
     ///
-    /// If that is no address.
+    /// Returns [`AddressError`] if `address` is not a valid `host:port`.
     pub fn peer_at(mut self, node: NodeId, address: &str) -> Result<Self, AddressError> {
         self.peers.insert(node, Address::parse(address)?);
         Ok(self)
     }
 
-    /// Tells the other nodes where this one listens, as `host:port`. They tell each other, so
-    /// that a new node needs the address of one other, and one that has moved is found.
+    /// Advertises this node's address as `host:port`. Nodes gossip advertised addresses, so
+    /// a new node needs only one peer's address, and a node that has moved is rediscovered.
     ///
     /// # Errors
     ///
-    /// If that is no address.
+    /// Returns [`AddressError`] if `address` is not a valid `host:port`.
     pub fn advertise(mut self, address: &str) -> Result<Self, AddressError> {
         self.advertised = Some(Address::parse(address)?);
         Ok(self)
     }
 
-    /// The name of the cluster. Nodes that belong to another one are refused.
+    /// Sets the cluster name. Nodes of other clusters are rejected.
     #[must_use]
     pub fn cluster(mut self, name: impl Into<Label>) -> Self {
         self.cluster = Some(name.into());
         self
     }
 
-    /// Encrypts all connections; both ends prove by certificates who they are. Each node of
-    /// the cluster needs this. Certificates may be replaced while the node runs: the files
-    /// are read again every ten seconds.
+    /// Enables mutual TLS for all connections. Every node in the cluster must enable it.
+    /// The files are reloaded every ten seconds, so certificates can be rotated at run
+    /// time.
     #[cfg(feature = "tls")]
     #[must_use]
     pub fn tls(mut self, files: TlsFiles) -> Self {
@@ -127,26 +126,29 @@ impl TcpNetwork {
         self
     }
 
-    /// Says that connections are not encrypted on purpose, and whoever connects is believed.
-    /// Without it, a node that others reach from elsewhere warns of it.
+    /// Explicitly disables TLS, so that connections are unencrypted and unauthenticated.
+    /// This silences the warning that a node logs when it uses plaintext beyond the
+    /// loopback interface.
     #[must_use]
     pub fn without_tls(mut self) -> Self {
         self.security = Security::Off;
         self
     }
 
-    /// How long a peer may be silent before the connection to it is given up. Two seconds
-    /// if it is not said; at least 40 ms. Signs of life are shown four times as often, and
-    /// the answer to the first must come within a quarter of it: longer than the way to the
-    /// farthest peer and back takes.
+    /// Sets how long a peer can be silent before its connection is dropped. Defaults to two
+    /// seconds, with a minimum of 40 ms.
+    ///
+    /// Heartbeats are sent four times per limit. The first response must arrive within a
+    /// quarter of the limit, which must therefore exceed the round-trip time to the
+    /// farthest peer.
     #[must_use]
     pub fn silence_limit(mut self, limit: Duration) -> Self {
         self.silence_limit = limit.max(Self::SILENCE_LIMIT_MIN);
         self
     }
 
-    /// Warns if messages travel unprotected beyond this machine and nobody has said that they
-    /// may.
+    /// Logs a warning if plaintext traffic can leave this machine and TLS was not
+    /// explicitly disabled.
     pub(super) fn warn_if_exposed(&self) {
         let outside = !self.address.ip().is_loopback()
             || self.peers.values().any(|address| !address.is_loopback());

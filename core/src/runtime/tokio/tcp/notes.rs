@@ -1,41 +1,39 @@
-//! What nodes tell each other beside messages: who they are, and where others listen.
+//! Control notes between nodes: introductions and address gossip.
 //!
-//! A note travels inside a sign of life, which a release that knows no notes takes for one
-//! that says nothing more. Kinds that are not known are passed over, and so is what a later
-//! release adds at the end of a note.
+//! A note is carried in a heartbeat, which a release without notes treats as a plain
+//! heartbeat. Unknown note kinds and trailing fields added by later releases are ignored.
 
 use serde::{Deserialize, Serialize};
 
 use super::refusal::Refusal;
 use crate::runtime::{Incarnation, NodeId};
 
-/// The lowest and the highest version of the protocol that this release speaks. The first
-/// knew no notes.
+/// The minimum and maximum supported protocol versions. Version 1 has no notes.
 pub(super) const VERSIONS: (u16, u16) = (1, 2);
 
 const INTRODUCTION: u8 = 1;
 const ADDRESSES: u8 = 2;
 
-/// How many addresses a note can have.
+/// The maximum number of addresses in a note.
 pub(super) const ADDRESSES_MAX: usize = 1_024;
 
-/// What a node says of itself when it has connected.
+/// The identity that a node sends after connecting.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Introduction {
-    /// Whom it wants to reach.
+    /// The node that the sender intends to reach.
     pub(super) to: NodeId,
     pub(super) incarnation: Incarnation,
-    /// A random number that each start of a node has of its own.
+    /// A random id, unique to each start of a node.
     pub(super) run: u64,
-    /// The name of its cluster, if it knows it.
+    /// The sender's cluster name, if configured.
     pub(super) cluster: Option<String>,
-    /// How long it may be silent, in milliseconds.
+    /// The sender's silence limit, in milliseconds.
     pub(super) silence_limit: u32,
-    /// Where others reach it, if it wants them to know.
+    /// The sender's advertised address, if any.
     pub(super) address: Option<String>,
 }
 
-/// Where a node listens, by its own word at one of its starts.
+/// The address advertised by one incarnation of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct KnownAddress {
     pub(super) node: NodeId,
@@ -58,8 +56,8 @@ impl Note {
         encoded.expect("memory takes any note")
     }
 
-    /// Reads what follows the mark of a sign of life. `None` if there is no note, or one of
-    /// a kind that only later releases know.
+    /// Decodes the bytes after the heartbeat prefix. Returns `None` if there is no note or
+    /// its kind is unknown.
     pub(super) fn decode(bytes: &[u8]) -> Result<Option<Self>, Refusal> {
         let Some((kind, rest)) = bytes.split_first() else {
             return Ok(None);

@@ -1,6 +1,6 @@
-//! What waits for one peer, and whether that peer is known to be down.
+//! The send queue and reachability state of one peer.
 //!
-//! Plain bookkeeping behind a lock; the dialer is the only one that waits.
+//! The state is plain data behind a lock. Only the dialer waits on it.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,22 +11,22 @@ use std::time::Duration;
 use super::frame;
 use crate::runtime::{Port, Timestamp};
 
-/// How many messages wait for one peer at most.
+/// The maximum number of queued messages per peer.
 pub(super) const QUEUE_MAX: usize = 1_024;
 
-/// Payload bytes that wait for one peer at most, unless a single message is longer.
+/// The maximum number of queued payload bytes per peer, unless a single message is larger.
 const QUEUE_BYTES_MAX: usize = 16 << 20;
 
-/// How long a peer that could not be reached is left alone.
+/// The retry delay after a failed connection attempt.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// How long a peer that refuses this node is left alone.
+/// The retry delay after the peer rejects this node.
 const REFUSED_PAUSE: Duration = Duration::from_secs(1);
 
-/// How many bytes are written at once, unless a single message is longer.
+/// The target size of a write batch. The last message of a batch can exceed it.
 const BATCH_LEN: usize = 64 << 10;
 
-/// What became of a message that was handed in.
+/// The result of queueing a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Post {
     Taken,
@@ -34,12 +34,12 @@ pub(super) enum Post {
     Unreachable,
 }
 
-/// What there is to do on a connection.
+/// The next action on a connection.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Work {
-    /// To write these frames, of so many messages.
+    /// Write a batch. Contains the message count and the encoded frames.
     Write(usize, Vec<u8>),
-    /// To end the connection in good order. The next message makes a new one.
+    /// Close the connection gracefully. The next message opens a new one.
     Renew,
 }
 
@@ -47,17 +47,17 @@ pub(super) enum Work {
 struct State {
     queue: VecDeque<(Port, Vec<u8>)>,
     queued_bytes: usize,
-    /// Set while the last attempt to connect has failed: not before then again.
+    /// The earliest time to retry, if the last connection attempt failed.
     down_until: Option<Timestamp>,
     attempt_wanted: bool,
-    /// Whether the peer was heard of since the last attempt to connect began.
+    /// Whether the peer has contacted this node since the last connection attempt began.
     heard: bool,
-    /// Whether the peer is of a release that answers no signs of life.
+    /// Whether the peer runs a release that does not respond to heartbeats.
     mute: bool,
-    /// Whether the connection is to be made anew.
+    /// Whether the connection must be re-established.
     renew: bool,
     connected: bool,
-    /// Whether the peer has no address any more.
+    /// Whether the peer's address was removed.
     closed: bool,
     dialer: Option<Waker>,
 }
@@ -69,7 +69,7 @@ pub(super) struct Outbox {
 }
 
 impl Outbox {
-    /// Whether somebody connects and writes.
+    /// Returns `true` if a dialer has been spawned for this peer.
     pub(super) fn has_dialer(&self) -> bool {
         self.has_dialer.load(Ordering::Acquire)
     }
@@ -78,8 +78,8 @@ impl Outbox {
         self.has_dialer.store(true, Ordering::Release);
     }
 
-    /// Takes a message. Towards a peer that is known to be down nothing is taken,
-    /// but another attempt to connect is asked for once the pause is over.
+    /// Queues a message. If the peer is known to be down, rejects the message, and requests
+    /// a new connection attempt if the retry delay has elapsed.
     pub(super) fn post(&self, now: Timestamp, port: Port, payload: Vec<u8>) -> Post {
         let (post, dialer) = {
             let mut state = self.lock();
@@ -107,7 +107,7 @@ impl Outbox {
         post
     }
 
-    /// Waits for a reason to connect: `true`, or `false` if there will be none.
+    /// Polls for a reason to connect. Yields `false` if the outbox is closed.
     pub(super) fn poll_wanted(&self, waker: &Waker) -> Poll<bool> {
         let mut state = self.lock();
         if state.closed {
@@ -122,7 +122,7 @@ impl Outbox {
         Poll::Pending
     }
 
-    /// Waits for messages, and takes as many as are written at once.
+    /// Polls for the next action, taking up to one batch of messages.
     pub(super) fn poll_work(&self, waker: &Waker) -> Poll<Work> {
         let mut state = self.lock();
         if state.renew || state.closed {
@@ -144,7 +144,7 @@ impl Outbox {
         Poll::Ready(Work::Write(messages, batch))
     }
 
-    /// Has the connection made anew, if there is one.
+    /// Requests that the current connection, if any, be re-established.
     pub(super) fn renew(&self) {
         let dialer = {
             let mut state = self.lock();
@@ -156,20 +156,20 @@ impl Outbox {
         }
     }
 
-    /// Ends the connection and its dialer, for good.
+    /// Permanently closes the connection and stops its dialer.
     pub(super) fn close(&self) {
         self.lock().closed = true;
         self.renew();
     }
 
-    /// The peer was reached.
+    /// Records a successful connection.
     pub(super) fn connected(&self) {
         let mut state = self.lock();
         state.down_until = None;
         state.connected = true;
     }
 
-    /// The connection has ended.
+    /// Records the end of the connection.
     pub(super) fn disconnected(&self) {
         self.lock().connected = false;
     }
@@ -178,26 +178,26 @@ impl Outbox {
         self.lock().connected
     }
 
-    /// The peer has reached this node, so it is up: an answer to its first message must
-    /// not be lost because it was down before.
+    /// Marks the peer as up because it contacted this node. The reply to its first message
+    /// must not be dropped because it was down earlier.
     pub(super) fn heard(&self) {
         let mut state = self.lock();
         state.down_until = None;
         state.heard = true;
     }
 
-    /// Whether the peer answers signs of life is known.
+    /// Records whether the peer ignores heartbeats.
     pub(super) fn set_mute(&self, mute: bool) {
         self.lock().mute = mute;
     }
 
-    /// Whether the peer is known to answer no signs of life.
+    /// Returns `true` if the peer is known to ignore heartbeats.
     pub(super) fn is_mute(&self) -> bool {
         self.lock().mute
     }
 
-    /// The peer could not be reached: what waits for it is lost, unless it was heard of
-    /// meanwhile. Answers how many messages were lost.
+    /// Handles a failed connection attempt by dropping the queue, unless the peer has since
+    /// contacted this node. Returns the number of messages dropped.
     pub(super) fn refused(&self, now: Timestamp) -> usize {
         let lost = {
             let mut state = self.lock();
@@ -209,8 +209,8 @@ impl Outbox {
         lost.len()
     }
 
-    /// The peer refuses this node: what waits for it is lost. Answers how many messages
-    /// those were.
+    /// Handles a rejection by the peer by dropping the queue. Returns the number of
+    /// messages dropped.
     pub(super) fn rejected(&self, now: Timestamp) -> usize {
         let lost = self.lock().give_up(now + REFUSED_PAUSE);
         lost.len()
@@ -223,7 +223,7 @@ impl Outbox {
 }
 
 impl State {
-    /// Takes out what waits. Nothing more is taken until an attempt after `until` succeeds.
+    /// Drains the queue, and rejects new messages until an attempt after `until` succeeds.
     fn give_up(&mut self, until: Timestamp) -> VecDeque<(Port, Vec<u8>)> {
         self.down_until = Some(until);
         self.attempt_wanted = false;

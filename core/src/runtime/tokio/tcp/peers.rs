@@ -1,4 +1,4 @@
-//! Where the other nodes listen, and what waits for them.
+//! The table of peer addresses and send queues.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,20 +9,20 @@ use super::notes::{ADDRESSES_MAX, KnownAddress};
 use super::outbox::Outbox;
 use crate::runtime::{Incarnation, NodeId};
 
-/// What is known of another node.
+/// The entry of one peer.
 #[derive(Default)]
 struct Peer {
-    /// Where it was said to listen, on this node.
+    /// The locally configured address.
     configured: Option<Address>,
-    /// Where it says itself that it listens, and at which of its starts.
+    /// The address that the peer advertised, and the incarnation that advertised it.
     learned: Option<(Incarnation, Address)>,
-    /// The start after which it was removed.
+    /// The last known incarnation at the time the peer was removed.
     removed: Option<Incarnation>,
     outbox: Arc<Outbox>,
 }
 
 impl Peer {
-    /// Where to try to reach it, the best first.
+    /// Returns the addresses to try, in order of preference.
     fn addresses(&self) -> impl Iterator<Item = &Address> {
         let learned = self.learned.as_ref().map(|(_, address)| address);
         let other = learned.filter(|learned| self.configured.as_ref() != Some(*learned));
@@ -33,27 +33,27 @@ impl Peer {
 #[derive(Default)]
 struct State {
     peers: BTreeMap<NodeId, Peer>,
-    /// Grows with each address that is learned.
+    /// Incremented for each learned address.
     revision: u64,
     is_full: bool,
 }
 
-/// How another node is reached.
+/// The address and connection state of a peer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PeerState {
-    /// Where it listens, as `host:port`.
+    /// The peer's address, as `host:port`.
     pub address: String,
-    /// Whether this node has a connection to it. One is made when there is something to send.
+    /// Whether this node has a connection to the peer. Connections are made on demand.
     pub connected: bool,
 }
 
 /// The addresses of the other nodes, which can be changed while the node runs. Cheap to
 /// clone.
 ///
-/// Nodes that [advertise](super::TcpNetwork::advertise) an address tell it to each other, so
-/// that a new node needs the address of one other. An address that was set here is tried
-/// first, and then the one that the node itself has told at its latest start.
+/// Nodes gossip the addresses that they [advertise](super::TcpNetwork::advertise), so a new
+/// node needs only one peer's address. An address set here is tried first, then the one
+/// advertised by the peer's latest incarnation.
 #[derive(Clone)]
 pub struct Peers {
     own: NodeId,
@@ -77,12 +77,13 @@ impl Peers {
         }
     }
 
-    /// Says where `node` listens, as `host:port`. A connection to another address of it ends,
-    /// and the next message goes to the new one.
+    /// Sets the address of `node` as `host:port`. A connection to its previous address is
+    /// closed, and the next message goes to the new one.
     ///
     /// # Errors
     ///
-    /// If that is no address. Nothing has changed then.
+    /// Returns [`AddressError`] and changes nothing if `address` is not a valid
+    /// `host:port`.
     pub fn set(&self, node: NodeId, address: &str) -> Result<(), AddressError> {
         let address = Address::parse(address)?;
         let mut state = self.lock();
@@ -95,8 +96,9 @@ impl Peers {
         Ok(())
     }
 
-    /// Forgets where `node` listens. It is unreachable until its address is set again or it
-    /// starts again; its own messages still arrive. `false` if there was no address.
+    /// Removes the address of `node`, and returns `false` if it had none. The node is
+    /// unreachable until its address is set again or it restarts. Messages from it are
+    /// still received.
     pub fn remove(&self, node: NodeId) -> bool {
         let mut state = self.lock();
         let Some(peer) = state.peers.get_mut(&node) else {
@@ -111,7 +113,7 @@ impl Peers {
         known
     }
 
-    /// How each node is reached that has an address.
+    /// Returns the state of each peer that has an address.
     #[must_use]
     pub fn list(&self) -> BTreeMap<NodeId, PeerState> {
         let state = self.lock();
@@ -126,7 +128,7 @@ impl Peers {
         listed.collect()
     }
 
-    /// What waits for a node that has an address.
+    /// Returns the send queue of `node`, if it has an address.
     pub(super) fn outbox(&self, node: NodeId) -> Option<Arc<Outbox>> {
         let state = self.lock();
         let peer = state.peers.get(&node)?;
@@ -141,8 +143,7 @@ impl Peers {
             .unwrap_or_default()
     }
 
-    /// Takes what a node says of itself, or has heard of another one. The latest start of a
-    /// node is believed.
+    /// Records an advertised or gossiped address. The latest incarnation wins.
     pub(super) fn learn(&self, known: &KnownAddress) {
         let KnownAddress {
             node, incarnation, ..
@@ -167,8 +168,8 @@ impl Peers {
         }
     }
 
-    /// All that was learned, if there is something new since the revision `told`, and its
-    /// revision.
+    /// Returns the current revision and all learned addresses, if they changed since
+    /// revision `told`.
     pub(super) fn news(&self, told: u64) -> Option<(u64, Vec<KnownAddress>)> {
         let state = self.lock();
         if state.revision == told {
@@ -185,7 +186,7 @@ impl Peers {
         Some((state.revision, known.take(ADDRESSES_MAX).collect()))
     }
 
-    /// Makes all connections to other nodes anew.
+    /// Re-establishes all outbound connections.
     pub(super) fn renew(&self) {
         let state = self.lock();
         state.peers.values().for_each(|peer| peer.outbox.renew());
@@ -248,7 +249,7 @@ mod tests {
         let peers = Peers::new(NodeId(1), BTreeMap::new());
         peers.learn(&known(2, 5, "b:1"));
         assert!(peers.remove(TWO) && !peers.remove(TWO));
-        // Others may still tell of it.
+        // Other nodes may still gossip its old address.
         peers.learn(&known(2, 5, "b:1"));
         assert!(peers.outbox(TWO).is_none());
         peers.learn(&known(2, 6, "b:1"));

@@ -1,4 +1,4 @@
-//! Why a connection is refused, in words for both ends, and how often that is logged.
+//! Connection rejection reasons, and rate limiting of their log messages.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::notes::VERSIONS;
 use crate::runtime::{NodeId, Timestamp};
 
-/// Why a node refuses a connection: what is wrong, and what to do. Both ends log it.
+/// The reason a node rejects a connection, with the remedy. Both ends log it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[cfg_attr(
     not(feature = "tls"),
@@ -56,7 +56,7 @@ pub(super) enum Refusal {
     Stalled(usize),
 }
 
-/// Why a connection has ended before its time.
+/// The reason a connection ended abnormally.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Failure {
     #[error(transparent)]
@@ -65,18 +65,19 @@ pub(super) enum Failure {
     Io(#[from] io::Error),
 }
 
-/// How many different refusals are remembered.
+/// The maximum number of distinct rejections tracked.
 const REMEMBERED_MAX: usize = 256;
 
-/// A refusal that did not occur for this long is news again.
+/// The quiet period after which a rejection is logged again.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(600);
 
-/// Which refusals the log has already: who cannot connect tries again every second.
+/// The rejections that have been logged. Needed because a rejected peer retries every
+/// second.
 #[derive(Default)]
 pub(super) struct Refusals(Mutex<BTreeMap<(IpAddr, String), Timestamp>>);
 
 impl Refusals {
-    /// Whether to log this one.
+    /// Records a rejection, and returns `true` if it should be logged.
     pub(super) fn is_news(&self, now: Timestamp, from: IpAddr, text: &str) -> bool {
         // Nothing that can panic runs under this lock.
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -108,7 +109,7 @@ mod tests {
         assert!(refusals.is_news(at(0), from(1), "a"));
         assert!(refusals.is_news(at(0), from(1), "b"));
         assert!(refusals.is_news(at(0), from(2), "a"));
-        // It goes on, so the time begins again.
+        // Each repeat restarts the quiet period.
         assert!((1..1_000).all(|second| !refusals.is_news(at(second), from(1), "a")));
         assert!(refusals.is_news(at(1_599), from(1), "a"));
         let told =

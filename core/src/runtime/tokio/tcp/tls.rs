@@ -1,4 +1,4 @@
-//! TLS in both directions, with certificates that can be replaced while the node runs.
+//! Mutual TLS, with certificates that can be rotated at run time.
 
 use std::fs;
 use std::io;
@@ -27,7 +27,7 @@ use super::refusal::Refusal;
 use crate::label::Label;
 use crate::runtime::{NodeId, TlsFiles};
 
-/// A file that cannot be used, and why.
+/// An error in a certificate or key file.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {problem}", .file.display())]
 pub(super) struct FileError {
@@ -35,7 +35,7 @@ pub(super) struct FileError {
     pub(super) problem: String,
 }
 
-/// What the files hold.
+/// The contents of the files.
 #[derive(PartialEq, Eq)]
 struct Content {
     authority: Vec<u8>,
@@ -43,18 +43,18 @@ struct Content {
     key: Vec<u8>,
 }
 
-/// What was made of the files.
+/// The TLS configuration built from the files.
 struct Loaded {
     content: Content,
     generation: u64,
     acceptor: TlsAcceptor,
     connector: TlsConnector,
-    /// What judges certificates, and those of this node.
+    /// The certificate verifier, and this node's certificate chain.
     verifier: Arc<dyn ClientCertVerifier>,
     chain: Vec<CertificateDer<'static>>,
 }
 
-/// The certificate that the other end has presented. It is from a known authority.
+/// The peer's certificate, verified to be issued by a trusted CA.
 pub(super) type PeerCertificate = CertificateDer<'static>;
 
 /// The certificates of a node.
@@ -78,8 +78,8 @@ impl Tls {
         })
     }
 
-    /// Reads the files again, and uses them from now on if they have changed: `true`. If they
-    /// cannot be used, nothing changes.
+    /// Reloads the files, and returns `true` if they changed and are in use. On error, the
+    /// current certificates stay in use.
     pub(super) fn reload(&self) -> Result<bool, FileError> {
         let content = read(&self.files)?;
         let present = self.loaded.load();
@@ -92,8 +92,8 @@ impl Tls {
         Ok(true)
     }
 
-    /// Whether the certificate of this node expires within this time, unless it is one that
-    /// is renewed more often than that.
+    /// Returns `true` if this node's certificate expires within `time`. A certificate that
+    /// was not yet valid `time` ago is assumed to be rotated frequently, and is ignored.
     pub(super) fn expires_within(&self, time: Duration) -> bool {
         let loaded = self.loaded.load();
         let now = Duration::from_secs(UnixTime::now().as_secs());
@@ -108,12 +108,12 @@ impl Tls {
         is_valid(now.saturating_sub(time)) && !is_valid(now + time)
     }
 
-    /// Whether nodes without TLS are let in, and connected to.
+    /// Returns `true` if connections to and from nodes without TLS are allowed.
     pub(super) const fn is_optional(&self) -> bool {
         self.files.optional
     }
 
-    /// How often the certificates have changed.
+    /// Returns the number of times the certificates have changed.
     pub(super) fn generation(&self) -> u64 {
         self.loaded.load().generation
     }
@@ -137,7 +137,7 @@ impl Tls {
         Ok((Box::new(stream), certificate))
     }
 
-    /// Whether the certificate that was presented is that of `node`.
+    /// Checks that the presented certificate is valid for `node`.
     pub(super) fn check_name(
         &self,
         certificate: &PeerCertificate,
@@ -155,7 +155,7 @@ impl Tls {
     }
 }
 
-/// The name that the certificate of a node is for.
+/// Returns the DNS name that a node's certificate must be valid for.
 fn name(node: NodeId, cluster: &Label) -> Result<ServerName<'static>, FileError> {
     let name = format!("{node}.{cluster}");
     ServerName::try_from(name.clone()).map_err(|_| FileError {
@@ -197,8 +197,8 @@ fn certificates(file: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>,
     }
 }
 
-/// Checks the files against each other, so that a mistake is noticed here and not by all
-/// others.
+/// Builds the configuration and validates the files against each other, so that a mistake
+/// is detected locally and not by every peer.
 fn load(
     files: &TlsFiles,
     name: &ServerName<'static>,
@@ -230,7 +230,7 @@ fn load(
         .with_client_cert_verifier(clients.clone())
         .with_single_cert(chain.clone(), key.clone_key())
         .map_err(of_key)?;
-    // Certificates are looked at each time.
+    // Disable session resumption, so that certificates are verified on every connection.
     server.session_storage = Arc::new(NoServerSessionStorage {});
     server.send_tls13_tickets = 0;
     let mut client = ClientConfig::builder_with_provider(provider)
@@ -250,19 +250,20 @@ fn load(
     })
 }
 
-/// Whether the other end may be a node that does not use TLS.
+/// Returns `true` if the error suggests that the peer does not use TLS.
 pub(super) fn is_plain(error: &io::Error) -> bool {
     let error = error.get_ref().and_then(|it| it.downcast_ref::<Error>());
     error.is_none_or(|error| matches!(error, Error::InvalidMessage(_)))
 }
 
-/// What an error of TLS means; `None` if it is another one.
+/// Describes a TLS error. Returns `None` for any other error.
 pub(super) fn explain(error: &io::Error) -> Option<String> {
     let error = error.get_ref()?.downcast_ref::<Error>()?;
     Some(describe(error))
 }
 
-/// For people, and the same each time: the text of some has numbers that differ.
+/// Returns a stable, readable description. Some of the original messages contain numbers
+/// that vary.
 #[expect(
     clippy::wildcard_enum_match_arm,
     reason = "the crate describes the rest, and has new ones with each release"

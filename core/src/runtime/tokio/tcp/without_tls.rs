@@ -1,4 +1,4 @@
-//! What stands in for TLS where the feature is not compiled in: nothing can have a value.
+//! Uninhabited stand-ins for the TLS types when the feature is disabled.
 
 use std::io;
 use std::time::Duration;
