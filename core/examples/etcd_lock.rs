@@ -20,7 +20,7 @@ pub(crate) async fn report(endpoint: String) -> Result<(), SystemError> {
     let system = System::builder().etcd([endpoint]).start().await?;
     println!("waiting for the lock");
     let held = system.lock("report", Duration::from_secs(60)).await?;
-    println!("nobody else has it; {}", held.token());
+    println!("acquired the lock with {}", held.token());
     system.sleep(Duration::from_secs(2)).await;
     held.release().await?;
     system.stop().await;

@@ -55,7 +55,7 @@ struct Book {
 /// Settle it with [`into_error`](Self::into_error), [`escalate`](Self::escalate) or
 /// [`report`](Self::report). Returning it from a process body, or converting it into an
 /// [`ExitReason`] with `?`, escalates it.
-#[must_use = "a failure must be settled: give it back, escalate it or report it"]
+#[must_use = "a failure must be settled: return it, escalate it or report it"]
 pub struct Failure<E> {
     error: E,
     // Taken when settled. Boxed, so that `Result<_, Failure<_>>` stays small.

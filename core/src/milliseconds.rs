@@ -14,7 +14,7 @@ pub(crate) fn serialize<S: Serializer>(
     match milliseconds.filter(|whole| Duration::from_millis(*whole) == *duration) {
         Some(milliseconds) => serializer.serialize_u64(milliseconds),
         None => Err(S::Error::custom(format_args!(
-            "{duration:?} is no whole number of milliseconds"
+            "{duration:?} is not a whole number of milliseconds"
         ))),
     }
 }

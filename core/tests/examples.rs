@@ -96,7 +96,7 @@ fn three_nodes_do_jobs_also_when_the_one_that_hands_them_out_is_killed() {
     };
     let founding = [config.to_str().unwrap(), "1", "bootstrap"];
     let _founding = Program::start("job_service", &founding, &output);
-    lines.until("node 1 has founded cluster");
+    lines.until("node 1 bootstrapped cluster");
     let mut nodes = [1, 2, 3].map(|node| Some(start(node)));
 
     let scheduler = lines.until("hands out the jobs");

@@ -45,7 +45,7 @@ impl Checker for Bystanders {
                 if failed.is_some_and(|failed| !failed.is_empty() && !failed.contains(child)) {
                     findings.violated(
                         "untouched",
-                        format!("{child} never failed and is stopped all the same"),
+                        format!("{child} was stopped although it never failed"),
                     );
                 }
             }

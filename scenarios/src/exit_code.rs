@@ -34,16 +34,16 @@ pub(crate) enum ExitCode {
 impl ExitCode {
     /// The help text that lists all exit codes.
     pub(crate) const HELP: &'static str = "\
-Exit codes, the worst one counts:
+Exit codes, from least to most severe (the most severe one applies):
   0   everything passed
-  130 interrupted; everything before that passed
-  14  a history could not be judged within its bounds
+  130 interrupted; all completed runs passed
+  14  a history check reached its limits and is inconclusive
   11  a run stalled
   13  code under test panicked
   10  a check failed, or a specimen was not caught
-  12  two runs of one plan were not the same
-  2   wrong usage; nothing was run or written
-  1   the harness itself failed";
+  12  two runs of the same plan diverged
+  2   usage error; nothing was run or written
+  1   internal error";
 
     /// Returns the exit code for a run's outcome.
     pub(crate) const fn of(outcome: &Outcome) -> Self {

@@ -67,7 +67,7 @@ impl Store {
             }
         }
         let latest = answers.iter().max().filter(|_| answers.len() == 2);
-        Ok(*latest.ok_or("no majority answers")?)
+        Ok(*latest.ok_or("no response from a majority")?)
     }
 
     async fn write(&self, number: i64) -> Result<(), TestError> {

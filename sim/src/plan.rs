@@ -133,7 +133,7 @@ pub enum PlanError {
         name: String,
     },
     /// An operation or episode refers to a node that is not in the topology.
-    #[error("{what} names {node}, but the plan has n1 to n{nodes}")]
+    #[error("{what} refers to {node}, but the plan has n1 to n{nodes}")]
     UnknownNode {
         /// The operation or episode.
         what: String,
@@ -187,7 +187,7 @@ impl Plan {
                 return Err(PlanError::OutOfRange {
                     what: format!("episode {index}: the fault on a disk"),
                     value: episode.fault.word().to_owned(),
-                    range: "Hold or Delay; others are put on the node",
+                    range: "Hold or Delay; other faults must target the node",
                 });
             }
             let events = episode.start.check_events();
@@ -199,7 +199,7 @@ impl Plan {
                 return Err(PlanError::OutOfRange {
                     what: format!("episode {index}: its start"),
                     value: "a time".to_owned(),
-                    range: "an event, since its target is the node of one",
+                    range: "an event, because the target is the node that emits it",
                 });
             }
             episode

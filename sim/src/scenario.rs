@@ -135,7 +135,7 @@ type CheckersFn = Box<dyn Fn() -> Vec<Box<dyn Checker>> + Send + Sync>;
 /// let run = run_plan(&*scenario, &scenario.plan(7), Capture::Nothing);
 /// println!("{:?}", run.report.outcome);
 /// ```
-#[must_use = "a scenario is made by `build`"]
+#[must_use = "call `build` to create the scenario"]
 pub struct ScenarioBuilder(pub(crate) Functions);
 
 /// A scenario implemented by closures.

@@ -345,7 +345,7 @@ async fn choose_the_absent(world: World) -> Result<(), TestError> {
         .err()
         .map(ToString::to_string)
         .unwrap_or_default();
-    expect(told.contains("n4, n5 do not answer"), || {
+    expect(told.contains("n4, n5 do not respond"), || {
         format!("a change to nodes that are down: {refused:?}")
     })?;
     put(&world, first.node(), "b").await?;

@@ -180,7 +180,7 @@ async fn main() -> Result<(), Failure> {
         _ => return Err(format!("unknown command: {}", command.join(" ")).into()),
     };
     if let Some(cluster) = founded {
-        println!("node {number} has founded cluster {cluster}");
+        println!("node {number} bootstrapped cluster {cluster}");
         return Ok(());
     }
     let lines = read_terminal();

@@ -51,7 +51,7 @@ async fn observe(
             Ok(Ok(Some(answer))) => Ok(answer),
             Ok(_) | Err(_) => {
                 let limit = check.limit;
-                return Observation::Failed(format!("no answer within {limit:?}").into());
+                return Observation::Failed(format!("check timed out after {limit:?}").into());
             }
         },
     };

@@ -71,10 +71,10 @@ pub enum HealthCheckError {
     #[error("the interval is zero")]
     ZeroInterval,
     /// The timeout is zero, so every run would fail.
-    #[error("the time limit is zero")]
+    #[error("the timeout is zero")]
     ZeroLimit,
     /// The failure threshold or the success threshold is zero.
-    #[error("the number of failures or successes that changes the status is zero")]
+    #[error("the failure or success threshold is zero")]
     ZeroThreshold,
 }
 
@@ -84,7 +84,7 @@ pub enum HealthCheckError {
 #[non_exhaustive]
 pub enum BootSpecError {
     /// The services have no valid start order.
-    #[error("the services cannot be put in order")]
+    #[error("the services have no valid start order")]
     Plan(#[from] PlanError),
     /// A service is temporary, so it would never be restarted. Run such work as a task of
     /// another service.
@@ -94,7 +94,7 @@ pub enum BootSpecError {
         service: Label,
     },
     /// A service's health check has invalid options.
-    #[error("the health check of service `{service}` is wrong")]
+    #[error("invalid health check for service `{service}`")]
     HealthCheck {
         /// The service.
         service: Label,
@@ -102,7 +102,7 @@ pub enum BootSpecError {
         source: HealthCheckError,
     },
     /// A service's child spec or a restart limit is invalid.
-    #[error("the specs of the services are wrong")]
+    #[error("invalid service specs")]
     Supervision(#[from] SpecError),
 }
 
@@ -111,7 +111,7 @@ pub enum BootSpecError {
 #[non_exhaustive]
 pub enum BootError {
     /// The spec is invalid. Retrying will not help.
-    #[error("the declaration of the services is wrong")]
+    #[error("invalid boot spec")]
     Invalid(#[from] BootSpecError),
     /// A service failed to start, and the services already started were stopped in reverse
     /// order. A retry may succeed, depending on the reason.
@@ -123,16 +123,16 @@ pub enum BootError {
         reason: ExitReason,
     },
     /// The boot was terminated before all services had started.
-    #[error("the boot ended before it was complete: {0}")]
+    #[error("the boot was terminated before it completed: {0}")]
     Ended(ExitReason),
     /// The node could not spawn the boot's process.
-    #[error("the process of the boot was refused")]
+    #[error("failed to spawn the boot's process")]
     Spawn(#[from] SpawnError),
 }
 
 /// The service does not exist. The call had no effect, and retrying will not help.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("no service is called `{service}`")]
+#[error("unknown service `{service}`")]
 pub struct UnknownService {
     /// The requested name.
     pub service: Label,
@@ -147,10 +147,10 @@ pub enum RestartServiceError {
     Unknown(#[from] UnknownService),
     /// The boot is incomplete, stopping or stopped. The call had no effect. Retry once the
     /// boot is complete.
-    #[error("the services are not all up")]
+    #[error("the boot is not running")]
     NotRunning,
     /// Too many requests are queued. The call had no effect, and a retry may succeed.
-    #[error("{limit} restarts are waiting already")]
+    #[error("the restart queue is full ({limit} requests)")]
     Overloaded {
         /// The capacity of the queue.
         limit: usize,
@@ -165,18 +165,18 @@ pub enum RestartServiceError {
         reason: ExitReason,
     },
     /// The request timed out. The restart is cancelled, unless it has begun.
-    #[error("no answer within {limit:?}")]
+    #[error("service restart timed out after {limit:?}")]
     TimedOut {
         /// The timeout.
         limit: Duration,
     },
     /// The boot stopped during the restart.
-    #[error("the boot ended during the restart")]
+    #[error("the boot stopped during the restart")]
     Interrupted,
     /// The calling service is starting or stopping, so waiting would deadlock. A restart
     /// that includes the caller proceeds. Otherwise the call had no effect; retry after the
     /// caller has acknowledged its start.
-    #[error("the service that asks is itself about to start or to stop")]
+    #[error("restart would deadlock: the calling service is starting or stopping")]
     WouldDeadlock,
 }
 

@@ -97,7 +97,7 @@ impl ServiceTable {
             SupervisionEvent::ChildIgnored { child, .. } => {
                 if let Some(service) = self.services.get_mut(child) {
                     service.state = ServiceState::Ignored;
-                    service.absence = "does not want to run".into();
+                    service.absence = "declined to start".into();
                 }
                 self.tell_health(child, &mut facts);
                 self.first_start_done(child, &mut facts);
@@ -153,7 +153,7 @@ impl ServiceTable {
         for service in self.services.values_mut() {
             if service.process.take().is_some() {
                 service.state = ServiceState::Down;
-                service.absence = "ended with the boot".into();
+                service.absence = "terminated with the boot".into();
             }
         }
     }

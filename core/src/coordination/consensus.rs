@@ -195,7 +195,7 @@ impl Instance {
     fn learn(&self, within: Duration) -> BoxFuture<'_, Result<Option<Decision>, ConsensusError>> {
         Box::pin(async move {
             let mut attempts = Attempts::begin(&self.coordinator, within);
-            let reading = attempts.read("learning a decision", &self.key).await;
+            let reading = attempts.read("reading a decision", &self.key).await;
             let reading = reading.map_err(|source| ConsensusError::Unreadable {
                 instance: self.name.clone(),
                 source,
@@ -298,7 +298,8 @@ impl Proposal<'_> {
 /// Returns the error for a transaction whose comparison found the key but whose read did
 /// not.
 fn contradiction(key: &Key) -> TransactError {
-    let reason = format!("a step found {key} both there and missing");
+    let reason =
+        format!("inconsistent response: a transaction found {key} both present and missing");
     Unavailable::Failed { reason }.into()
 }
 

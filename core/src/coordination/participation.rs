@@ -474,7 +474,7 @@ impl Participation {
         let (generation, key, token) = (*generation, key.clone(), *token);
         let remove = self.withdraw_transaction(generation, &key, token);
         let (mut retry, mut patience) = (RetryUntilKnown::default(), Patience::new());
-        let removing = retry.transact(session, &mut patience, remove, "giving up at a barrier");
+        let removing = retry.transact(session, &mut patience, remove, "withdrawing from a barrier");
         let done = removing.await;
         let done = done.map_err(|error| self.barrier.error(QueueError::Transact(error)))?;
         let state = self.barrier.state_of(done.readings().next())?;

@@ -359,7 +359,7 @@ impl Request {
     ) -> Result<Attempt, QueueError> {
         let own = self.places.first();
         let own = own.map_or_else(KeyRange::all, |place| KeyRange::key(&place.key));
-        let reading = patience.read(session, "reading a place", Read::new(own));
+        let reading = patience.read(session, "reading a queue entry", Read::new(own));
         let Some(own) = reading.await.map_err(QueueError::Read)?.into_first() else {
             self.entered = Entered::No;
             return Err(QueueError::Transact(error));

@@ -230,10 +230,14 @@ async fn delete(session: &SessionState, withdrawal: &Withdrawal) -> bool {
                     | TransactError::LeaseNotFound { .. }
                     | TransactError::Full { .. }),
                 ) => {
-                    session.report(Severity::Error, "removing a place", error);
+                    session.report(Severity::Error, "removing a queue entry", error);
                     return false;
                 }
-                Err(error) => patience.pause(session, "removing a place", error).await,
+                Err(error) => {
+                    patience
+                        .pause(session, "removing a queue entry", error)
+                        .await
+                }
             }
         }
     }

@@ -27,10 +27,10 @@ pub(super) const HEADER_LEN_MAX: usize = 3 * IDENTITY_LEN + 4;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(super) enum CodecError {
     /// The input ends in the middle of a value.
-    #[error("the packet ends within a value")]
+    #[error("the packet is truncated")]
     Truncated,
     /// A byte has an invalid value.
-    #[error("{byte} is no {what}")]
+    #[error("byte {byte} is not a valid {what}")]
     Meaningless {
         /// The byte.
         byte: u8,
@@ -112,7 +112,7 @@ impl foca::Codec<Identity> for FixedCodec {
             1 => State::Suspect,
             2 => State::Down,
             byte => {
-                let what = "state of a member";
+                let what = "member state";
                 return Err(CodecError::Meaningless { byte, what });
             }
         };
@@ -136,7 +136,7 @@ fn identity(buf: &mut impl Buf) -> Result<Identity, CodecError> {
             0 => false,
             1 => true,
             byte => {
-                let what = "mark of a departure";
+                let what = "departing flag";
                 return Err(CodecError::Meaningless { byte, what });
             }
         },
@@ -204,7 +204,7 @@ fn message(buf: &mut impl Buf) -> Result<Message<Identity>, CodecError> {
         9 => Message::Broadcast,
         10 => Message::TurnUndead,
         byte => {
-            let what = "kind of a message";
+            let what = "message kind";
             return Err(CodecError::Meaningless { byte, what });
         }
     })

@@ -74,7 +74,7 @@ impl ClusterId {
 
     #[expect(
         clippy::cast_possible_truncation,
-        reason = "half of a good hash is a good hash"
+        reason = "the checksum is the low half of the hash"
     )]
     fn checksum(self, packet: &[u8]) -> u32 {
         xxh3_64_with_seed(packet, self.0) as u32

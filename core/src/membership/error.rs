@@ -14,7 +14,7 @@ pub enum ConfigError {
     #[error("the cluster has no name")]
     NamelessCluster,
     /// There are more seeds than [`MembershipConfig::SEEDS_MAX`].
-    #[error("{seeds} seeds are more than {}", MembershipConfig::SEEDS_MAX)]
+    #[error("{seeds} seeds exceed the limit of {}", MembershipConfig::SEEDS_MAX)]
     TooManySeeds {
         /// The number of seeds.
         seeds: usize,
@@ -70,7 +70,10 @@ pub enum ConfigError {
 pub enum JoinError {
     /// [`MembershipConfig::SEEDS_MAX`] join requests are already pending. The call had no
     /// effect. Retryable once some have been processed.
-    #[error("{} nodes are being looked for already", MembershipConfig::SEEDS_MAX)]
+    #[error(
+        "cannot join: {} join requests are already pending",
+        MembershipConfig::SEEDS_MAX
+    )]
     TooManyPending,
 }
 
@@ -80,17 +83,17 @@ pub enum JoinError {
 pub enum LeaveError {
     /// The driver is not running, or exited before the leave completed. The node remains a
     /// member. Retryable once the driver is running.
-    #[error("the membership does not run")]
+    #[error("cannot leave: the membership driver is not running")]
     NotRunning,
     /// The leave timed out but continues in the background. A retry waits for it again.
-    #[error("the farewell was not over within {limit:?}")]
+    #[error("graceful leave timed out after {limit:?}")]
     TimedOut {
         /// The timeout that elapsed.
         limit: Duration,
     },
     /// No member acknowledged the leave. The node has left, and its peers will detect that
     /// as a failure. Not retryable.
-    #[error("no member answered the farewell")]
+    #[error("no member acknowledged the graceful leave")]
     Unanswered,
 }
 
@@ -101,7 +104,7 @@ pub enum MembershipError {
     /// The network's maximum message size is too small for the protocol. The driver exits.
     /// Not retryable.
     #[error(
-        "the network takes {len_max} bytes, the protocol needs {}",
+        "the network limits messages to {len_max} bytes, but the membership protocol needs {}",
         MembershipConfig::MESSAGE_LEN_MIN
     )]
     NetworkTooNarrow {
@@ -109,15 +112,15 @@ pub enum MembershipError {
         len_max: usize,
     },
     /// The runtime closed the port. The driver exits. Not retryable.
-    #[error("the port of the membership was closed")]
+    #[error("the membership port was closed")]
     Closed,
     /// The cluster considers a later incarnation of this node alive: this one was left
     /// running, another node has the same ID, or the later one has only just stopped. This
     /// one stands by, so that the two do not keep declaring each other dead, and rejoins
     /// automatically once the other is gone. Reported once per occurrence.
     #[error(
-        "{own} was replaced by {newer}, a later start of {} that others take for alive, and \
-         takes part again once that has gone. If both run, stop one or give it another id",
+        "{own} was replaced by {newer}, a later incarnation of {}, and rejoins once that is \
+         gone; if both run, stop one or change its id",
         own.node
     )]
     Superseded {
@@ -130,9 +133,9 @@ pub enum MembershipError {
     /// member because the predecessor is gone. Reported once by the node itself and once by
     /// each member.
     #[error(
-        "{member} comes after {before}, although the number of a start must grow: a clock was \
-         set back, storage was lost, or two nodes had the id {}. Set the clock of the machine \
-         right, or give the node storage",
+        "{member} comes after {before}, but incarnation numbers must increase: a clock was set \
+         back, storage was lost, or two nodes had the id {}; correct the clock or give the node \
+         storage",
         member.node
     )]
     SteppedBack {
@@ -144,8 +147,8 @@ pub enum MembershipError {
     /// The network accepts this node's messages, but no response has arrived since the
     /// membership started. Reported once.
     #[error(
-        "nobody answers {own}: others cannot reach the address that they have of {}, or \
-         another node runs under this id",
+        "no peer responds to {own}: peers cannot reach their address for {}, or another node \
+         uses this id",
         own.node
     )]
     Unanswered {
@@ -161,7 +164,7 @@ pub enum MembershipError {
     },
     /// A peer uses another protocol version. Its messages are rejected. Reported once per
     /// peer.
-    #[error("{peer} speaks version {version} of the membership protocol")]
+    #[error("{peer} uses unsupported version {version} of the membership protocol")]
     OtherVersion {
         /// The peer.
         peer: NodeId,
@@ -170,7 +173,9 @@ pub enum MembershipError {
     },
     /// The member limit was reached, and further nodes are rejected. Reported once until
     /// there is capacity again.
-    #[error("{peer} is one node more than the {members_max} that may be remembered")]
+    #[error(
+        "{peer} was rejected: the limit of {members_max} members is reached; raise `members_max`"
+    )]
     TooManyMembers {
         /// The first rejected node.
         peer: NodeId,
@@ -179,7 +184,9 @@ pub enum MembershipError {
     },
     /// The send rate limit was exceeded. Reported once until the budget has fully
     /// recovered.
-    #[error("more than {per_second} messages a second were to be sent")]
+    #[error(
+        "membership messages were dropped: the rate limit of {per_second} per second was exceeded"
+    )]
     RationExceeded {
         /// The limit.
         per_second: u32,
@@ -189,5 +196,5 @@ pub enum MembershipError {
 /// The SWIM implementation reported incorrect use or an inconsistent state. It recovers
 /// automatically. Reported on every occurrence.
 #[derive(Debug, thiserror::Error)]
-#[error("the membership protocol stumbled")]
+#[error("internal error in the membership protocol")]
 pub struct ProtocolError(#[source] pub(super) foca::Error);

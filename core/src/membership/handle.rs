@@ -111,13 +111,13 @@ impl<R: Runtime> Membership<R> {
 
     /// Subscribes to changes of the other members, buffering up to
     /// [`Subscription::CAPACITY`] changes.
-    #[must_use = "a subscription that is dropped tells nothing"]
+    #[must_use = "dropping the subscription unsubscribes"]
     pub fn subscribe(&self) -> Subscription<R> {
         self.subscribe_with(Subscription::<R>::CAPACITY)
     }
 
     /// Like [`subscribe`](Self::subscribe), with the given capacity (at least 1).
-    #[must_use = "a subscription that is dropped tells nothing"]
+    #[must_use = "dropping the subscription unsubscribes"]
     pub fn subscribe_with(&self, capacity: usize) -> Subscription<R> {
         let number = self.0.subscribe(capacity);
         Subscription::new(self.0.clone(), number)

@@ -62,10 +62,10 @@ impl<R: Runtime> Clone for Node<R> {
 #[non_exhaustive]
 pub enum SpawnError {
     /// The parent is exiting, or the node is stopping. Retrying will not help.
-    #[error("the parent is ending")]
+    #[error("the parent process or the node is shutting down")]
     ParentEnding,
     /// The node has [`Node::PROCESSES_MAX`] processes. Retry after some have exited.
-    #[error("the node holds its maximum of {} processes", .limit)]
+    #[error("the node has reached its limit of {} processes", .limit)]
     TooManyProcesses {
         /// The maximum number of processes.
         limit: usize,

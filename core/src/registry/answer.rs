@@ -10,7 +10,7 @@ use std::task::{Context, Poll};
 ///
 /// Dropping a pending result cancels the request as far as the backend can. Use a lookup to
 /// determine whether the change took effect.
-#[must_use = "a change may not have happened before its answer is there"]
+#[must_use = "the change may not take effect unless the result is awaited"]
 pub enum Answer<T> {
     /// An immediate result.
     Now(T),
@@ -61,7 +61,7 @@ impl<T: Unpin> Future for Answer<T> {
                     Poll::Pending
                 }
             },
-            Self::Taken => panic!("an answer was asked for after it was given"),
+            Self::Taken => panic!("`Answer` polled after completion"),
         }
     }
 }

@@ -244,7 +244,7 @@ pub trait Backend: Send + Sync + fmt::Debug {
     fn hand_over(&self) -> Answer<Result<usize, RegistryError>> {
         Answer::Now(Err(RegistryError::Unsupported {
             operation: "hand_over".into(),
-            why: "no other node could have the names".into(),
+            why: "the backend is node-local, so no other node can take over the names".into(),
         }))
     }
 

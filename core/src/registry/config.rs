@@ -84,13 +84,13 @@ impl Default for RegistryConfig {
 #[non_exhaustive]
 pub enum ConfigError {
     /// A value that must be positive is zero.
-    #[error("{field} is zero")]
+    #[error("{field} must not be zero")]
     Zero {
         /// The offending field.
         field: Label,
     },
     /// A value exceeds its maximum.
-    #[error("{field} is {value}, and {most} is the most")]
+    #[error("{field} is {value}, but must be at most {most}")]
     TooLarge {
         /// The offending field.
         field: Label,
@@ -100,7 +100,7 @@ pub enum ConfigError {
         most: usize,
     },
     /// The membership configuration of a replicated backend is invalid.
-    #[error("{field} is wrong")]
+    #[error("{field} is invalid")]
     Membership {
         /// The path of the membership configuration.
         field: Label,
@@ -109,7 +109,7 @@ pub enum ConfigError {
         source: membership::MembershipConfigError,
     },
     /// Two protocols are configured with the same port.
-    #[error("{one} and {other} are both {port}")]
+    #[error("{one} and {other} must differ, but are both {port}")]
     SamePort {
         /// The first field.
         one: Label,
@@ -119,7 +119,7 @@ pub enum ConfigError {
         port: Port,
     },
     /// An index has an empty field name.
-    #[error("an index names no field")]
+    #[error("an index has an empty field name")]
     EmptyIndex,
     /// A field is indexed more than once.
     #[error("field {field:?} is indexed twice")]

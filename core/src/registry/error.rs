@@ -22,7 +22,7 @@ pub enum RegistryError {
         holder: ProcessId,
     },
     /// The name is not registered. Retryable once it is.
-    #[error("nobody holds {key}")]
+    #[error("{key} is not registered")]
     NotRegistered {
         /// The name.
         key: Key,
@@ -36,14 +36,14 @@ pub enum RegistryError {
         process: ProcessId,
     },
     /// The process has exited or is exiting. Not retryable.
-    #[error("{process} has ended, or is about to")]
+    #[error("{process} has exited or is exiting")]
     NoProcess {
         /// The process.
         process: ProcessId,
     },
     /// The process is on another node. Only that node can register it or access its handle,
     /// so retry there.
-    #[error("{process} does not live on this node")]
+    #[error("{process} is not on this node")]
     NotLocal {
         /// The process.
         process: ProcessId,
@@ -82,7 +82,7 @@ pub enum RegistryError {
         keys: Keys,
     },
     /// The scope or the name violates a constraint of [`Key`]. Not retryable.
-    #[error("{text:?} is no valid key: {why}")]
+    #[error("invalid key {text:?}: {why}")]
     InvalidKey {
         /// The invalid scope or name, truncated.
         text: Label,
@@ -142,7 +142,7 @@ pub enum RegistryError {
     },
     /// The operation timed out. The change may still take effect; look up the name to
     /// determine the outcome.
-    #[error("no answer within {limit:?}")]
+    #[error("registry operation timed out after {limit:?}")]
     DeadlineExceeded {
         /// The timeout that elapsed.
         limit: Duration,

@@ -33,7 +33,7 @@ fn check_part(part: &str, text: &Label) -> Result<(), RegistryError> {
     if text.len() > Key::LEN_MAX {
         let start: String = text.chars().take(32).collect();
         let why = format!(
-            "a {part} has at most {} bytes, not {}",
+            "a {part} must be at most {} bytes long, not {}",
             Key::LEN_MAX,
             text.len()
         );

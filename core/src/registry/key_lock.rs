@@ -49,7 +49,7 @@ impl KeyLocks {
             }
             Some(line) if line.waiting.len() >= Self::WAITERS_MAX => {
                 return Err(RegistryError::LimitReached {
-                    what: format!("the line for the lock of {key}").into(),
+                    what: format!("the wait queue for the lock on {key}").into(),
                     limit: Self::WAITERS_MAX,
                 });
             }
@@ -135,7 +135,7 @@ impl Drop for Claim {
 
 /// A guard that holds the lock on one name. Dropping it releases the lock to the next
 /// waiter.
-#[must_use = "the lock is let go of when this is dropped"]
+#[must_use = "the lock is released when the guard is dropped"]
 pub struct KeyGuard(pub(super) Claim);
 
 impl KeyGuard {

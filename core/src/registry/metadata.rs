@@ -20,18 +20,20 @@ impl Metadata {
     pub fn check(&self) -> Result<(), RegistryError> {
         let invalid = |why: String| Err(RegistryError::InvalidMetadata { why: why.into() });
         if self.get("").is_some() {
-            return invalid("a field has no name".to_owned());
+            return invalid("a field name is empty".to_owned());
         }
         let weight = self.weight();
         if weight > Self::WEIGHT_MAX {
             let most = Self::WEIGHT_MAX;
-            return invalid(format!("it has {weight} bytes, and {most} are the most"));
+            return invalid(format!(
+                "size of {weight} bytes exceeds the limit of {most}"
+            ));
         }
         if let Some((field, _)) = self
             .iter()
             .find(|(_, value)| value.depth() > Self::DEPTH_MAX)
         {
-            return invalid(format!("the lists of {field:?} lie too deep in each other"));
+            return invalid(format!("the lists in {field:?} are nested too deeply"));
         }
         Ok(())
     }

@@ -105,23 +105,25 @@ impl Query {
     pub fn check(&self) -> Result<(), RegistryError> {
         let invalid = |why: String| Err(RegistryError::InvalidQuery { why: why.into() });
         if self.limit == Some(0) {
-            return invalid("a limit of 0 asks for nothing".to_owned());
+            return invalid("the limit must not be zero".to_owned());
         }
         if self.conditions.len() > Self::CONDITIONS_MAX {
             let (most, asked) = (Self::CONDITIONS_MAX, self.conditions.len());
-            return invalid(format!("{asked} conditions, and {most} are the most"));
+            return invalid(format!("{asked} conditions exceed the limit of {most}"));
         }
         for (field, condition) in &self.conditions {
             if field.is_empty() {
-                return invalid("a condition names no field".to_owned());
+                return invalid("a condition has an empty field name".to_owned());
             }
             match condition {
                 Condition::NoneOf(values) if values.is_empty() => {
-                    return invalid(format!("{field:?} is compared with none of no values"));
+                    return invalid(format!("the `NoneOf` condition on {field:?} has no values"));
                 }
                 Condition::Less(Value::Null | Value::List(_))
                 | Condition::Greater(Value::Null | Value::List(_)) => {
-                    return invalid(format!("{field:?} is compared with what has no order"));
+                    return invalid(format!(
+                        "{field:?} is compared with a list or null, which has no order"
+                    ));
                 }
                 Condition::Is(_)
                 | Condition::Present

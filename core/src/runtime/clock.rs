@@ -89,7 +89,7 @@ pub trait Clock {
 
 /// The error returned when a timeout elapses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("time limit of {limit:?} passed")]
+#[error("timed out after {limit:?}")]
 pub struct Elapsed {
     /// The timeout.
     pub limit: Duration,

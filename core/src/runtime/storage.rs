@@ -203,7 +203,7 @@ pub enum StorageError {
     },
     /// The disk is full. An append may have added a prefix; a retry helps once
     /// there is room.
-    #[error("no room on the disk to {operation} {file}")]
+    #[error("cannot {operation} {file}: the disk is full")]
     Full {
         /// The failed operation.
         operation: StorageOperation,

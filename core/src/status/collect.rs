@@ -93,12 +93,12 @@ async fn queues(parts: &Parts, missing: &mut Vec<Label>) -> Queues {
         match timeout(runtime, LIMIT, Overview::read(coordinator)).await {
             Ok(Ok(read)) => overview = read,
             Ok(Err(error)) => missing.push(format!("locks and sessions: {error}").into()),
-            Err(_) => missing.push("locks and sessions: the store does not answer".into()),
+            Err(_) => missing.push("locks and sessions: the store request timed out".into()),
         }
     }
     let queues = Queues::of(overview);
     if queues.more {
-        missing.push("some locks, elections or sessions: there are many".into());
+        missing.push("some locks, elections or sessions: the list was truncated".into());
     }
     queues
 }

@@ -57,7 +57,7 @@ pub(super) async fn alive(parts: &Parts) -> ProbeResult {
 /// Returns the liveness result for a probe process that has waited this long.
 fn judge(waited: Duration) -> ProbeResult {
     let reason = format!(
-        "the threads of the application have been busy for {:.1} s",
+        "the application's threads have been busy for {:.1} s",
         waited.as_secs_f64()
     );
     ProbeResult {
@@ -70,7 +70,7 @@ async fn store(parts: &Parts) -> Option<Label> {
     if let Some(coordinator) = parts.coordinator.get() {
         let store = coordinator.store().within(STORE_LIMIT);
         let error = store.get("system").await.err()?;
-        return Some(format!("the store does not answer: {error}").into());
+        return Some(format!("the store is unavailable: {error}").into());
     }
     if !parts.asked.store {
         return None;
@@ -79,7 +79,7 @@ async fn store(parts: &Parts) -> Option<Label> {
     if let Some(status) = parts.raft.get().and_then(crate::store::RaftStore::status)
         && status.leader.is_none()
     {
-        return Some("the store waits for a majority of its nodes".into());
+        return Some("the store is waiting for a majority of its nodes".into());
     }
     Some("the store has not started".into())
 }
@@ -98,7 +98,7 @@ fn application(parts: &Parts) -> Option<Label> {
     match parts.application.get() {
         None => Some("the application has not started".into()),
         Some(application) if parts.node.is_alive(application.id()) => None,
-        Some(_) => Some("the application has ended".into()),
+        Some(_) => Some("the application has exited".into()),
     }
 }
 

@@ -88,7 +88,7 @@ async fn a_worker_that_fails_is_an_incident_and_a_tree_that_gave_up_is_not_ready
     assert!(system.ended().await.is_err());
     let ready = system.ready().await;
     assert!(!ready.ok);
-    assert_eq!(ready.reasons, ["the application has ended"]);
+    assert_eq!(ready.reasons, ["the application has exited"]);
     let incidents = system.status().await.incidents;
     let said = |event: &str, what: &str| {
         let mut incidents = incidents.iter();

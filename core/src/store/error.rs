@@ -76,13 +76,13 @@ pub enum Invalid {
         revision: Revision,
     },
     /// The requested lease ID is invalid.
-    #[error("a lease cannot have the identity {}: use one from 1 to {}", .lease.0, LeaseId::MAX.0)]
+    #[error("invalid lease ID {}: use one from 1 to {}", .lease.0, LeaseId::MAX.0)]
     LeaseId {
         /// The requested ID.
         lease: LeaseId,
     },
     /// A time to live is zero or too long.
-    #[error("a lease cannot live for {ttl:?}: use more than zero, and at most {ttl_max:?}")]
+    #[error("invalid lease TTL {ttl:?}: it must be greater than zero and at most {ttl_max:?}")]
     Ttl {
         /// The requested time to live.
         ttl: Duration,
@@ -97,7 +97,7 @@ pub enum Invalid {
 pub enum Unavailable {
     /// The store is not running on this node: it has not started, was stopped, or is
     /// restarting. Retry once it is running.
-    #[error("the store does not run on this node")]
+    #[error("the store is not running on this node")]
     NotRunning,
     /// The node is not the leader. Retry, if possible at the leader.
     #[error("{node} is not the leader{}", leader_hint(.leader.as_ref()))]
@@ -108,21 +108,21 @@ pub enum Unavailable {
         leader: Option<NodeId>,
     },
     /// This node has too many requests in flight. Retry when some have completed.
-    #[error("this node has {limit} requests in flight, its maximum: try again later")]
+    #[error("this node has reached its limit of {limit} requests in flight: try again later")]
     TooManyInFlight {
         /// The limit.
         limit: usize,
     },
     /// The request timed out. It was not sent or has no side effects, so it is safe to
     /// retry.
-    #[error("the store did not answer within {limit:?}")]
+    #[error("the store request timed out after {limit:?}")]
     TimedOut {
         /// The timeout.
         limit: Duration,
     },
     /// No etcd endpoint accepted the request before the timeout. Retry when one is
     /// reachable.
-    #[error("no endpoint accepted the request within {limit:?}; error of the last one: {reason}")]
+    #[error("no endpoint accepted the request within {limit:?}; last error: {reason}")]
     Unreachable {
         /// The timeout.
         limit: Duration,
@@ -153,7 +153,7 @@ impl Unavailable {
 
 fn leader_hint(leader: Option<&NodeId>) -> String {
     leader.map_or_else(
-        || " and knows none: try again when one is elected".to_owned(),
+        || " and no leader is known: try again when one is elected".to_owned(),
         |leader| format!(": try {leader}"),
     )
 }
@@ -164,7 +164,7 @@ fn leader_hint(leader: Option<&NodeId>) -> String {
 #[non_exhaustive]
 pub enum Unknown {
     /// No response arrived before the timeout.
-    #[error("the outcome is unknown: no answer within {limit:?}")]
+    #[error("the outcome is unknown: no response within {limit:?}")]
     TimedOut {
         /// The timeout.
         limit: Duration,
@@ -183,11 +183,11 @@ pub enum Unknown {
     Stopped,
     /// The store evicted this node's session, and with it the record of whether an earlier
     /// attempt was applied.
-    #[error("the outcome is unknown: the store no longer remembers the session")]
+    #[error("the outcome is unknown: the store evicted the client session")]
     Forgotten,
     /// The store is full and did not report whether it applied the request. If it did not,
     /// it never will.
-    #[error("the outcome is unknown: the store has no room left: {reason}")]
+    #[error("the outcome is unknown: the store is out of space: {reason}")]
     Full {
         /// The store's error and how to free space.
         reason: String,
@@ -291,14 +291,14 @@ pub enum LeaseError {
     },
     /// A lease with the requested ID exists. No effect. Retry after it has expired or been
     /// revoked.
-    #[error("{lease} exists already")]
+    #[error("{lease} already exists")]
     Exists {
         /// The lease.
         lease: LeaseId,
     },
     /// The maximum number of leases is reached. No effect. Retry after some have expired or
     /// been revoked.
-    #[error("the store has {limit} leases, its maximum: try again when some have ended")]
+    #[error("the store has reached its limit of {limit} leases: try again after some have expired")]
     TooMany {
         /// The limit.
         limit: usize,
@@ -317,7 +317,7 @@ pub enum CompactError {
     Unknown(#[from] Unknown),
     /// The requested revision has already been compacted. No effect.
     #[error(
-        "revision {requested} is compacted already: the oldest that can be read is {compacted}"
+        "revision {requested} is already compacted: the oldest that can be read is {compacted}"
     )]
     Compacted {
         /// The requested revision.
@@ -351,7 +351,8 @@ pub enum WatchError {
     /// Read the range, then watch from the revision after that of the
     /// [`Reading`](super::Reading).
     #[error(
-        "revision {requested} is compacted: the oldest that can be watched is {compacted}; read the \
+        "revision {requested} is compacted: the oldest that can be watched is {compacted}; read \
+         the \
          range again, and watch from there"
     )]
     Compacted {
@@ -361,7 +362,7 @@ pub enum WatchError {
         compacted: Revision,
     },
     /// This node has reached the maximum number of watches. Retry after dropping some.
-    #[error("this node has {limit} watches, its maximum: try again when some have ended")]
+    #[error("this node has reached its limit of {limit} watches: drop some and try again")]
     TooMany {
         /// The limit.
         limit: usize,

@@ -154,7 +154,7 @@ impl fmt::Debug for LeaseHandle {
 
 /// Renews a lease while [`run`](Self::run) is polled, in a dedicated process or alongside
 /// other work. Dropping it stops renewal, and the lease expires after its TTL.
-#[must_use = "a lease is renewed only while `run` runs"]
+#[must_use = "a lease is renewed only while `run` is polled"]
 pub struct KeepAlive<C = AnyRuntime> {
     store: Store,
     clock: C,

@@ -8,7 +8,7 @@ use super::transaction::Transacted;
 /// Returns the error for a response that does not match the command.
 fn stray(found: &impl std::fmt::Debug) -> Unavailable {
     Unavailable::Failed {
-        reason: format!("the machine answered {found:?}"),
+        reason: format!("unexpected state machine response: {found:?}"),
     }
 }
 

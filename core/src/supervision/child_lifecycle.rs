@@ -115,7 +115,7 @@ impl<F: Clone> ChildLifecycle<F> {
             Restart::Temporary => child.factory.take(),
         };
         // A temporary child is removed when its process ends, so it starts only once.
-        let factory = factory.expect("a child is started only while its factory is there");
+        let factory = factory.expect("a child that is being started has a factory");
         fx.push(Effect::Spawn(Spawn {
             key,
             name: child.label.clone(),

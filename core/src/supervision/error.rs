@@ -34,8 +34,8 @@ pub enum SpecError {
     ZeroPeriod,
     /// A backoff has an invalid factor or jitter. See [`Backoff`](super::Backoff).
     #[error(
-        "invalid back-off: the factor {factor} must be finite and not negative, the jitter \
-         {jitter} between 0 and 1"
+        "invalid backoff: factor {factor} must be finite and non-negative, and jitter {jitter} \
+         between 0 and 1"
     )]
     BadBackoff {
         /// The configured factor.
@@ -83,7 +83,7 @@ pub enum SpecError {
         dependency: Label,
     },
     /// The spec of a nested supervisor is invalid.
-    #[error("the spec of the nested supervisor `{child}` is wrong")]
+    #[error("invalid spec for nested supervisor `{child}`")]
     Nested {
         /// The nested supervisor.
         child: Label,
@@ -101,10 +101,10 @@ pub enum SpecError {
 #[non_exhaustive]
 pub enum StartError {
     /// The spec is invalid. Retrying will not help.
-    #[error("the supervisor's spec is wrong")]
+    #[error("invalid supervisor spec")]
     Invalid(#[from] SpecError),
     /// The init function returned [`SupervisorInit::Ignore`](super::SupervisorInit::Ignore).
-    #[error("the supervisor does not want to run")]
+    #[error("the supervisor declined to start")]
     Ignored,
     /// A child failed to start, and the children already started were stopped in reverse
     /// order. A retry may succeed, depending on the reason.
@@ -117,10 +117,10 @@ pub enum StartError {
     },
     /// The supervisor exited before all its children had started, because its init function
     /// panicked or it received an exit signal.
-    #[error("the supervisor ended before it was up: {0}")]
+    #[error("the supervisor exited during startup: {0}")]
     Exited(ExitReason),
     /// The node could not spawn the supervisor's process.
-    #[error("the supervisor's process was refused")]
+    #[error("failed to spawn the supervisor's process")]
     Spawn(#[from] SpawnError),
 }
 
@@ -130,7 +130,7 @@ pub enum StartError {
 pub enum CallError {
     /// The supervisor has exited, possibly while the call was pending. The call may have
     /// taken effect. Retrying will not help.
-    #[error("the supervisor is gone")]
+    #[error("the supervisor has exited")]
     Gone,
     /// The supervisor is stopping its children. The call had no effect, and retrying will
     /// not help.
@@ -138,13 +138,13 @@ pub enum CallError {
     Stopping,
     /// The call timed out. It is cancelled, unless the supervisor has begun processing it.
     /// A retry may succeed.
-    #[error("no answer within {limit:?}")]
+    #[error("supervisor call timed out after {limit:?}")]
     TimedOut {
         /// The timeout.
         limit: Duration,
     },
     /// Too many calls are queued. The call had no effect, and a retry may succeed.
-    #[error("{limit} calls are waiting already")]
+    #[error("the supervisor's queue is full ({limit} calls)")]
     Overloaded {
         /// The capacity of the queue.
         limit: usize,
@@ -155,7 +155,7 @@ pub enum CallError {
     /// The call had no effect, unless it was to stop or restart the caller itself, in which
     /// case it proceeds. Retry after the caller has acknowledged its start, or call from
     /// another process.
-    #[error("the supervisor waits for the caller itself to start or to stop")]
+    #[error("call would deadlock: the supervisor is waiting for the caller to start or stop")]
     WouldDeadlock,
 }
 
@@ -172,11 +172,11 @@ pub enum StartChildError {
     #[error("a child with this id is present but not running")]
     AlreadyPresent,
     /// The spec is invalid. The call had no effect, and retrying will not help.
-    #[error("the child's spec is wrong")]
+    #[error("invalid child spec")]
     Invalid(#[from] SpecError),
     /// The child declined to start, with [`Context::ignore`](crate::process::Context::ignore).
     /// A static supervisor keeps its spec, unless the child is temporary.
-    #[error("the child does not want to run")]
+    #[error("the child declined to start")]
     Ignored,
     /// The child exited during startup, or did not acknowledge its start in time. Its spec
     /// is discarded. A retry may succeed.
@@ -184,7 +184,7 @@ pub enum StartChildError {
     Failed(ExitReason),
     /// The dynamic supervisor has reached its maximum number of children, including
     /// restarting ones. The call had no effect. Retry after a child has exited.
-    #[error("the supervisor holds its maximum of {limit} children")]
+    #[error("the supervisor has reached its limit of {limit} children")]
     MaxChildren {
         /// The maximum number of children.
         limit: usize,
@@ -209,7 +209,7 @@ pub enum RestartChildError {
     NotFound,
     /// The child declined to start, with
     /// [`Context::ignore`](crate::process::Context::ignore). Its spec is kept.
-    #[error("the child does not want to run")]
+    #[error("the child declined to start")]
     Ignored,
     /// The child exited during startup, or did not acknowledge its start in time. Its spec
     /// is kept. A retry may succeed.
@@ -288,7 +288,7 @@ pub enum WhichChildError {
 pub enum ReconfigureError {
     /// The new settings are invalid, or incompatible with the children. The call had no
     /// effect.
-    #[error("the new settings are wrong")]
+    #[error("invalid supervisor settings")]
     Invalid(#[from] SpecError),
     /// The call failed.
     #[error(transparent)]
@@ -300,7 +300,7 @@ pub enum ReconfigureError {
 #[non_exhaustive]
 pub enum StopError {
     /// The supervisor had already exited. The call had no effect.
-    #[error("the supervisor is gone")]
+    #[error("the supervisor has exited")]
     Gone,
     /// The shutdown timed out, and the supervisor was killed with all its descendants.
     #[error("the supervisor did not stop within {limit:?} and was killed")]
@@ -311,7 +311,7 @@ pub enum StopError {
     /// The caller is a descendant of the supervisor and traps exits, so waiting would
     /// deadlock. The shutdown continues without a timeout, and the caller will receive an
     /// exit signal.
-    #[error("the supervisor stops, and waits for the caller itself to end")]
+    #[error("waiting would deadlock: the supervisor is stopping and needs the caller to exit")]
     WouldDeadlock,
 }
 

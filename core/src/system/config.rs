@@ -165,12 +165,12 @@ impl SystemConfig {
         let (field, problem) = if !alone && !self.peers.contains_key(&self.id) {
             (
                 "peers",
-                format!("has no address of node {}, which is this one", self.id.0),
+                format!("has no address for this node ({})", self.id.0),
             )
         } else if alone && self.listen.is_some() {
             (
                 "listen",
-                "is set, but `peers` is not: nobody would connect".to_owned(),
+                "is set, but `peers` is empty: no node would connect".to_owned(),
             )
         } else if raft && self.data.is_none() {
             (
@@ -183,7 +183,7 @@ impl SystemConfig {
                 "is `join`, but `store` is not replicated: there is nothing to join".to_owned(),
             )
         } else if self.session_ttl.is_zero() {
-            ("session_ttl_ms", "is zero".to_owned())
+            ("session_ttl_ms", "must not be zero".to_owned())
         } else {
             return Ok(());
         };
@@ -221,7 +221,7 @@ mod peers {
         let number = |(node, address): (String, String)| match node.parse() {
             Ok(number) => Ok((NodeId(number), address)),
             Err(_) => Err(D::Error::custom(format_args!(
-                "{node:?} is no number of a node: write `1 = \"host:port\"`"
+                "{node:?} is not a valid node id: write `1 = \"host:port\"`"
             ))),
         };
         peers.into_iter().map(number).collect()

@@ -75,7 +75,7 @@ pub enum SystemError {
     Members(#[from] ChangeMembersError),
     /// A backup failed.
     #[cfg(feature = "raft")]
-    #[error("no backup was made")]
+    #[error("backup failed")]
     Backup {
         /// The cause.
         #[source]

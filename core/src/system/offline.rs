@@ -21,13 +21,13 @@ pub(super) async fn found(
     let Some(directory) = &config.data else {
         return Err(SystemError::Config {
             field: "data",
-            problem: "is not set, but a cluster is founded in a directory".into(),
+            problem: "is not set, but bootstrapping a cluster requires a data directory".into(),
         });
     };
     if !matches!(config.store, None | Some(StoreSettings::Raft { .. })) {
         return Err(SystemError::Config {
             field: "store",
-            problem: "is not replicated: only such a store has a cluster".into(),
+            problem: "is not replicated: only a Raft store can be bootstrapped or restored".into(),
         });
     }
     let backup = match backup {

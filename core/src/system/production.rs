@@ -95,7 +95,7 @@ async fn node(config: &SystemConfig) -> Result<Node, SystemError> {
 async fn network(config: &SystemConfig, own: &str) -> Result<TcpNetwork, SystemError> {
     let wrong = |error: AddressError| SystemError::Config {
         field: "peers",
-        problem: format!("is wrong: {error}").into(),
+        problem: format!("is invalid: {error}").into(),
     };
     let network = match &config.listen {
         Some(address) => listen("listen", address).await?,
@@ -126,7 +126,7 @@ async fn listen(field: &'static str, host: &str) -> Result<TcpNetwork, SystemErr
     let found = tokio::net::lookup_host(host).await;
     let found = found.map_err(|error| SystemError::Config {
         field,
-        problem: format!("has the address {host:?}, which leads nowhere: {error}").into(),
+        problem: format!("has the address {host:?}, which cannot be resolved: {error}").into(),
     })?;
     let mut refused = io::Error::new(io::ErrorKind::NotFound, format!("{host} has no address"));
     for address in found {

@@ -188,7 +188,7 @@ async fn a_node_without_a_cluster_to_join_says_whom_it_asked_and_what_to_do() {
     let alone = System::from_config(config).peers((1..).zip(addresses));
     let refused = alone.data(files.path()).join().start().await.unwrap_err();
     let told = format!("{refused:?}");
-    for part in ["no answer from n2, n3", "call `bootstrap` once"] {
+    for part in ["no response from n2, n3", "call `bootstrap` once"] {
         assert!(told.contains(part), "{told}");
     }
 }
@@ -263,16 +263,16 @@ fn settings_that_do_not_go_together_are_refused_by_name() {
     let cases = [
         (
             "id = 3\npeers = { 1 = \"a:1\" }",
-            "`peers` has no address of node 3",
+            "`peers` has no address for this node (3)",
         ),
-        ("listen = \"a:1\"", "`listen` is set, but `peers` is not"),
+        ("listen = \"a:1\"", "`listen` is set, but `peers` is empty"),
         ("store = { engine = \"raft\" }", "`data` is not set"),
         (
             "start = \"join\"",
             "`start` is `join`, but `store` is not replicated",
         ),
-        ("session_ttl_ms = 0", "`session_ttl_ms` is zero"),
-        ("peers = { n1 = \"a:1\" }", "\"n1\" is no number of a node"),
+        ("session_ttl_ms = 0", "`session_ttl_ms` must not be zero"),
+        ("peers = { n1 = \"a:1\" }", "\"n1\" is not a valid node id"),
         ("identity = 3", "unknown field `identity`"),
     ];
     for (text, expected) in cases {

@@ -63,7 +63,7 @@ pub(super) fn describe(event: &Event) -> Option<(Severity, &'static str, Label)>
         Event::Membership(MembershipEvent::MemberDown { member }) => (
             Warning,
             "member.down",
-            format!("{} is taken for dead", member.node).into(),
+            format!("{} was declared dead", member.node).into(),
         ),
         Event::Registry(event) => return registry(event),
         Event::Coordination(CoordinationEvent::Lock(LockEvent::Lost { lock, cause, .. })) => (
@@ -78,7 +78,7 @@ pub(super) fn describe(event: &Event) -> Option<(Severity, &'static str, Label)>
         })) => (
             Warning,
             "coordination.election.lost",
-            format!("the lead of `{election}` was lost: {cause}").into(),
+            format!("leadership of `{election}` was lost: {cause}").into(),
         ),
         Event::Boot(BootEvent::Failed { service, reason }) => (
             Error,
@@ -127,11 +127,12 @@ fn supervision(event: &SupervisionEvent) -> Option<(Severity, &'static str, Labe
         return Some((Severity::Warning, "child.killed", what.into()));
     }
     if let S::ChildLimitExceeded { child, .. } = event {
-        let what = format!("`{child}` failed too often and is not started again");
+        let what = format!("`{child}` exceeded its restart limit and will not be restarted");
         return Some((Severity::Error, "child.limit_exceeded", what.into()));
     }
     if let S::IntensityExceeded { child, .. } = event {
-        let what = format!("a supervisor gave up, because `{child}` failed too often");
+        let what =
+            format!("a supervisor exceeded its restart limit because `{child}` failed too often");
         return Some((
             Severity::Error,
             "supervisor.intensity_exceeded",
@@ -144,11 +145,11 @@ fn supervision(event: &SupervisionEvent) -> Option<(Severity, &'static str, Labe
 fn registry(event: &RegistryEvent) -> Option<(Severity, &'static str, Label)> {
     use RegistryEvent as R;
     if let R::ConflictLost { key, winner, .. } = event {
-        let what = format!("the name {key} went to {winner}, which had it too");
+        let what = format!("the name {key} was lost to {winner} in a conflict");
         return Some((Severity::Warning, "registry.conflict_lost", what.into()));
     }
     if let R::ResolverFailed { key, what, .. } = event {
-        let what = format!("the resolver of conflicts failed for {key}: {what}");
+        let what = format!("the conflict resolver failed for {key}: {what}");
         return Some((Severity::Error, "registry.resolver_failed", what.into()));
     }
     if let R::BackendHealthChanged {
@@ -157,7 +158,7 @@ fn registry(event: &RegistryEvent) -> Option<(Severity, &'static str, Label)> {
         ..
     } = event
     {
-        let what = format!("the names are unhealthy: {detail}");
+        let what = format!("the registry is unhealthy: {detail}");
         return Some((Severity::Warning, "registry.health_changed", what.into()));
     }
     None

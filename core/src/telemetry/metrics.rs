@@ -49,17 +49,17 @@ impl Metrics {
             exits: add(
                 r,
                 "child_exits",
-                "Children that ended, by reason",
+                "Child exits, by reason",
                 family(
                     "reason",
                     &["normal", "shutdown", "error", "panic", "killed"],
                 ),
             ),
-            restarts: counter(r, "restarts", "Restarts that supervisors decided"),
+            restarts: counter(r, "restarts", "Restarts scheduled by supervisors"),
             limits_exceeded: counter(
                 r,
                 "restart_limits_exceeded",
-                "Supervisors and children that were given up",
+                "Supervisors and children that exceeded their restart limit",
             ),
             messages_discarded: counter(
                 r,
@@ -69,7 +69,7 @@ impl Metrics {
             incidents: add(
                 r,
                 "incidents",
-                "Events that an operator should know of, by severity",
+                "Incidents, by severity",
                 family("severity", &["warning", "error"]),
             ),
             name_conflicts: counter(
@@ -80,16 +80,16 @@ impl Metrics {
             leader_changes: counter(
                 r,
                 "store_leader_changes",
-                "Leaders of the store that this node followed or was",
+                "Store leader changes seen by this node",
             ),
             locks: LockMetrics::new(r),
             leaderships_held: add(
                 r,
                 "leaderships_held",
-                "Elections that processes of this node lead now",
+                "Elections currently led by processes on this node",
                 Gauge::default(),
             ),
-            sessions: add(r, "sessions", "Sessions open now", Gauge::default()),
+            sessions: add(r, "sessions", "Open sessions", Gauge::default()),
             registry,
         }
     }
@@ -197,13 +197,13 @@ impl LockMetrics {
     fn new(r: &mut Registry) -> Self {
         let wait = "Time from the request for a lock to its grant";
         let hold = "Time for which locks were held";
-        let queue = "Places in the queue of a lock when it was granted";
-        let refusals = "Requests for a lock that came to nothing";
+        let queue = "Queue length of a lock when it was granted";
+        let refusals = "Failed lock requests";
         Self {
             wait: histogram(r, "lock_wait_seconds", wait, SECONDS),
             hold: histogram(r, "lock_hold_seconds", hold, SECONDS),
             queue: histogram(r, "lock_queue_length", queue, PLACES),
-            held: add(r, "locks_held", "Locks held now", Gauge::default()),
+            held: add(r, "locks_held", "Locks currently held", Gauge::default()),
             lost: counter(r, "locks_lost", "Locks that were lost while held"),
             refusals: counter(r, "lock_requests_failed", refusals),
         }

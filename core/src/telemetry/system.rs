@@ -55,7 +55,7 @@ pub(crate) fn http_started(runtime: &AnyRuntime, address: SocketAddr) {
     emit!(source info "http.started" url = %format_args!("http://{address}/"));
     if !address.ip().is_loopback() {
         emit!(source warn "http.exposed" %address,
-            what = "whoever reaches this address can read the status of the node");
+            what = "any client that can reach this address can read the node's status");
     }
 }
 

@@ -236,7 +236,7 @@ mod tests {
         assert_eq!(Metadata::new().check(), Ok(()));
         let heavy = Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX));
         let error = heavy.check().map_err(|error| error.to_string());
-        assert!(error.is_err_and(|why| why.contains("16384 are the most")));
+        assert!(error.is_err_and(|why| why.contains("exceeds the limit of 16384")));
         let deep = (0..=Metadata::DEPTH_MAX).fold(Value::Null, |inner, _| Value::List(vec![inner]));
         assert!(Metadata::new().with("deep", deep).check().is_err());
         assert!(Metadata::new().with("", 1).check().is_err());

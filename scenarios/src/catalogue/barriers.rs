@@ -12,7 +12,8 @@ use crate::fault_profiles;
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     coordination::scenario(
         "barriers",
-        "participants on three nodes meet at barriers, generation after generation",
+        "participants on three nodes synchronize at barriers and double barriers over many \
+         generations",
         fault_profiles::of_punctual_replicas,
         use_barriers,
         |coordinator| barriers_work(coordinator, LAST),

@@ -233,18 +233,18 @@ async fn refuses_wrong_specs(node: &Node<SimRuntime>) -> Result<(), TestError> {
         ),
         (
             one(service("first", "a", &[]).health(check(1, 0, 1))),
-            "time limit is zero",
+            "timeout is zero",
         ),
         (
             one(service("first", "a", &[]).health(check(1, 1, 0))),
-            "number of failures",
+            "threshold is zero",
         ),
     ];
     for (spec, why) in wrong {
         let started = Services::start(node, "wrong", spec).await;
         let told = started.map_err(|error| ExitReason::error(&error).to_string());
         if !told.as_ref().is_err_and(|told| told.contains(why)) {
-            return Err(format!("{why}: the boot answers {told:?}").into());
+            return Err(format!("expected a boot error containing `{why}`, got {told:?}").into());
         }
     }
     Ok(())
@@ -254,7 +254,8 @@ async fn refuses_wrong_specs(node: &Node<SimRuntime>) -> Result<(), TestError> {
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "boot",
-        "services fail to start, crash and fail their health checks; those that depend on them follow",
+        "services fail to start, crash and fail health checks; dependents stop and restart in \
+         order",
     )
     .plan(plan)
     .boot(boot)
@@ -346,14 +347,14 @@ async fn start_nested(node: &Node<SimRuntime>) -> Result<BootRef<SimRuntime>, Te
 fn is_explained(service: &ServiceStatus) -> bool {
     let words: &[&str] = match (service.state, service.health) {
         (ServiceState::Waiting, _) => &["not started yet"],
-        (ServiceState::Down, _) => &["not running", "failed to start", "ended with the boot"],
+        (ServiceState::Down, _) => &["not running", "failed to start", "terminated with the boot"],
         (ServiceState::Finished, _) => &["finished"],
-        (ServiceState::Ignored, _) => &["does not want to run"],
+        (ServiceState::Ignored, _) => &["declined to start"],
         (ServiceState::Running, HealthStatus::Healthy) => &["good", "running"],
         (ServiceState::Running, HealthStatus::Degraded) => &["it works with limits"],
         (ServiceState::Running, HealthStatus::Unhealthy) => &[
             "the check fails",
-            "no answer within",
+            "check timed out after",
             "panic",
             "not checked",
         ],
@@ -403,14 +404,18 @@ async fn restart(boot: &BootRef<SimRuntime>, name: &str) -> Result<(), TestError
     let mut all = before.iter().zip(&after).zip(&names);
     let restarted = all.all(|((before, after), name)| after > before || !runs(name));
     if answer.is_ok() && begun == BootState::Running && !restarted {
-        return Err(format!("{name} is restarted: {names:?} {before:?} {after:?}").into());
+        return Err(format!(
+            "restart of {name} missed a service: {names:?} had start counts \
+            {before:?}, then {after:?}"
+        )
+        .into());
     }
     match boot
         .restart_service("unheard of", Duration::from_secs(1))
         .await
     {
         Err(RestartServiceError::Unknown(_)) => Ok(()),
-        other => Err(format!("a service that is not there gives {other:?}").into()),
+        other => Err(format!("restarting an unknown service returned {other:?}").into()),
     }
 }
 

@@ -86,7 +86,9 @@ impl View {
         for follower in &mut *followers {
             let told = follower.follow();
             if told != peers {
-                return Err(format!("changes lead to {told:?}, not {peers:?}").into());
+                return Err(
+                    format!("subscription yields peers {told:?}, expected {peers:?}").into(),
+                );
             }
         }
         let own = self.membership.own();
@@ -94,7 +96,10 @@ impl View {
             let member = peer.member;
             let known = self.membership.incarnation_of(member.node);
             if known != Some(member.incarnation) || !self.membership.is_up(member.node) {
-                return Err(format!("{member} is a member, and {known:?} is up").into());
+                return Err(format!(
+                    "{member} is listed as a peer, but the live incarnation is {known:?}"
+                )
+                .into());
             }
         }
         let members = self.membership.members();
@@ -103,16 +108,18 @@ impl View {
         if members.len() != with_own
             || members.iter().any(|peer| is_own(&peer)) != self.membership.is_up(own.node)
         {
-            return Err(format!("{own} counts {members:?} and has {peers:?}").into());
+            return Err(
+                format!("members {members:?} of {own} do not match its peers {peers:?}").into(),
+            );
         }
         let counts = self.membership.counts();
         let strange = counts.garbage + counts.foreign + counts.other_version + counts.unadmitted;
         if strange > 0 {
-            return Err(format!("{own} refuses members of its cluster: {counts:?}").into());
+            return Err(format!("{own} rejected messages from its own cluster: {counts:?}").into());
         }
         match &self.stranger {
             Some(stranger) if !stranger.peers().is_empty() => {
-                Err(format!("{own} takes in members of another cluster").into())
+                Err(format!("{own} admitted members of another cluster").into())
             }
             Some(_) | None => Ok(()),
         }
@@ -137,13 +144,13 @@ impl Views {
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "membership",
-        "nodes crash, leave and lose touch; healed ones see each other as they are",
+        "nodes crash, leave and are partitioned; membership views converge after healing",
     )
     .plan(plan)
     .boot(boot)
     .drive(drive)
     .settle(settle)
-    .simulated_only("it ends when what all nodes see of each other is the same at one instant")
+    .simulated_only("its final check compares the views of all nodes at a single instant")
     .checker(|| MembershipChecker::new().agreeing().punctual())
     .build()
 }
@@ -217,7 +224,7 @@ async fn drive(world: World) -> Result<(), TestError> {
             "leave" => leave(&world, &view).await?,
             "join" => join(&view, NodeId(1 + operation.value as u32))?,
             "crash_driver" => crash_driver(&world, &view).await,
-            other => return Err(format!("no action is called {other}").into()),
+            other => return Err(format!("unknown action {other}").into()),
         }
     }
     Ok(())
@@ -270,13 +277,13 @@ async fn leave(world: &World, view: &View) -> Result<(), TestError> {
         // The node may already have been requested to rejoin.
         Ok(()) => Ok(()),
         Err(LeaveError::NotRunning) if before.is_some() && before == after => {
-            Err("a driver that runs is asked to leave, and is said not to run".into())
+            Err("leave returned `NotRunning` although the driver is running".into())
         }
         // Faults may drop the leave message or take the node down.
         Err(LeaveError::NotRunning | LeaveError::Unanswered) => Ok(()),
         // A node that receives no acknowledgement leaves anyway.
         Err(LeaveError::TimedOut { .. }) if keeps_time(world) => {
-            Err(format!("a node takes more than {limit:?} to leave").into())
+            Err(format!("graceful leave took longer than {limit:?}").into())
         }
         Err(LeaveError::TimedOut { .. }) => Ok(()),
         Err(other) => Err(other.into()),

@@ -62,7 +62,8 @@ pub fn catalogue() -> Vec<Arc<dyn Scenario>> {
         restart_loop::scenario(),
         flapping::scenario(
             "flapping_agent",
-            "one agent fails again and again; its own limit ends it, and nobody else",
+            "one agent fails repeatedly; its own restart limit stops it and its siblings keep \
+             running",
             Limits::Own,
         ),
         shutdown::scenario(),
@@ -73,7 +74,7 @@ pub fn catalogue() -> Vec<Arc<dyn Scenario>> {
         membership::scenario(),
         journal::scenario(
             "journal",
-            "a writer acknowledges what it has synced; crashes and bad disks take none of it back",
+            "a writer acknowledges after fsync; crashes and disk faults lose no acknowledged entry",
             Acknowledge::AfterSync,
         ),
     ]);
@@ -106,20 +107,22 @@ fn stores() -> [Arc<dyn Scenario>; 5] {
     [
         store_registers::scenario(
             "store_registers",
-            "clients of a replicated store; every history of its registers has an order",
+            "register workload on a Raft store under faults; the history is checked for \
+             linearizability",
             ClientBehavior::Correct,
             Way::Embedded,
         ),
         store_registers::scenario(
             "etcd_registers",
-            "clients of an etcd cluster whose members crash and are cut off; \
-             every history of its registers has an order, and watches miss nothing",
+            "etcd members crash and are partitioned; registers are linearizable and watches miss \
+             no event",
             ClientBehavior::Correct,
             Way::Etcd(None),
         ),
         store_members::scenario(
             "store_members",
-            "nodes join a replicated store, decide and leave, the leader too; no history breaks",
+            "Raft nodes join, become voters and leave, including the leader; the history stays \
+             linearizable",
             Newcomer::Joins,
         ),
         store_operations::scenario(),
@@ -143,36 +146,41 @@ fn coordination() -> [Arc<dyn Scenario>; 7] {
     [
         locks::scenario(
             "locks",
-            "players on three nodes take locks of all kinds; holders are as many as may be",
+            "clients on three nodes contend for mutexes, read-write locks and semaphores; \
+             exclusion holds",
             fault_profiles::of_punctual_replicas,
             client,
         ),
         locks::scenario(
             "fencing",
-            "players stand still and lose time while they hold locks; what is guarded knows",
+            "lock holders are paused and their clocks drift; the resource rejects stale fencing \
+             tokens",
             fault_profiles::of_replicas,
             lenient,
         ),
         elections::scenario(
             "elections",
-            "candidates on three nodes lead one after the other; observers see them in order",
+            "leader election on three nodes; at most one leader at a time, and observers see \
+             terms in order",
             fault_profiles::of_punctual_replicas,
             ElectionImpl::Library,
         ),
         counters::scenario(
             "counters",
-            "clients on three nodes count; nothing confirmed is lost, and nothing counts twice",
+            "clients on three nodes update counters; no acknowledged increment is lost or \
+             applied twice",
             CounterImpl::Library,
         ),
         agreements::scenario(
             "agreements",
-            "proposers on three nodes agree on one value a round, whatever becomes of answers",
+            "proposers on three nodes decide one value per round, even when responses are lost",
             ConsensusImpl::Library,
         ),
         barriers::scenario(),
         rolling_restart::scenario(
             "rolling_restart",
-            "every node is restarted in turn, again and again; writes go on and leases last",
+            "repeated rolling restarts of all nodes; writes stay available and leases do not \
+             expire",
             Operator::Patient,
         ),
     ]

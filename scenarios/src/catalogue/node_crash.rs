@@ -67,7 +67,7 @@ async fn ask(context: Context<SimRuntime>, nodes: u32) -> Result<ExitReason, Fai
                 answered.with(|list| list.insert((here, peer)));
             }
             Ok(answer) => {
-                let wrong = format!("asked {payload:?}, was answered {answer:?}");
+                let wrong = format!("request {payload:?} received the wrong response {answer:?}");
                 return Ok(ExitReason::failed(wrong));
             }
             Err(failure) => failure.report(Severity::Warning),
@@ -80,7 +80,8 @@ async fn ask(context: Context<SimRuntime>, nodes: u32) -> Result<ExitReason, Fai
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "node_crash",
-        "nodes crash, restart and lose touch; healed ones answer each other again",
+        "nodes crash, restart and are partitioned; requests between all nodes succeed after \
+         healing",
     )
     .plan(plan)
     .boot(boot)

@@ -27,7 +27,8 @@ const AGAIN: Duration = Duration::from_millis(100);
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "outages",
-        "clients write registers and use locks while nodes, links and disks fail; nothing is lost",
+        "register and lock workloads under node, network and disk faults; no acknowledged write \
+         is lost",
     )
     .plan(|plan| {
         network(plan);

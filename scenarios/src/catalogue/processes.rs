@@ -372,7 +372,8 @@ async fn run_child(context: Context<SimRuntime>, traps: bool, value: u64) -> Exi
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "processes",
-        "processes link, monitor, end and write to each other; each is told what happens, once",
+        "processes link, monitor, kill and message each other; each signal is delivered exactly \
+         once",
     )
     .plan(plan)
     .boot(|node, plan| boot(node, plan.seed))

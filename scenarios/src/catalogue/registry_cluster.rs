@@ -10,7 +10,8 @@ use crate::registry::{Open, RegistryScenario, replicated};
 /// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_cluster",
-    story: "nodes that share a registry crash, pause and lose messages; what is healed agrees",
+    story: "a replicated registry under crashes, pauses and message loss; replicas converge \
+            after healing",
     tree,
     draw,
     nodes: |seed| Draw::new(seed, "nodes").between(2, 5) as u32,

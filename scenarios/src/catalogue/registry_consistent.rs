@@ -149,7 +149,8 @@ async fn play(context: Context<SimRuntime>, registry: Registry<SimRuntime>) {
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "registry_consistent",
-        "a replicated store gives names away; every history of a name has an order",
+        "names are registered in a Raft store; the history of each name is checked for \
+         linearizability",
     )
     .plan(|plan| plan.episodes = fault_profiles::of_replicas(plan))
     .boot(|node, _plan| boot(node))
@@ -170,7 +171,7 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     let mut backend = None;
     let registry = Registry::with_backend(&node, HISTORY, |host| {
         let config = ConsistentConfig::default().ttl(TTL).on_loss(OnLoss::Tell);
-        let made = Consistent::new(host, runtime, config).expect("it makes sense");
+        let made = Consistent::new(host, runtime, config).expect("the configuration is valid");
         backend.insert(made).clone()
     });
     let registry = registry.with_limit(LIMIT);
@@ -183,7 +184,7 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     Handles::offer(runtime, registry.clone());
     record_releases(runtime);
     // The session cannot start until a quorum is available.
-    let backend = backend.ok_or("it was made")?;
+    let backend = backend.ok_or("the registry backend was not created")?;
     let session = || backend.child_spec("session", store.clone());
     while let Err(error) = top.start_child(session()).await {
         if !node.is_alive(top.id()) {

@@ -13,7 +13,8 @@ use crate::registry::{Open, RegistryScenario, replicated};
 /// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_flapping",
-    story: "links flap and lose messages; names come, go and are disputed, and all agree in the end",
+    story: "links flap and drop messages while names change and conflict; replicas eventually \
+            converge",
     tree,
     draw,
     nodes: |seed| Draw::new(seed, "nodes").between(2, 4) as u32,

@@ -11,7 +11,7 @@ use crate::registry::{Open, ProcessTree, RegistryScenario, VALUES, local};
 /// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_groups",
-    story: "players join groups, several times each, leave them and end; every join counts once",
+    story: "processes join groups repeatedly, leave and exit; each join is counted exactly once",
     tree,
     draw,
     nodes: |_| 1,

@@ -11,7 +11,8 @@ use crate::registry::{Open, ProcessTree, RegistryScenario, VALUES, local};
 /// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_handover",
-    story: "children fail and are restarted; each finds its name free, and nobody its predecessor",
+    story: "children fail and restart; each finds its name free and no lookup returns its \
+            predecessor",
     tree,
     draw,
     nodes: |seed| Draw::new(seed, "nodes").between(1, 3) as u32,

@@ -14,7 +14,7 @@ use crate::registry::{Open, ProcessTree, RegistryScenario, replicated};
 /// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_late_join",
-    story: "a node joins late, sees everything, and loses what it gave away before it knew",
+    story: "a node joins late, receives the full registry and loses its conflicting registrations",
     tree,
     draw,
     nodes: |seed| Draw::new(seed, "nodes").between(2, 4) as u32,

@@ -11,7 +11,7 @@ use crate::registry::{Open, ProcessTree, RegistryScenario, VALUES, local};
 /// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_mass_death",
-    story: "players hold many names and all end at once; nothing of them is left",
+    story: "processes that hold many names all exit at once; all their entries are removed",
     tree,
     draw,
     nodes: |_| 1,

@@ -11,7 +11,8 @@ use crate::registry::{Open, ProcessTree, RegistryScenario, VALUES, local};
 /// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_migration",
-    story: "the backend changes under load; no registration is lost, and no watcher notices",
+    story: "the backend is switched under load; no registration is lost and watchers are \
+            unaffected",
     tree,
     draw,
     nodes: |seed| Draw::new(seed, "nodes").between(1, 2) as u32,

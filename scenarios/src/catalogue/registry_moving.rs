@@ -13,7 +13,8 @@ use crate::registry::{Open, RegistryScenario, VALUES, sometimes_over_a_store};
 /// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_moving",
-    story: "nodes move their names into a replicated store and out again; nobody who lives loses one",
+    story: "nodes migrate their names into and out of a replicated store; no live process loses \
+            a name",
     tree,
     draw,
     nodes: |_| 3,

@@ -11,7 +11,8 @@ use crate::registry::{Open, ProcessTree, RegistryScenario, VALUES, local};
 /// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_race",
-    story: "players race for a few names; each has one holder, and every loser learns whom",
+    story: "processes race to register a few names; each name has one holder, which is reported \
+            to losers",
     tree,
     draw,
     nodes: |seed| Draw::new(seed, "nodes").between(1, 2) as u32,

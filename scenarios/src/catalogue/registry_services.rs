@@ -12,7 +12,8 @@ use crate::registry::{Open, ProcessTree, RegistryScenario, VALUES, monitored};
 /// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_services",
-    story: "players send by name, tell groups and lock names; a monitor replaces an ill backend",
+    story: "processes send by name, broadcast to groups and lock names; an unhealthy backend is \
+            replaced",
     tree,
     draw,
     nodes: |_| 1,

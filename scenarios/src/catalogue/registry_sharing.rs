@@ -13,7 +13,8 @@ use crate::registry::{Open, RegistryScenario, VALUES, sometimes_shared};
 /// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_sharing",
-    story: "nodes switch to a shared registry and back to one of their own; in the end all share",
+    story: "nodes switch between local and replicated registries; all converge on the replicated \
+            one",
     tree,
     draw,
     nodes: |seed| Draw::new(seed, "nodes").between(2, 4) as u32,

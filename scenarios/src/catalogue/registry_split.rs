@@ -12,7 +12,8 @@ use crate::registry::{Open, ProcessTree, RegistryScenario, VALUES, replicated};
 /// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_split",
-    story: "nodes split in two or three, or one way, give names away twice, and agree again",
+    story: "symmetric and one-way partitions cause duplicate names; conflicts are resolved after \
+            healing",
     tree,
     draw,
     nodes: |seed| Draw::new(seed, "nodes").between(2, 5) as u32,

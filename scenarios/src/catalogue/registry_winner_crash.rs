@@ -13,7 +13,7 @@ use crate::registry::{Open, RegistryScenario, replicated};
 /// The scenario definition.
 pub(crate) const SCENARIO: RegistryScenario = RegistryScenario {
     name: "registry_winner_crash",
-    story: "a node crashes while a split heals, perhaps the one whose process won",
+    story: "a node crashes while a partition heals, possibly the winner of a name conflict",
     tree,
     draw,
     nodes: |seed| Draw::new(seed, "nodes").between(2, 4) as u32,

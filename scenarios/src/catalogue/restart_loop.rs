@@ -58,7 +58,7 @@ async fn answers(world: &World, node: NodeId) -> Result<(), String> {
     };
     match group.count_children().await {
         Err(error @ SupervisorCallError::TimedOut { .. }) => Err(format!(
-            "the supervisor of a restart loop on {node} did not answer: {error}"
+            "the supervisor on {node} did not respond during a restart loop: {error}"
         )),
         _ => Ok(()),
     }
@@ -68,7 +68,7 @@ async fn answers(world: &World, node: NodeId) -> Result<(), String> {
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "restart_loop",
-        "a child fails to start again and again; its supervisor answers calls all the while",
+        "a child repeatedly fails to start; its supervisor stays responsive to calls",
     )
     .plan(plan)
     .boot(boot)

@@ -130,7 +130,7 @@ pub(crate) fn scenario(
             plan.episodes = fault_profiles::of_restarts(plan);
             restarts(plan, operator);
         })
-        .simulated_only("whoever restarts a node lets it hand its lead to another one first")
+        .simulated_only("its driver transfers leadership away from a node before restarting it")
         .boot(|node, plan| async move { boot(node, &plan).await })
         .drive(drive)
         .settle(|world| async move { Fixture::settles(&world, all_is_well).await })

@@ -88,7 +88,7 @@ impl Harness for SimHarness {
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "runtime_contract",
-        "tasks, clocks, messages, requests and files keep each promise of the contract",
+        "conformance of tasks, clocks, messages, requests and files to the runtime contract",
     )
     .nodes_min(3)
     .simulated_only("each case uses all nodes at once")

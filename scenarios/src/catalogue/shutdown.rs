@@ -62,7 +62,7 @@ async fn cycle(leader: &SupervisorRef<SimRuntime>, group: &str) -> Result<(), St
     if let Err(TerminateChildError::Call(error @ SupervisorCallError::TimedOut { .. })) =
         leader.terminate_child(group).await
     {
-        return Err(format!("stopping {group} was not answered: {error}"));
+        return Err(format!("request to stop {group} timed out: {error}"));
     }
     // The group may already have been restarted. The settle phase checks the final state.
     drop(leader.restart_child(group).await);
@@ -72,7 +72,7 @@ async fn cycle(leader: &SupervisorRef<SimRuntime>, group: &str) -> Result<(), St
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "shutdown_under_load",
-        "groups are stopped in order, within their deadlines, while children fail",
+        "supervision groups shut down in order and within their timeouts while children fail",
     )
     .plan(plan)
     .boot(boot)

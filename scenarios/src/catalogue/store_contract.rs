@@ -111,9 +111,9 @@ impl Harness for StoreHarness {
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "store_contract",
-        "each engine of the store keeps each promise of the contract",
+        "conformance of the in-memory, Raft and etcd engines to the store contract",
     )
-    .simulated_only("its time limits leave no room for a busy machine")
+    .simulated_only("its timeouts are too tight for a loaded machine")
     .plan(|plan| {
         plan.topology.nodes = 1;
         plan.limits.safety = Duration::from_secs(120);

@@ -87,10 +87,7 @@ async fn a_removed_node_disturbs_nobody(world: &World) -> Result<(), TestError> 
     if before == after {
         Ok(())
     } else {
-        Err(
-            format!("{removed} was removed, and the others went from term {before} to {after}")
-                .into(),
-        )
+        Err(format!("the term changed from {before} to {after} after {removed} was removed").into())
     }
 }
 
@@ -133,7 +130,7 @@ pub(crate) fn scenario(
 ) -> Arc<dyn Scenario> {
     panics::builder(name, story)
         .nodes_min(3)
-        .simulated_only("its operator asks all nodes who leads before it changes who decides")
+        .simulated_only("its driver queries all nodes for the leader before it changes the voters")
         .plan(plan)
         .boot(move |node, _plan| boot(node, newcomer))
         .drive(drive)

@@ -40,7 +40,8 @@ const DRIFT_PPM_MAX: i64 = 40_000;
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "store_operations",
-        "clients use all that a store offers, up to its limits; every answer is what a model says",
+        "clients exercise the whole store API up to its limits; responses are checked against a \
+         model",
     )
     .plan(plan)
     .boot(|node, plan| async move { boot(&node, &plan).await })

@@ -73,7 +73,8 @@ pub(super) fn scenarios() -> [Arc<dyn Scenario>; 3] {
     [
         scenario(
             "storm_one_for_one",
-            "children fail at random; each is restarted alone, within the limits",
+            "children fail at random; only the failed child is restarted, within the restart \
+             intensity",
             Strategy::OneForOne,
         ),
         scenario(
@@ -83,7 +84,7 @@ pub(super) fn scenarios() -> [Arc<dyn Scenario>; 3] {
         ),
         scenario(
             "storm_rest_for_one",
-            "children fail at random; each failure restarts those that started later",
+            "children fail at random; each failure also restarts the children that started later",
             Strategy::RestForOne,
         ),
     ]

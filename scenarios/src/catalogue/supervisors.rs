@@ -280,7 +280,8 @@ async fn begin(
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "supervisors",
-        "callers ask supervisors for everything there is; each answer and delay is what the spec says",
+        "concurrent callers use the whole supervisor API; results and delays are checked against \
+         specs",
     )
     .plan(plan)
     .boot(boot)
@@ -636,6 +637,9 @@ async fn is_shown(
     if same {
         Ok(true)
     } else {
-        Err(format!("the tree shows {shown:?}, and the supervisor has {children:?}").into())
+        Err(
+            format!("the tree snapshot lists {shown:?}, but the supervisor reports {children:?}")
+                .into(),
+        )
     }
 }

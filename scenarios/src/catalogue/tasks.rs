@@ -47,7 +47,7 @@ impl Place {
             *count += 1;
             *count
         };
-        let what = || format!("{count} run, {most} may");
+        let what = || format!("{count} tasks are running, limit is {most}");
         claim(context, count <= most, "a stream keeps to its bound", what);
         Self(running, stream)
     }
@@ -102,7 +102,7 @@ async fn run_task(context: Context<SimRuntime>, fate: u64, employer: ProcessId) 
         &context,
         callers.last() == Some(&employer),
         "a task knows for whom it works",
-        || format!("{employer} is not the first of {callers:?}"),
+        || format!("{employer} is not the immediate caller in {callers:?}"),
     );
     context.sleep(Duration::from_millis(fate % 97)).await;
     match fate_of(fate) {
@@ -147,7 +147,7 @@ impl Employer {
             Err(_) => true,
         };
         self.claim(right, "a task ends as it must", || {
-            format!("{:?} {fate} ends with {result:?}", fate_of(fate))
+            format!("task {:?} {fate} returned {result:?}", fate_of(fate))
         });
     }
 
@@ -198,7 +198,7 @@ impl Employer {
             self.claim(
                 listed.any(|(process, name)| *process == task.id() && name.starts_with("job#")),
                 "a task is listed",
-                || format!("{task:?} is not"),
+                || format!("{task:?} is missing from the list"),
             );
             if linked {
                 self.linked.insert(task.id());
@@ -339,7 +339,7 @@ impl Employer {
             self.claim(
                 place.is_some_and(|place| place == 0 || !ordered),
                 "a stream gives each result in its place",
-                || format!("{input:?} comes when {left:?} are left"),
+                || format!("received the result for {input:?} while {left:?} were outstanding"),
             );
             if let Some(place) = place {
                 let fate = left.remove(place);
@@ -428,7 +428,7 @@ async fn run_tasks(
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     panics::builder(
         "tasks",
-        "tasks panic, hang and are given up; none is orphaned and no failure is lost",
+        "tasks panic, hang and are cancelled; no task is orphaned and no failure is lost",
     )
     .plan(plan)
     .boot(|node, _plan| boot(node))

@@ -44,7 +44,7 @@ impl Config {
                 Err(error) => {
                     return Err(CommandError::usage(
                         format!("{}: {error}", path.display()),
-                        "make it readable, or say --no-config",
+                        "make the file readable, or pass --no-config",
                     ));
                 }
             }
@@ -56,7 +56,7 @@ impl Config {
         let mut config: Self = toml::from_str(text).map_err(|error| {
             CommandError::usage(
                 format!("{}: {}", path.display(), error.to_string().trim_end()),
-                "the keys are scenarios, seeds, jobs, watchdog, shrink and out",
+                "valid keys are scenarios, seeds, jobs, watchdog, shrink and out",
             )
         })?;
         if let (Some(out), Some(folder)) = (&mut config.out, path.parent()) {
@@ -85,7 +85,7 @@ fn watchdog<'de, D: Deserializer<'de>>(value: D) -> Result<Option<u64>, D::Error
     }
     let (least, most) = (WATCHDOG_RANGE.start(), WATCHDOG_RANGE.end());
     Err(D::Error::custom(format_args!(
-        "write a number of seconds from {least} to {most}"
+        "expected a number of seconds from {least} to {most}"
     )))
 }
 

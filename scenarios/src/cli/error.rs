@@ -33,7 +33,7 @@ impl CommandError {
         let mut message = format!("{what}: {error}");
         let mut cause = error.source();
         while let Some(error) = cause {
-            write!(message, ": {error}").expect("a string takes any text");
+            write!(message, ": {error}").expect("writing to a String cannot fail");
             cause = error.source();
         }
         Self {
@@ -48,7 +48,7 @@ impl CommandError {
         Self {
             code: ExitCode::of(outcome),
             message: format!(
-                "{} seed {} left no trace, for its process is gone: {}",
+                "{} seed {} produced no trace because its process terminated: {}",
                 plan.scenario,
                 plan.seed,
                 outcome.word()
@@ -61,7 +61,7 @@ impl CommandError {
     pub(crate) fn unwritable(path: &Path, error: &dyn Error) -> Self {
         Self::usage(
             format!("{} cannot be written: {error}", path.display()),
-            "name a place that can be written to; no file is overwritten",
+            "choose a writable path; existing files are never overwritten",
         )
     }
 

@@ -18,8 +18,9 @@ impl Interruption {
     pub(crate) fn awaited() -> Result<Self, CommandError> {
         let wanted = Arc::new(AtomicBool::new(false));
         for signal in [SIGINT, SIGTERM] {
-            listen(signal, &wanted)
-                .map_err(|error| CommandError::internal("signals cannot be awaited", &error))?;
+            listen(signal, &wanted).map_err(|error| {
+                CommandError::internal("cannot install signal handlers", &error)
+            })?;
         }
         Ok(Self(wanted))
     }

@@ -48,10 +48,10 @@ impl Subjects {
         named.ok_or_else(|| {
             let names = self.iter().map(|subject| subject.scenario.name());
             let hint = match proposals(name, names).as_slice() {
-                [] => "`list` names all there are".to_owned(),
+                [] => "run `list` to see all scenarios".to_owned(),
                 proposals => format!("did you mean {}?", proposals.join(" or ")),
             };
-            CommandError::usage(format!("{input}: no scenario is called {name:?}"), hint)
+            CommandError::usage(format!("{input}: no scenario named {name:?}"), hint)
         })
     }
 }

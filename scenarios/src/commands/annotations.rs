@@ -53,7 +53,7 @@ fn annotation(title: &str, text: &str) -> String {
 fn push(line: &mut String, char: char) {
     match char {
         '%' | '\r' | '\n' => {
-            write!(line, "%{:02X}", u32::from(char)).expect("a string takes any text");
+            write!(line, "%{:02X}", u32::from(char)).expect("writing to a String cannot fail");
         }
         other => line.push(other),
     }

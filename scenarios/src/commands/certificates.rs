@@ -37,8 +37,8 @@ pub(super) fn certificates(
     let wanted = names.iter().flat_map(|name| files(directory, name));
     if let Some(present) = wanted.into_iter().find(|file| file.exists()) {
         return Err(CommandError::usage(
-            format!("{} is there already", present.display()),
-            "remove it first, or name another directory: no file is overwritten",
+            format!("{} already exists", present.display()),
+            "remove it or choose another directory; existing files are never overwritten",
         ));
     }
     fs::create_dir_all(directory).map_err(|error| CommandError::unwritable(directory, &error))?;
@@ -55,7 +55,8 @@ pub(super) fn certificates(
     let authority = &files(directory, "authority")[0];
     let of_node = files(directory, &names[0]);
     output.line(format_args!(
-        "\nThe configuration of {}, for development:\n\n[tls]\nauthority = {:?}\ncertificate = {:?}\nkey = {:?}",
+        "\nDevelopment configuration for {}:\n\n[tls]\nauthority = {:?}\ncertificate = {:?}\nkey \
+         = {:?}",
         names[0], authority, of_node[0], of_node[1]
     ))?;
     Ok(ExitCode::Passed)
@@ -63,7 +64,7 @@ pub(super) fn certificates(
 
 /// Loads the CA from `directory`, or creates it if there is none.
 fn authority(directory: &Path) -> Result<Issuer<'static, KeyPair>, CommandError> {
-    let failed = |error: Error| CommandError::internal("the authority", &error);
+    let failed = |error: Error| CommandError::internal("cannot create the CA", &error);
     let [certificate_file, key_file] = files(directory, "authority");
     let mut parameters = CertificateParams::default();
     parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -76,7 +77,7 @@ fn authority(directory: &Path) -> Result<Issuer<'static, KeyPair>, CommandError>
         let unusable = |error: &dyn std::error::Error| {
             CommandError::usage(
                 format!("{} cannot be used: {error}", key_file.display()),
-                "to make a new authority, name an empty directory",
+                "to create a new CA, choose an empty directory",
             )
         };
         let text = fs::read_to_string(&key_file).map_err(|error| unusable(&error))?;

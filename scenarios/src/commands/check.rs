@@ -92,7 +92,7 @@ fn register(arguments: &CheckArguments) -> Result<Judged, CommandError> {
         let model = Beginning::new(Register, seen.clone());
         if check_once(&model, &file.history, bounds).verdict == Verdict::Linearizable {
             judged.hint = Some(format!(
-                "it is linearizable if the registers begin as {seen}: say --initial {}",
+                "the history is linearizable if the registers start as {seen}: pass --initial {}",
                 crate::cli::quoted(&json(&seen)?)
             ));
         }
@@ -105,15 +105,15 @@ fn counter(arguments: &CheckArguments) -> Result<Judged, CommandError> {
     let initial = match initial(arguments)? {
         None => 0,
         Some(Value::Int(number)) => number,
-        Some(other) => return Err(bad_initial("a counter begins as a whole number", &other)),
+        Some(other) => return Err(bad_initial("a counter requires an integer", &other)),
     };
     let model = Beginning::new(Counter, initial);
     let keys = check_every_key(&model, &file.history, bounds(arguments));
     let mut judged = Judged::new("counter", &file, keys);
     if judged.culprit().is_some() && repeats_additions(&file.history) {
         judged.hint = Some(
-            "every add that is ok has the value that was added, which is taken for the sum: if it \
-             is not, leave the value of ok out"
+            "every successful add returns its operand, which is read as the sum: if it is not \
+             the sum, omit the value of ok"
                 .to_owned(),
         );
     }
@@ -138,7 +138,7 @@ fn kv(arguments: &CheckArguments) -> Result<Judged, CommandError> {
         None | Some(Value::Null) => KvState(None),
         Some(value) => match value.name() {
             Some(text) => KvState(Some(text)),
-            None => return Err(bad_initial("what is under a key is a text", &value)),
+            None => return Err(bad_initial("the kv model requires a string", &value)),
         },
     };
     let bounds = bounds(arguments);
@@ -156,8 +156,8 @@ fn kv(arguments: &CheckArguments) -> Result<Judged, CommandError> {
         && check_once(&lenient, &file.history, bounds).verdict == Verdict::Linearizable
     {
         judged.hint = Some(
-            "it is linearizable if a get that answers an empty text can mean that the key is \
-             missing: say --empty-is-missing"
+            "the history is linearizable if an empty string can mean a missing key: pass \
+             --empty-is-missing"
                 .to_owned(),
         );
     }
@@ -166,7 +166,10 @@ fn kv(arguments: &CheckArguments) -> Result<Judged, CommandError> {
 
 fn lock(arguments: &CheckArguments) -> Result<Judged, CommandError> {
     if let Some(value) = initial(arguments)? {
-        return Err(bad_initial("a lock begins as free", &value));
+        return Err(bad_initial(
+            "a lock starts unlocked and takes no initial value",
+            &value,
+        ));
     }
     let file = read(arguments, &Lock)?;
     let keys = check_every_key(&Lock, &file.history, bounds(arguments));
@@ -193,15 +196,15 @@ fn initial(arguments: &CheckArguments) -> Result<Option<Value>, CommandError> {
         }
         Err(error) => Err(CommandError::usage(
             format!("--initial {text}: {error}"),
-            "write a value as in JSON: 0, true, null, a word, or '\"a text\"'",
+            "pass a JSON value or a bare word: 0, true, null, word, or '\"some text\"'",
         )),
     }
 }
 
 fn bad_initial(rule: &str, found: &Value) -> CommandError {
     CommandError::usage(
-        format!("--initial: {rule}, not as {found}"),
-        "correct it, or leave it out",
+        format!("--initial: {rule}, but got {found}"),
+        "correct the value, or omit --initial",
     )
 }
 
@@ -235,7 +238,7 @@ fn open(path: &Path) -> Result<Box<dyn BufRead>, CommandError> {
         Ok(file) => Ok(Box::new(BufReader::new(file))),
         Err(error) => Err(CommandError::usage(
             format!("history {}: {error}", path.display()),
-            "name a file that can be read, or - for standard input",
+            "pass a readable file, or - for standard input",
         )),
     }
 }
@@ -243,7 +246,7 @@ fn open(path: &Path) -> Result<Box<dyn BufRead>, CommandError> {
 fn unreadable(path: &Path, error: &HistoryError) -> CommandError {
     CommandError::usage(
         format!("history {}: {error}", path.display()),
-        "`check --help` says how histories are written; --input jepsen|edn|json says which format it is",
+        "see `check --help` for the history formats, or select one with --input jepsen|edn|json",
     )
 }
 
@@ -292,15 +295,15 @@ impl Judged {
                 let more = self.keys.unexplained.len();
                 if let Some(first) = self.keys.unexplained.first() {
                     output.line(format!(
-                        "\nand {more} more keys without an order, the first of them {first:?}"
+                        "\nand {more} more non-linearizable keys, starting with {first:?}"
                     ))?;
                 }
             }
             Verdict::Unknown(reason) => {
                 output.line(format!("{word}: {reason}"))?;
                 output.line(match reason.bound {
-                    Bound::Memory { .. } => "more may be allowed by --memory",
-                    Bound::Steps { .. } => "more may be allowed by --steps",
+                    Bound::Memory { .. } => "raise the limit with --memory",
+                    Bound::Steps { .. } => "raise the limit with --steps",
                 })?;
             }
         }
@@ -335,7 +338,7 @@ impl Judged {
             unexplained_keys: &self.keys.unexplained,
         };
         let text = serde_json::to_string_pretty(&judged)
-            .map_err(|error| CommandError::internal("the verdict", &error))?;
+            .map_err(|error| CommandError::internal("cannot serialize the verdict", &error))?;
         output.line(text)
     }
 }
@@ -343,7 +346,7 @@ impl Judged {
 fn counts(judgement: &Judgement) -> String {
     let count = |count: usize| grouped(count as u64);
     format!(
-        "{} operations ({} failed, {} of unknown outcome), {} keys, {} steps, {} KiB",
+        "{} operations ({} failed, {} indeterminate), {} keys, {} steps, {} KiB",
         count(judgement.operations),
         count(judgement.failed),
         count(judgement.unknown),
@@ -354,5 +357,6 @@ fn counts(judgement: &Judgement) -> String {
 }
 
 fn json(value: &Value) -> Result<String, CommandError> {
-    serde_json::to_string(value).map_err(|error| CommandError::internal("a value", &error))
+    serde_json::to_string(value)
+        .map_err(|error| CommandError::internal("cannot serialize a value", &error))
 }

@@ -123,7 +123,7 @@ pub(super) fn sizes(
     let watchdog = Watchdog::new(arguments.watchdog.limit());
     let limits = ShrinkLimits::default().time(time);
     let shrunk = shrink(scenario, caught, limits, watchdog)
-        .map_err(|error| CommandError::internal("a specimen could not be shrunk", &error))?;
+        .map_err(|error| CommandError::internal("cannot shrink a specimen", &error))?;
     Ok(Sizes {
         before: shrunk.before,
         after: shrunk.after,
@@ -192,9 +192,9 @@ pub(super) fn write(rows: &[Row<'_>], output: &mut Output) -> Result<(), Command
     output.line("")?;
     write_lines(columns, output)?;
     output.line("")?;
-    output.line("UNIFORM, SWARM, GUIDED: median of the runs that a hunt took until the catch,")?;
-    output.line("with plans without mixtures, with those of the seeds, and with guided ones.")?;
-    output.line("BEFORE, AFTER: faults+operations of one plan, as drawn and when shrunk.")
+    output.line("UNIFORM, SWARM, GUIDED: median number of runs needed to catch the specimen")?;
+    output.line("with uniform plans, the default swarm plans and coverage-guided plans.")?;
+    output.line("BEFORE, AFTER: faults+operations of one plan, before and after shrinking.")
 }
 
 #[cfg(test)]

@@ -47,9 +47,9 @@ pub(super) fn man(arguments: &ManArguments, output: &mut Output) -> Result<ExitC
             // The page is named `steadfast-run`, like `git-log` for `git log`.
             known.cloned().ok_or_else(|| {
                 CommandError::usage(
-                    format!("man: there is no command {name:?}"),
+                    format!("man: unknown command {name:?}"),
                     format!(
-                        "the commands are {}",
+                        "valid commands are {}",
                         names().collect::<Vec<_>>().join(", ")
                     ),
                 )
@@ -59,7 +59,7 @@ pub(super) fn man(arguments: &ManArguments, output: &mut Output) -> Result<ExitC
     let mut text = Vec::new();
     Man::new(page)
         .render(&mut text)
-        .map_err(|error| CommandError::internal("the page", &error))?;
+        .map_err(|error| CommandError::internal("cannot render the manual page", &error))?;
     output.write(|stream| stream.write_all(&text))?;
     Ok(ExitCode::Passed)
 }

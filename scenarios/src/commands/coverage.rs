@@ -78,7 +78,7 @@ pub(super) fn coverage(
     match arguments.format {
         Format::Json => {
             let text = serde_json::to_string_pretty(&report)
-                .map_err(|error| CommandError::internal("the coverage", &error))?;
+                .map_err(|error| CommandError::internal("cannot serialize the coverage", &error))?;
             output.line(text)?;
         }
         Format::Text => report.write(output)?,
@@ -97,7 +97,7 @@ impl Report {
     }
 
     fn write(&self, output: &mut Output) -> Result<(), CommandError> {
-        output.line("How many faults changed something while a node that they struck was")?;
+        output.line("Number of faults that took effect while the affected node was")?;
         for phase in ProtocolPhase::ALL {
             output.line(format!("  {:<6} {}", phase.word(), phase.story()))?;
         }
@@ -112,7 +112,7 @@ impl Report {
         if !empty.is_empty() {
             let count = self.empty().count();
             output.line(format!(
-                "{count} that could have happened and did not (0 above):"
+                "{count} possible combinations were not covered (0 above):"
             ))?;
             for (fault, phases) in &empty {
                 output.line(format!("  {fault:<17} {}", phases.join(" ")))?;
@@ -121,7 +121,7 @@ impl Report {
         }
         if !self.events_never_seen.is_empty() {
             output.line(format!(
-                "{} kinds of events never happened:",
+                "{} event kinds never occurred:",
                 self.events_never_seen.len()
             ))?;
             for line in wrapped(&self.events_never_seen) {
@@ -163,7 +163,7 @@ fn short(cell: &Cell) -> String {
         0 if cell.possible_in.is_empty() => String::new(),
         count @ 0..10_000 => count.to_string(),
         count @ 10_000..1_000_000 => format!("{}k", count / 1_000),
-        _ => "much".to_owned(),
+        _ => "1M+".to_owned(),
     }
 }
 

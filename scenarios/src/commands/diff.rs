@@ -34,8 +34,8 @@ pub(super) fn diff(
         (None, [] | [_]) => None,
         (Some(_), [_, _, ..]) | (None, [_, _, _, ..]) => {
             return Err(CommandError::usage(
-                "diff compares two runs, and more are named",
-                "name a scenario with two seeds, or with one seed and a file, or two files",
+                "diff compares two runs, but more were given",
+                "pass a scenario with two seeds, a scenario with one seed and a file, or two files",
             ));
         }
     };
@@ -55,7 +55,7 @@ pub(super) fn diff(
 fn side(name: &str, target: &Target, watchdog: Watchdog) -> Result<Side, CommandError> {
     let planned = match source(target) {
         Some((scenario, source)) => run_isolated(scenario, source, Keep::Trace, watchdog)
-            .map_err(|error| CommandError::internal("the run failed", &error))?,
+            .map_err(|error| CommandError::internal("cannot execute the run", &error))?,
         None => read(Path::new(name))?,
     };
     if planned.run.trace.is_empty() {
@@ -74,7 +74,7 @@ fn side(name: &str, target: &Target, watchdog: Watchdog) -> Result<Side, Command
 fn read(path: &Path) -> Result<PlannedRun, CommandError> {
     let named = |error: &dyn std::fmt::Display| format!("trace file {}: {error}", path.display());
     let file = File::open(path)
-        .map_err(|error| CommandError::usage(named(&error), "name a file that can be read"))?;
+        .map_err(|error| CommandError::usage(named(&error), "pass a readable file"))?;
     let trace = file::read(BufReader::new(file))
         .map_err(|error| CommandError::usage(named(&error), error.remedy()))?;
     Ok(PlannedRun {
@@ -101,38 +101,34 @@ fn nearest(
     let outcome = &failed.planned.run.report.outcome;
     if *outcome == Outcome::Passed {
         return Err(CommandError::usage(
-            format!(
-                "{} passes, and nothing is named to compare it with",
-                failed.name
-            ),
-            "name a run that fails, or a second one: another --seed, or a file",
+            format!("{} passes, and no second run was given", failed.name),
+            "pass a failing run, or add a second run with another --seed or a file",
         ));
     }
     let Some((scenario, _)) = source(target) else {
         return Err(CommandError::usage(
             format!("{} is a trace file, which cannot be run", failed.name),
-            "name a second file, or the scenario and seed in its first line",
+            "pass a second file, or the scenario and seed from its first line",
         ));
     };
     let found = nearest_passing(scenario, &failed.planned, watchdog)
-        .map_err(|error| CommandError::internal("a run failed", &error))?;
+        .map_err(|error| CommandError::internal("cannot execute a run", &error))?;
     let Some(found) = found else {
         return Err(CommandError::usage(
             format!(
-                "{} fails without any one of its faults and operations, too, and with other \
-                 decisions near its end",
+                "{} still fails with any single fault or operation removed, and when reseeded",
                 failed.name
             ),
-            "it fails whatever happens: name a run to compare it with, such as another --seed",
+            "no similar passing run was found: pass a run to compare with, such as another --seed",
         ));
     };
     output.line(format!("{}: {}", failed.name, outcome.key()))?;
     output.line(format!(
-        "it passes {} (the most alike of {} runs)",
+        "it passes {} (the most similar of {} runs)",
         found.change, found.runs
     ))?;
     Ok(Side {
-        name: "the run that passes".to_owned(),
+        name: "passing run".to_owned(),
         planned: found.planned,
     })
 }
@@ -145,12 +141,12 @@ fn tell(left: &Side, right: &Side, output: &mut Output) -> Result<ExitCode, Comm
     };
     output.line(format!("the first difference is record {}", parting.index))?;
     let parts = [
-        ("both, before it".to_owned(), parting.both),
+        ("common prefix".to_owned(), parting.both),
         (left.name.clone(), parting.left),
         (right.name.clone(), parting.right),
     ];
     for (name, lines) in parts {
-        if lines.is_empty() && name == "both, before it" {
+        if lines.is_empty() && name == "common prefix" {
             continue;
         }
         output.line(format!("{name}:"))?;

@@ -144,7 +144,7 @@ impl<'a> Failures<'a> {
             .stopped_by(interruption.flag());
         let watchdog = Watchdog::new(self.arguments.watchdog.limit());
         let shrunk = shrink(scenario, planned, limits, watchdog)
-            .map_err(|error| CommandError::internal("a failure could not be shrunk", &error))?;
+            .map_err(|error| CommandError::internal("cannot shrink a failure", &error))?;
         let capsule = self.write(&shrunk.planned, CapsuleFolder::write_small);
         let test = capsule.as_deref();
         Ok(Some(SmallRun {
@@ -186,7 +186,7 @@ impl<'a> Failures<'a> {
     pub(super) fn tell_unwritten(&self) {
         if self.unwritten > 1 {
             let text = format!("{} capsules could not be written", self.unwritten);
-            CommandError::usage(text, "each seed can be run again without one").tell();
+            CommandError::usage(text, "you can still replay each failure by its seed").tell();
         }
     }
 }
@@ -194,7 +194,7 @@ impl<'a> Failures<'a> {
 /// Returns the build identity of this executable.
 pub(super) fn current_build() -> Result<Build, CommandError> {
     Build::current()
-        .map_err(|error| CommandError::internal("this executable cannot be read", &error))
+        .map_err(|error| CommandError::internal("cannot read the current executable", &error))
 }
 
 /// Returns the command line that runs subcommand `verb` on a capsule.
@@ -216,7 +216,7 @@ pub(super) fn report(kind: &Kind) -> Option<String> {
             command: &capsule_command("replay", capsule),
         };
         let mut more = vec![format!("shrunk: {}", small.shrunk)];
-        more.extend((small.test.iter()).map(|test| format!("as a test: {}", test.display())));
+        more.extend((small.test.iter()).map(|test| format!("regression test: {}", test.display())));
         let stem = capsule.file_stem().unwrap_or_default().to_string_lossy();
         more.extend(further_commands(&quoted(&capsule.to_string_lossy()), &stem));
         return Some(report.text_with(&more));
@@ -250,6 +250,6 @@ fn headline(outcome: &Outcome) -> String {
 pub(super) fn unwritable(error: &CapsuleWriteError) -> CommandError {
     CommandError::usage(
         error.to_string(),
-        "name a folder that can be written to with --out DIR; no file is overwritten",
+        "choose a writable directory with --out DIR; existing files are never overwritten",
     )
 }

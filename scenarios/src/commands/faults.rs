@@ -39,30 +39,32 @@ pub(super) const ALL: [Fault; 17] = [
 
 /// Names and one-line descriptions of message faults when they are applied to a disk.
 pub(super) const ON_DISKS: [(&str, &str); 2] = [
-    ("disk_stall", "the disk answers nothing until it ends"),
-    ("disk_delay", "operations of the disk take longer"),
+    ("disk_stall", "disk operations block until the fault ends"),
+    ("disk_delay", "disk operations are delayed"),
 ];
 
 /// Returns a one-line description of a fault.
 pub(super) const fn story(fault: &Fault) -> &'static str {
     match fault {
         Fault::Drop { .. } => "messages are lost",
-        Fault::Delay(Delay::Uniform { .. }) => "messages take longer, evenly between two bounds",
-        Fault::Delay(Delay::Exponential { .. }) => "messages take longer, exponentially",
+        Fault::Delay(Delay::Uniform { .. }) => "messages are delayed, with a uniform distribution",
+        Fault::Delay(Delay::Exponential { .. }) => {
+            "messages are delayed, with an exponential distribution"
+        }
         Fault::Delay(Delay::Bimodal { .. }) => "most messages are fast, some are slow",
         Fault::Duplicate { .. } => "messages arrive twice",
-        Fault::Reorder { .. } => "messages are put behind later ones",
+        Fault::Reorder { .. } => "messages are reordered",
         Fault::Hold => "messages are held, then all released in order",
-        Fault::Cut { .. } => "links carry nothing: a partition, one way or both ways",
-        Fault::Crash { wipe_disk: false } => "the node dies with what it had not synced",
-        Fault::Crash { wipe_disk: true } => "the node dies and loses its disk",
-        Fault::Pause => "the node stands still",
-        Fault::Slow { .. } => "timers fire late and messages leave late",
+        Fault::Cut { .. } => "a one-way or two-way network partition",
+        Fault::Crash { wipe_disk: false } => "the node crashes and loses unsynced data",
+        Fault::Crash { wipe_disk: true } => "the node crashes and loses its disk",
+        Fault::Pause => "the node is paused",
+        Fault::Slow { .. } => "timers fire late and messages are sent late",
         Fault::ClockOffset { .. } => "the wall clock jumps",
         Fault::ClockDrift { .. } => "the clocks run faster or slower",
-        Fault::TornTail => "of a write that was not synced, a part survives a crash",
+        Fault::TornTail => "part of an unsynced write survives a crash",
         Fault::DiskError { .. } => "disk operations fail",
-        Fault::DiskFull => "the disk takes no more data",
+        Fault::DiskFull => "the disk is full",
     }
 }
 

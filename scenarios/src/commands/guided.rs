@@ -120,7 +120,7 @@ fn write_explored(
 ) -> Result<(), CommandError> {
     output.line("")?;
     let mut columns = Columns::new(
-        &["SCENARIO", "RUNS", "FEATURES", "RUNS SINCE A NEW ONE"],
+        &["SCENARIO", "RUNS", "FEATURES", "RUNS SINCE NEW COVERAGE"],
         1..4,
     );
     for (scenario, explored) in explored {
@@ -141,9 +141,9 @@ fn write_explored(
         .count();
     output.line("")?;
     output.line(match moving {
-        0 => format!("stable: the last {runs} runs of each scenario did nothing new"),
+        0 => format!("stable: the last {runs} runs of each scenario found no new coverage"),
         _ => format!(
-            "not stable: {moving} of {} scenarios still did new things",
+            "not stable: {moving} of {} scenarios still found new coverage",
             explored.len()
         ),
     })

@@ -105,9 +105,9 @@ impl Header {
         }
         let (left, right) = (only(self, other), only(other, self));
         if left == right {
-            return Some("the scenarios are in another order".to_owned());
+            return Some("the scenarios are in a different order".to_owned());
         }
-        Some(told("scenarios that are only", names, &left, &right))
+        Some(told("scenarios only", names, &left, &right))
     }
 }
 
@@ -125,7 +125,7 @@ impl Journal {
         let unusable = |error: io::Error| {
             CommandError::usage(
                 format!("journal {}: {error}", path.display()),
-                "name a file that can be written to",
+                "choose a writable file",
             )
         };
         let mut options = OpenOptions::new();
@@ -133,8 +133,8 @@ impl Journal {
         let mut file = options.open(path).map_err(unusable)?;
         if !lock(&file).map_err(unusable)? {
             return Err(CommandError::usage(
-                format!("journal {}: another sweep writes it", path.display()),
-                "wait for it, or name another file",
+                format!("journal {}: locked by another sweep", path.display()),
+                "wait for that sweep to finish, or choose another file",
             ));
         }
         let stored = read_from(path, &file)?;
@@ -194,16 +194,16 @@ impl Stored {
         let unreadable = |error: io::Error| {
             CommandError::usage(
                 format!("journal {}: {error}", path.display()),
-                "name a file that `run --journal` has written",
+                "pass a file written by `run --journal`",
             )
         };
         let file = File::open(path).map_err(unreadable)?;
-        read_from(path, &file)?.ok_or_else(|| damaged(path, 1, "it is empty"))
+        read_from(path, &file)?.ok_or_else(|| damaged(path, 1, "the file is empty"))
     }
 
     /// Returns an error if the journal belongs to a different sweep.
     fn check(&self, path: &Path, header: &Header) -> Result<(), CommandError> {
-        let names = ["there", "here"];
+        let names = ["in the journal", "in this sweep"];
         let difference = self.header.difference(header, names).or_else(|| {
             let (theirs, ours) = (&self.header, header);
             if theirs.seeds != ours.seeds {
@@ -216,10 +216,10 @@ impl Stored {
             None => Ok(()),
             Some(difference) => Err(CommandError::usage(
                 format!(
-                    "journal {} is of another sweep: {difference}",
+                    "journal {} belongs to a different sweep: {difference}",
                     path.display()
                 ),
-                "go on with the command and the build that began it, or name a new file",
+                "resume with the original command and build, or choose a new file",
             )),
         }
     }
@@ -230,7 +230,7 @@ fn read_from(path: &Path, file: &File) -> Result<Option<Stored>, CommandError> {
     let failed = |error: io::Error| {
         CommandError::usage(
             format!("journal {}: {error}", path.display()),
-            "name a file that can be read",
+            "pass a readable file",
         )
     };
     let mut reader = BufReader::new(file);
@@ -243,8 +243,8 @@ fn read_from(path: &Path, file: &File) -> Result<Option<Stored>, CommandError> {
         let is_known = line.starts_with(START) || START.starts_with(&line);
         if number == 1 && !is_known {
             return Err(CommandError::usage(
-                format!("{} is not a journal of a sweep", path.display()),
-                "name a new file, or one that `run --journal` has written",
+                format!("{} is not a journal file", path.display()),
+                "choose a new file, or one written by `run --journal`",
             ));
         }
         if line.last() != Some(&b'\n') {
@@ -285,7 +285,7 @@ fn take(stored: &mut Option<Stored>, line: Line) -> Result<(), String> {
             Ok(())
         }
         (None, Line::Header(header)) => Err(format!(
-            "journal_version is {}, and this build reads {VERSION}",
+            "journal_version is {}, but this build reads {VERSION}",
             header.journal_version
         )),
         (Some(stored), Line::Runs(portion)) => stored.results.absorb(portion),
@@ -303,7 +303,7 @@ fn take(stored: &mut Option<Stored>, line: Line) -> Result<(), String> {
 fn damaged(path: &Path, line: u64, reason: &str) -> CommandError {
     CommandError::usage(
         format!("journal {}: line {line}: {reason}", path.display()),
-        "the file was changed; name a new one to begin again",
+        "the file was modified; choose a new file to start over",
     )
 }
 

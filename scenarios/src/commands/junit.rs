@@ -70,7 +70,7 @@ impl Drop for JunitFile {
 fn unwritable(path: &Path, error: &io::Error) -> CommandError {
     CommandError::usage(
         format!("{} cannot be written: {error}", path.display()),
-        "name a file that can be written to with --junit FILE",
+        "choose a writable file with --junit FILE",
     )
 }
 
@@ -107,7 +107,8 @@ fn document(summary: &Summary) -> String {
     }
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\
-         <testsuites name=\"steadfast run, seeds {}\" {count} time=\"{:.3}\">\n{suites}</testsuites>\n",
+         <testsuites name=\"steadfast run, seeds {}\" {count} \
+         time=\"{:.3}\">\n{suites}</testsuites>\n",
         escaped(summary.seeds()),
         summary.wall_seconds(),
     )
@@ -168,10 +169,12 @@ fn failed_case(failure: &Failure) -> String {
 fn case(class: &str, name: &str, element: &str, attributes: &[(&str, &str)], text: &str) -> String {
     let mut opened = element.to_owned();
     for (attribute, value) in attributes {
-        write!(opened, " {attribute}=\"{}\"", escaped(value)).expect("a string takes any text");
+        write!(opened, " {attribute}=\"{}\"", escaped(value))
+            .expect("writing to a String cannot fail");
     }
     format!(
-        "    <testcase classname=\"{}\" name=\"{}\">\n      <{opened}>{}</{element}>\n    </testcase>\n",
+        "    <testcase classname=\"{}\" name=\"{}\">\n      <{opened}>{}</{element}>\n    \
+         </testcase>\n",
         escaped(class),
         escaped(name),
         escaped(text),

@@ -36,13 +36,13 @@ pub(super) fn list(
     match arguments.format {
         Format::Json => {
             let text = serde_json::to_string_pretty(&listing)
-                .map_err(|error| CommandError::internal("the list", &error))?;
+                .map_err(|error| CommandError::internal("cannot serialize the list", &error))?;
             output.line(text)?;
         }
         Format::Text => {
             section(output, "SCENARIOS", &listing.scenarios)?;
             output.line("")?;
-            section(output, "SPECIMENS (wrong on purpose)", &listing.specimens)?;
+            section(output, "SPECIMENS (known-bad)", &listing.specimens)?;
             output.line("")?;
             section(output, "FAULTS", &listing.faults)?;
         }

@@ -25,14 +25,14 @@ pub(super) fn merge(
         let names = [&*names[0], &*names[1]];
         if let Some(difference) = first.header.difference(&part.header, names) {
             return Err(refused(format!(
-                "the files are of different sweeps: {difference}"
+                "the journals belong to different sweeps: {difference}"
             )));
         }
         let (done, count) = (part.results.done, part.results.runs().count());
         if done < count {
             return Err(CommandError::usage(
                 format!("{} is not finished: {done} of {count} runs", path.display()),
-                "run the command that began it once more: it goes on from there",
+                "rerun the original command to resume the sweep",
             ));
         }
     }
@@ -55,7 +55,7 @@ pub(super) fn merge(
 }
 
 fn refused(message: String) -> CommandError {
-    CommandError::usage(message, "name each part of one sweep once, and all of them")
+    CommandError::usage(message, "pass every journal of one sweep exactly once")
 }
 
 /// The runs that one journal covers.
@@ -83,7 +83,9 @@ fn check(mut parts: Vec<Part>) -> Result<(), String> {
                 ));
             }
             if end < start {
-                return Err(format!("seeds {end}..{start} are in none of the files"));
+                return Err(format!(
+                    "seeds {end}..{start} are missing from the journals"
+                ));
             }
         }
         before = Some(first);
@@ -112,7 +114,7 @@ fn check_shards(parts: &[Part]) -> Result<(), String> {
     match missing {
         None => Ok(()),
         Some((number, _)) => Err(format!(
-            "shard {number}/{count} of seeds {seeds} is in none of the files"
+            "shard {number}/{count} of seeds {seeds} is missing from the journals"
         )),
     }
 }
@@ -157,11 +159,11 @@ mod tests {
             ),
             (
                 &[("0..9", "1/3"), ("0..9", "3/3")],
-                "shard 2/3 of seeds 0..9 is in none of the files",
+                "shard 2/3 of seeds 0..9 is missing from the journals",
             ),
             (
                 &[("0..9", "1/2")],
-                "shard 2/2 of seeds 0..9 is in none of the files",
+                "shard 2/2 of seeds 0..9 is missing from the journals",
             ),
             (
                 &[("0..9", "1/1"), ("5..12", "1/1")],
@@ -169,7 +171,7 @@ mod tests {
             ),
             (
                 &[("0..9", "1/1"), ("10..12", "1/1")],
-                "seeds 9..10 are in none of the files",
+                "seeds 9..10 are missing from the journals",
             ),
         ] {
             assert_eq!(judged(parts), Err(complaint.to_owned()));

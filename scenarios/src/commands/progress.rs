@@ -99,7 +99,7 @@ impl Progress {
             }
             Some((since, time)) => {
                 let (elapsed, time) = (since.elapsed().as_secs(), time.as_secs());
-                format!("{elapsed} s of {time} s gone{}", self.found())
+                format!("{elapsed} s of {time} s elapsed{}", self.found())
             }
         }
     }

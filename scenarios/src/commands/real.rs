@@ -68,7 +68,7 @@ pub(super) fn node(subjects: &Subjects) -> Result<ExitCode, CommandError> {
     };
     run_node(find)
         .map(|()| ExitCode::Passed)
-        .map_err(|error| CommandError::internal("a node cannot begin", &error))
+        .map_err(|error| CommandError::internal("cannot start the node", &error))
 }
 
 pub(super) fn run_real(
@@ -78,7 +78,7 @@ pub(super) fn run_real(
 ) -> Result<ExitCode, CommandError> {
     let scenarios = chosen(arguments, subjects, |subject| subject.caught_by.is_none())?;
     let seeds = arguments.seeds.unwrap_or_else(|| {
-        Seeds::new(0..SEEDS_DEFAULT).expect("a default range begins at 0 and is not empty")
+        Seeds::new(0..SEEDS_DEFAULT).expect("the default seed range is not empty")
     });
     let length = Length {
         time: arguments.time,
@@ -87,11 +87,8 @@ pub(super) fn run_real(
     let (playable, not_played) = playable(arguments, scenarios, length)?;
     if arguments.world.namespace {
         enter_network_namespace().map_err(|error| {
-            let problem = format!("no network namespace can be made: {error}");
-            CommandError::usage(
-                problem,
-                "leave out --namespace, or see docs/real-processes.md",
-            )
+            let problem = format!("cannot create a network namespace: {error}");
+            CommandError::usage(problem, "omit --namespace, or see docs/real-processes.md")
         })?;
     }
     let interruption = Interruption::awaited()?;
@@ -102,8 +99,9 @@ pub(super) fn run_real(
             let plan = length
                 .plan(&**scenario, seed)
                 .map_err(|error| refused(&error))?;
-            let played = play(&**scenario, plan, &[NODE], &stop)
-                .map_err(|error| CommandError::internal("a run on processes failed", &error))?;
+            let played = play(&**scenario, plan, &[NODE], &stop).map_err(|error| {
+                CommandError::internal("cannot execute a run on real processes", &error)
+            })?;
             let Some(Played { planned, figures }) = played else {
                 worst = worst.max(ExitCode::Interrupted);
                 break 'seeds;
@@ -121,7 +119,7 @@ pub(super) fn run_real(
     match arguments.format {
         Format::Json => {
             let text = serde_json::to_string_pretty(&all)
-                .map_err(|error| CommandError::internal("the result", &error))?;
+                .map_err(|error| CommandError::internal("cannot serialize the results", &error))?;
             output.line(text)?;
         }
         Format::Text => summary(&all, worst, output)?,
@@ -152,9 +150,9 @@ fn playable(
 
 fn refused(error: &LengthError) -> CommandError {
     let hint = if matches!(error, LengthError::SimulatedOnly { .. }) {
-        "leave out --world real"
+        "omit --world real"
     } else {
-        "leave out --nodes, or name another number"
+        "omit --nodes, or choose a supported number"
     };
     CommandError::usage(error.to_string(), hint)
 }
@@ -258,7 +256,7 @@ fn write_trace(folder: &Path, planned: &PlannedRun) -> Result<PathBuf, CommandEr
             .map_err(|error| CommandError::unwritable(&path, &error))?;
         return Ok(path);
     }
-    unreachable!("a folder does not hold so many files")
+    unreachable!("a directory cannot hold this many files")
 }
 
 fn summary(all: &Told, worst: ExitCode, output: &mut Output) -> Result<(), CommandError> {
@@ -267,9 +265,9 @@ fn summary(all: &Told, worst: ExitCode, output: &mut Output) -> Result<(), Comma
         "SEED",
         "NODES",
         "OUTCOME",
-        "ASKED",
-        "DONE",
-        "REFUSED",
+        "SENT",
+        "ACKED",
+        "REJECTED",
         "UNKNOWN",
         "FAULTS",
         "PROCESSES",
@@ -327,7 +325,7 @@ fn say_faults(all: &Told, output: &mut Output) -> Result<(), CommandError> {
     }
     let kinds = kinds.iter().map(|(kind, count)| format!("{count} {kind}"));
     output.line(format!(
-        "faults that changed something: {}",
+        "effective faults: {}",
         kinds.collect::<Vec<_>>().join(", ")
     ))?;
     let left_out = all.runs.iter().flat_map(|run| &run.figures.left_out);
@@ -336,7 +334,7 @@ fn say_faults(all: &Told, output: &mut Output) -> Result<(), CommandError> {
     left_out.dedup();
     if !left_out.is_empty() {
         output.line(format!(
-            "faults that processes cannot have: {}",
+            "faults not supported on real processes: {}",
             left_out.join(", ")
         ))?;
     }

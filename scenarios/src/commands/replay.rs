@@ -35,13 +35,13 @@ pub(super) fn replay(
                 "{} is a trace file, which cannot be replayed",
                 arguments.target
             ),
-            "replay the scenario and seed in its first line",
+            "replay the scenario and seed from its first line",
         ));
     };
     let watchdog = Watchdog::new(arguments.watchdog.limit());
     let run = || {
         run_isolated(scenario, source, Keep::Trace, watchdog)
-            .map_err(|error| CommandError::internal("the run failed", &error))
+            .map_err(|error| CommandError::internal("cannot execute the run", &error))
     };
     let mut first = run()?;
     let second = match first.run.report.known_digest() {
@@ -67,7 +67,7 @@ fn run_elsewhere(
     arguments: &ReplayArguments,
 ) -> Result<PlannedRun, CommandError> {
     let failed = |error: &dyn std::error::Error| {
-        CommandError::internal("the second process could not be run", error)
+        CommandError::internal("cannot run the second process", error)
     };
     let mut command = Command::new(Build::executable_file().map_err(|error| failed(&error))?);
     command.arg("trace").args(words(arguments));
@@ -93,7 +93,7 @@ fn run_elsewhere(
         }
         Some(Err(_)) | None => {
             let lost = RunReport::lost(Outcome::Panicked {
-                text: format!("the second process gave no trace ({status})"),
+                text: format!("the second process produced no trace ({status})"),
                 place: None,
             });
             (lost, Vec::new())
@@ -137,8 +137,8 @@ pub(super) fn further_commands(target: &str, stem: &str) -> [String; 2] {
     let program = program();
     let page = quoted(&format!("{stem}.html"));
     [
-        format!("as a page: {program} trace {target} --format html --output {page}"),
-        format!("beside a run that passes: {program} diff {target}"),
+        format!("view as HTML: {program} trace {target} --format html --output {page}"),
+        format!("compare with a passing run: {program} diff {target}"),
     ]
 }
 
@@ -161,7 +161,7 @@ fn tell(
                 "same digest in two processes: {digest}, {} records",
                 report.records
             ),
-            None => "same end in two processes, neither with a trace".to_owned(),
+            None => "same outcome in two processes, neither of which produced a trace".to_owned(),
         })?;
     }
     if report.outcome == Outcome::Passed {
@@ -183,7 +183,7 @@ fn tell(
         let mut more = Vec::new();
         // The other commands need a trace.
         if first.run.report.known_digest().is_some() {
-            more.push(format!("smaller: {} shrink {target}", program()));
+            more.push(format!("shrink: {} shrink {target}", program()));
             more.extend(further_commands(&target, &stem));
         }
         output.line(report.text_with(&more))?;

@@ -27,17 +27,17 @@ pub(super) fn reseed(
     let Some((scenario, source)) = source(target) else {
         return Err(CommandError::usage(
             format!("{} is a trace file, which cannot be run", arguments.target),
-            "name the scenario and seed in its first line",
+            "pass the scenario and seed from its first line",
         ));
     };
     let watchdog = Watchdog::new(arguments.watchdog.limit());
-    let failed = |error| CommandError::internal("a run failed", &error);
+    let failed = |error| CommandError::internal("cannot execute a run", &error);
     let first = run_isolated(scenario, source, Keep::Trace, watchdog).map_err(failed)?;
     let report = &first.run.report;
     if report.outcome == Outcome::Passed {
         return Err(CommandError::usage(
             format!("{} seed {} passes", first.plan.scenario, first.plan.seed),
-            "name a run that fails",
+            "pass a failing run",
         ));
     }
     output.line(format!(
@@ -46,8 +46,7 @@ pub(super) fn reseed(
         first.plan.seed,
         report.outcome.key()
     ))?;
-    output
-        .line("how many runs fail like this that are the same up to a time, and not after it:")?;
+    output.line("runs that fail the same way when reseeded at each time:")?;
     let runs = arguments.runs;
     if let Some(after) = after {
         let point = chance_after(scenario, &first, after, runs, watchdog).map_err(failed)?;
@@ -59,12 +58,14 @@ pub(super) fn reseed(
         output.line(line(point))?;
     }
     let Some(step) = steepest(&points) else {
-        output.line("it is as likely from the start: look at the plan, not at one moment")?;
+        output.line(
+            "the failure is equally likely from the start: examine the plan, not a point in time",
+        )?;
         return Ok(ExitCode::Passed);
     };
     let (from, to) = (points[step].after, points[step + 1].after);
     output.line(format!(
-        "most of it was decided between +{from:?} and +{to:?}:"
+        "the failure probability rises most between +{from:?} and +{to:?}:"
     ))?;
     let nanoseconds = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
     let (from, to) = (nanoseconds(from), nanoseconds(to));

@@ -167,7 +167,9 @@ impl Results {
     pub(super) fn absorb(&mut self, portion: Portion) -> Result<(), String> {
         let mut order = self.runs.after(self.last);
         for digest in &portion.digests.0 {
-            let run = order.next().ok_or("it has more runs than the sweep")?;
+            let run = order
+                .next()
+                .ok_or("the batch has more runs than the sweep")?;
             self.digests[run.scenario].push(*digest);
             self.last = Some(run);
             self.done += 1;
@@ -177,7 +179,7 @@ impl Results {
         for failed in portion.failed {
             let mut names = self.scenarios.iter().map(|scenario| &scenario.name);
             let scenario = names.position(|name| *name == failed.scenario);
-            let scenario = scenario.ok_or("it names a scenario that the sweep does not have")?;
+            let scenario = scenario.ok_or("the batch has a scenario that is not in the sweep")?;
             let outcome = failed.outcome.clone();
             self.outcomes.insert((scenario, failed.seed), outcome);
             self.kinds.add(failed);

@@ -223,7 +223,10 @@ impl<'a> Sweeping<'a> {
             self.journal = None;
         }
         let absorbed = self.results.absorb(portion).map_err(|error| {
-            CommandError::internal("the results of the sweep", &io::Error::other(error))
+            CommandError::internal(
+                "cannot record the sweep's results",
+                &io::Error::other(error),
+            )
         });
         written.and(absorbed)
     }
@@ -240,8 +243,8 @@ impl<'a> Sweeping<'a> {
         }
         if boundary.has_hit_bound.get() {
             return Err(CommandError::usage(
-                format!("a sweep has at most {RUNS_MAX} runs, and the rest was left"),
-                "run the other seeds by themselves, or divide the sweep by --shard",
+                format!("a sweep is limited to {RUNS_MAX} runs; the remaining seeds were skipped"),
+                "run the remaining seeds separately, or split the sweep with --shard",
             ));
         }
         Ok(())
@@ -321,9 +324,9 @@ pub(super) fn named_or_all(
 }
 
 pub(super) fn seeds_or(arguments: &RunArguments, count: u64) -> Seeds {
-    arguments.seeds.unwrap_or_else(|| {
-        Seeds::new(0..count).expect("a default range begins at 0 and is not empty")
-    })
+    arguments
+        .seeds
+        .unwrap_or_else(|| Seeds::new(0..count).expect("the default seed range is not empty"))
 }
 
 pub(super) fn sweep(scenarios: Vec<Arc<dyn Scenario>>, arguments: &RunArguments) -> Sweep {

@@ -43,10 +43,14 @@ pub(super) fn selftest(
         } else if left.len() == right.len() && left.len() as u64 == arguments.seeds.count() {
             let count = left.len();
             output.line(format!(
-                "{name}: {count} seeds, each the same in two processes"
+                "{name}: {count} seeds, deterministic across two processes"
             ))?;
         } else {
-            let found = format!("{} and {} seeds came back", left.len(), right.len());
+            let found = format!(
+                "the processes reported {} and {} seeds",
+                left.len(),
+                right.len()
+            );
             return Err(failed(&*Box::<dyn Error>::from(found)));
         }
     }
@@ -112,7 +116,7 @@ fn tell(name: &str, (left, right): (&str, &str), output: &mut Output) -> Result<
         found: found.to_owned(),
     });
     output.line(format!(
-        "{name} seed {seed}: two processes did different things"
+        "{name} seed {seed}: runs diverged between two processes"
     ))?;
     output.line(format!("  first difference: record {}", difference.index))?;
     output.line(format!("  first process:  {}", difference.expected))?;
@@ -156,5 +160,5 @@ fn stdout(process: &mut Child) -> Box<dyn Read> {
 }
 
 fn failed(error: &dyn Error) -> CommandError {
-    CommandError::internal("a second process could not be compared", error)
+    CommandError::internal("cannot compare runs across processes", error)
 }

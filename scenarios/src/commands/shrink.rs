@@ -26,7 +26,7 @@ pub(super) fn shrink(
     let Some((scenario, source)) = source(&target) else {
         return Err(CommandError::usage(
             format!("{} is a trace file, which cannot be run", arguments.target),
-            "name the scenario and the seed in its first line",
+            "pass the scenario and seed from its first line",
         ));
     };
     let folder = CapsuleFolder::open(&arguments.out).map_err(|error| unwritable(&error))?;
@@ -37,7 +37,7 @@ pub(super) fn shrink(
         let (name, seed) = (&failed.plan.scenario, failed.plan.seed);
         return Err(CommandError::usage(
             format!("{name} seed {seed} passes, so there is nothing to shrink"),
-            format!("`run {name}` finds seeds that fail"),
+            format!("use `run {name}` to find failing seeds"),
         ));
     }
     let interruption = Interruption::awaited()?;
@@ -46,7 +46,7 @@ pub(super) fn shrink(
         .runs(u64::MAX)
         .stopped_by(interruption.flag());
     let shrunk = make_small(scenario, &failed, limits, watchdog)
-        .map_err(|error| CommandError::internal("a run failed", &error))?;
+        .map_err(|error| CommandError::internal("cannot execute a run", &error))?;
     let PlannedRun { plan, run } = &shrunk.planned;
     let capsule = Capsule::new(current_build()?, plan.clone(), run);
     let capsule = folder.write_small(&capsule);
@@ -64,7 +64,7 @@ fn failed_run(
 ) -> Result<PlannedRun, CommandError> {
     let run = || {
         run_isolated(scenario, source, Keep::Report, watchdog)
-            .map_err(|error| CommandError::internal("the run failed", &error))
+            .map_err(|error| CommandError::internal("cannot execute the run", &error))
     };
     let mut first = run()?;
     let report = &first.run.report;
@@ -88,10 +88,10 @@ fn tell(shrunk: &Shrunk, capsule: &Path, output: &mut Output) -> Result<(), Comm
     let seconds = shrunk.elapsed.as_secs_f64();
     output.line(format!("{shrunk}, in {seconds:.1} s"))?;
     if !shrunk.finished {
-        output.line("not everything was tried: with a longer --time it may get smaller")?;
+        output.line("shrinking stopped early: a longer --time may give a smaller run")?;
     }
     if let Some(test) = write_test(&shrunk.planned, capsule) {
-        output.line(format!("as a test: {}", test.display()))?;
+        output.line(format!("regression test: {}", test.display()))?;
     }
     Ok(())
 }

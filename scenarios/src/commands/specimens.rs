@@ -65,7 +65,7 @@ pub(super) fn run_specimens(
                     "run --specimens: {:?} is a scenario, not a specimen",
                     scenario.name()
                 ),
-                "leave out --specimens to run it",
+                "omit --specimens to run it",
             ));
         };
         hunted.push(Hunted::new(scenario.name(), expected));
@@ -118,7 +118,10 @@ pub(super) fn run_specimens(
     }
     if ended_early && arguments.format == Format::Text {
         let done: u64 = hunted.iter().map(|specimen| specimen.hunts).sum();
-        output.line(format!("INTERRUPTED after {done} of {} hunts", hunts.len()))?;
+        output.line(format!(
+            "INTERRUPTED after {done} of {} searches",
+            hunts.len()
+        ))?;
     }
     Ok(code)
 }
@@ -228,7 +231,7 @@ impl Hunted {
 fn write(hunted: &[Hunted], format: Format, output: &mut Output) -> Result<(), CommandError> {
     if format == Format::Json {
         let text = serde_json::to_string_pretty(hunted)
-            .map_err(|error| CommandError::internal("the summary", &error))?;
+            .map_err(|error| CommandError::internal("cannot serialize the summary", &error))?;
         return output.line(text);
     }
     let headings = [
@@ -236,7 +239,7 @@ fn write(hunted: &[Hunted], format: Format, output: &mut Output) -> Result<(), C
         "CAUGHT BY",
         "CAUGHT",
         "MEDIAN",
-        "MOST",
+        "MAX",
         "SEED",
         "INSTEAD",
     ];
@@ -265,13 +268,16 @@ fn write(hunted: &[Hunted], format: Format, output: &mut Output) -> Result<(), C
         .filter(|specimen| !specimen.is_caught())
         .count();
     output.line(match missed {
-        0 if hunted.is_empty() => "no specimen was hunted to the end".to_owned(),
+        0 if hunted.is_empty() => "no search was completed".to_owned(),
         0 => format!(
-            "all {} specimens caught; MEDIAN and MOST are how many seeds it took, over {HUNTS} first \
-             seeds\nsee one caught with: {} replay SPECIMEN --seed SEED",
+            "all {} specimens caught; MEDIAN and MAX are the seeds needed, over {HUNTS} \
+             searches\nreplay one with: {} replay SPECIMEN --seed SEED",
             hunted.len(),
             program()
         ),
-        _ => format!("FAILED: {missed} of {} specimens not caught as they must be", hunted.len()),
+        _ => format!(
+            "FAILED: {missed} of {} specimens not caught as expected",
+            hunted.len()
+        ),
     })
 }

@@ -219,7 +219,7 @@ impl Summary {
 
     fn write_json(&self, output: &mut Output) -> Result<(), CommandError> {
         let text = serde_json::to_string_pretty(self)
-            .map_err(|error| CommandError::internal("the summary", &error))?;
+            .map_err(|error| CommandError::internal("cannot serialize the summary", &error))?;
         output.line(text)
     }
 
@@ -245,7 +245,7 @@ impl Summary {
             None => String::new(),
         };
         output.line(format!(
-            "{} of seeds {}{shard} in {:.1} s: {:.0} a second, {:.0} s simulated a second",
+            "{} of seeds {}{shard} in {:.1} s: {:.0} runs/s, {:.0}x real time",
             counted(self.total.runs, "run"),
             self.seeds,
             self.wall_seconds,
@@ -326,7 +326,7 @@ impl Summary {
         write_lines(columns, output)?;
         let program = program();
         output.line(format!(
-            "see one with: {program} replay SCENARIO --seed SEED"
+            "replay one with: {program} replay SCENARIO --seed SEED"
         ))
     }
 }

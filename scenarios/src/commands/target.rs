@@ -51,21 +51,21 @@ impl Target {
         if let Some(seed) = seed {
             if path.is_file() && subjects.iter().all(|it| it.scenario.name() != name) {
                 return Err(CommandError::usage(
-                    format!("--seed: {name} is a file, and says itself what is run"),
-                    "leave out --seed",
+                    format!("--seed: {name} is a file, which already determines the run"),
+                    "omit --seed",
                 ));
             }
             let scenario = subjects.find(name, "--seed")?.scenario.clone();
             return Ok(Self::Seed { scenario, seed });
         }
         if !path.exists() {
-            let subject = subjects.find(name, "there is no such file, and as a scenario")?;
+            let subject = subjects.find(name, "no such file or scenario")?;
             return Err(CommandError::usage(
                 format!(
-                    "{} is a scenario, and no seed of it is named",
+                    "{} is a scenario, but no seed was given",
                     subject.scenario.name()
                 ),
-                format!("say which: {name} --seed N"),
+                format!("pass a seed: {name} --seed N"),
             ));
         }
         let start = start(path);
@@ -74,8 +74,8 @@ impl Target {
         }
         if start.starts_with(b"+") || start.starts_with(b" ") {
             return Err(CommandError::usage(
-                format!("{name} is a trace for people, which cannot be read again"),
-                "write it with --format json",
+                format!("{name} is a text trace, which cannot be read back"),
+                "export the trace with --format json",
             ));
         }
         let unusable = |error: CapsuleError| CommandError::usage(error.to_string(), error.remedy());
@@ -119,8 +119,8 @@ fn read_capsule(path: &Path, any_build: bool) -> Result<(Capsule, bool), Command
     // Ignore write errors: the note is optional.
     drop(writeln!(
         io::stderr(),
-        "note: {foreign}. Its plan is run with this build: the digest may differ, and the \
-         outcome, which was {}.",
+        "note: {foreign}. Running its plan with this build: the digest may differ, as may the \
+         outcome (recorded: {}).",
         capsule.outcome
     ));
     Ok((capsule, false))

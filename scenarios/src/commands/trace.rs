@@ -54,14 +54,14 @@ fn check(arguments: &TraceArguments) -> Result<(), CommandError> {
     let format = arguments.format;
     if format == TraceFormat::Json && arguments.filter().is_some() {
         return Err(CommandError::usage(
-            "--story and filters leave events out, and a trace file must be whole",
-            "leave them out, or --format json; filters work on the file, too",
+            "--story and filters omit events, but a trace file must be complete",
+            "omit them or choose another format; you can filter the file when you read it",
         ));
     }
     if arguments.numbers && format != TraceFormat::Text {
         return Err(CommandError::usage(
-            "--numbers is about lines of text",
-            "leave out --numbers, or --format",
+            "--numbers applies only to text output",
+            "omit --numbers or --format",
         ));
     }
     let is_for_people = matches!(
@@ -70,8 +70,8 @@ fn check(arguments: &TraceArguments) -> Result<(), CommandError> {
     );
     if !is_for_people && arguments.output.is_none() && io::stdout().is_terminal() {
         return Err(CommandError::usage(
-            "this format is for a file, not for a terminal",
-            "name a new file: --output trace.html, or trace.json for Perfetto",
+            "this format cannot be written to a terminal",
+            "write it to a new file: --output trace.html, or trace.json for Perfetto",
         ));
     }
     Ok(())
@@ -84,14 +84,14 @@ fn obtain(target: &Target, arguments: &TraceArguments) -> Result<TraceFile, Comm
     };
     let watchdog = Watchdog::new(arguments.watchdog.limit());
     let planned = run_isolated(scenario, source, Keep::Trace, watchdog)
-        .map_err(|error| CommandError::internal("the run failed", &error))?;
+        .map_err(|error| CommandError::internal("cannot execute the run", &error))?;
     into_trace(planned)
 }
 
 fn read(path: &Path) -> Result<TraceFile, CommandError> {
     let named = |error: &dyn std::fmt::Display| format!("trace file {}: {error}", path.display());
     let file = File::open(path)
-        .map_err(|error| CommandError::usage(named(&error), "name a file that can be read"))?;
+        .map_err(|error| CommandError::usage(named(&error), "pass a readable file"))?;
     file::read(BufReader::new(file))
         .map_err(|error| CommandError::usage(named(&error), error.remedy()))
 }
@@ -126,7 +126,7 @@ impl<'a> Shown<'a> {
             .filter()
             .map(|filter| filter.select(&trace.records));
         let places = selected.transpose().map_err(|error| {
-            CommandError::usage(error.to_string(), "leave this filter out to see everything")
+            CommandError::usage(error.to_string(), "omit this filter to see all events")
         })?;
         Ok(Self {
             trace,
@@ -152,7 +152,8 @@ impl<'a> Shown<'a> {
             TraceFormat::Mermaid => picture.mermaid(out),
             TraceFormat::Perfetto => picture.perfetto(out),
             TraceFormat::Shiviz => {
-                let hint = format!("note: ShiViz reads it by the expression {SHIVIZ_EXPRESSION}");
+                let hint =
+                    format!("note: in ShiViz, use the log parsing expression {SHIVIZ_EXPRESSION}");
                 // Ignore write errors: the note is optional.
                 drop(writeln!(io::stderr(), "{hint}"));
                 let all = || (0..records.len()).collect();

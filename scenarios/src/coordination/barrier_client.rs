@@ -97,7 +97,9 @@ impl Participant<'_> {
         let ended = timeout(self.runtime, within + SLACK, call).await;
         if ended.is_err() {
             let (prefix, session) = (Claims::PREFIX, self.session.id());
-            let note = format!("{prefix}calls end in time: {session} waits for ever");
+            let note = format!(
+                "{prefix}calls end in time: a call of {session} did not return within its timeout"
+            );
             self.runtime.note(note);
         }
         ended.ok()?.ok()

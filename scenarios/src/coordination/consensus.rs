@@ -63,7 +63,8 @@ impl Decided {
         if before.is_some() && told != before {
             let prefix = Claims::PREFIX;
             runtime.note(format!(
-                "{prefix}a decision is final: {instance} is {told:?}, after {before:?}"
+                "{prefix}a decision is final: {instance} returned {told:?} after {before:?} was \
+                 decided"
             ));
         }
         if let Some(told) = told {

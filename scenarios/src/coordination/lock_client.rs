@@ -163,7 +163,7 @@ impl LockClient {
             if !allowed && self.strict && held.is_held() {
                 let token = held.token();
                 runtime.note(format!(
-                    "{}holders are let in: {name} refused {token}",
+                    "{}holders are let in: resource {name} rejected fencing token {token}",
                     Claims::PREFIX
                 ));
             }

@@ -21,7 +21,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "inboxes and tasks end in every way and wake who waits; bad file names are refused";
+    let story = "inboxes and tasks terminate in every way and wake their waiters; invalid file \
+        names are rejected";
     builder("adapter_model", story, WORKLOAD, |world, _| {
         Box::pin(async move { run(&world) })
     })

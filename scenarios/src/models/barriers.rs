@@ -41,7 +41,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "barriers open and counters change once, also if requests come late or twice";
+    let story =
+        "barriers and counters take effect exactly once, even with delayed or duplicate requests";
     builder("barrier_model", story, WORKLOAD, |world, context| {
         Box::pin(run(world, context))
     })

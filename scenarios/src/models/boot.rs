@@ -41,7 +41,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "services with random dependencies start, restart and end; their status is exact";
+    let story =
+        "services with random dependencies start, restart and stop; their status matches a model";
     builder("boot_model", story, WORKLOAD, |world, context| {
         Box::pin(run(world, context))
     })
@@ -328,7 +329,7 @@ async fn end(node: &Node, boot: &BootRef, is_killed: bool) -> Checked {
             (ServiceState::Down, None),
         )?;
         let words = if is_killed {
-            "ended with the boot"
+            "terminated with the boot"
         } else {
             "not running"
         };
@@ -363,7 +364,7 @@ async fn ignore(world: &World, node: &Node) -> Checked {
     expect_eq(
         "a service that declines",
         (status.state, &*status.detail),
-        (ServiceState::Ignored, "does not want to run"),
+        (ServiceState::Ignored, "declined to start"),
     )?;
     Ok(boot.stop(LONG).await.map(drop)?)
 }

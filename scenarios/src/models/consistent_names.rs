@@ -44,7 +44,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "names in a store outlive short outages and restarts, and go with their session";
+    let story = "store-backed names survive short outages and driver restarts, and expire with \
+        their session";
     builder(
         "consistent_name_model",
         story,

@@ -17,7 +17,7 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "vector clocks and counters that are merged in any order count each change once";
+    let story = "vector clocks and PN counters count each update once, in any merge order";
     builder("crdt_model", story, WORKLOAD, |world, _| {
         Box::pin(async move { run(&world) })
     })

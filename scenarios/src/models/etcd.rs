@@ -42,8 +42,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story =
-        "the client of etcd turns to the next member, repeats no write and gives up in time";
+    let story = "the etcd client fails over to the next member, never retries a write and \
+        respects timeouts";
     builder("etcd_client_model", story, WORKLOAD, |world, context| {
         Box::pin(run(world, context))
     })

@@ -22,7 +22,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "processes settle failures, drop them or end with them; each is announced as such";
+    let story =
+        "processes settle, drop or exit with failures; each outcome emits the matching event";
     builder("failure_model", story, WORKLOAD, |world, context| {
         Box::pin(run(world, context))
     })

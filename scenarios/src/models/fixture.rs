@@ -46,7 +46,7 @@ pub(super) fn builder(
         .checkers(|| standard_except(&[]))
         .checker(ExpectedEvents::default)
         .nodes_min(nodes)
-        .simulated_only("its model says how long each operation takes")
+        .simulated_only("its model specifies the exact duration of each operation")
         .ends_with_drive(true)
         .drive_must_end(true)
         .plan(move |plan| {
@@ -137,7 +137,7 @@ pub(super) async fn promptly<T>(
         .within(limit, call)
         .await
         .filter(|_| world.time() < deadline);
-    Ok(result.ok_or(format!("{what} ends in time: it takes more than {limit:?}"))?)
+    Ok(result.ok_or(format!("{what} ends in time: timed out after {limit:?}"))?)
 }
 
 #[expect(

@@ -47,7 +47,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "locks and elections go to the first in line, also if requests come late or twice";
+    let story =
+        "locks and elections are granted in FIFO order, even with delayed or duplicate requests";
     builder("lock_model", story, WORKLOAD, |world, context| {
         Box::pin(run(world, context))
     })

@@ -34,7 +34,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "a mailbox is filled, emptied, lent and closed; whoever can go on is woken at once";
+    let story = "a mailbox is filled, drained, lent and closed; it matches a queue model and \
+        loses no wake-up";
     builder("mailbox_model", story, WORKLOAD, |world, context| {
         Box::pin(run(world, context))
     })

@@ -42,7 +42,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "members leave, stop and return in time; strangers and limits are reported once";
+    let story = "members leave, stop and rejoin promptly; foreign clusters and exceeded limits \
+        are reported once";
     builder("membership_model", story, WORKLOAD, |world, _| {
         Box::pin(run(world))
     })

@@ -34,7 +34,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "members are suspected, given up and found again in time; two with one id are told";
+    let story = "members are suspected, declared down and rediscovered on time; duplicate node \
+        IDs are reported";
     builder("membership_fault_model", story, WORKLOAD, |world, _| {
         Box::pin(run(world))
     })

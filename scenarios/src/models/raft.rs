@@ -43,7 +43,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "an operator moves the lead, replaces nodes and restores backups; each step works";
+    let story =
+        "an operator transfers leadership, replaces nodes and restores backups; each step succeeds";
     builder("raft_model", story, WORKLOAD, |world, _| {
         Box::pin(run(world))
     })

@@ -44,7 +44,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "a store with a cut link or a stalled disk answers soon, or says exactly why not";
+    let story = "a Raft store with a partition or stalled disk responds promptly or returns the \
+        exact error";
     builder("raft_fault_model", story, WORKLOAD, |world, _| {
         Box::pin(run(world))
     })

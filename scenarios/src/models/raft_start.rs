@@ -32,7 +32,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "voters found a store when all or most are there; what hinders them is reported";
+    let story =
+        "a Raft store bootstraps once all or a majority of voters are up; obstacles are reported";
     builder("raft_start_model", story, WORKLOAD, |world, _| {
         Box::pin(run(world))
     })
@@ -105,7 +106,7 @@ async fn run(world: World) -> Checked {
             world.sleep(ms(900)).await;
             expect_unfounded(&first)?;
             first.store().put("key", "").await?;
-            expect_announced(&world, 1, "reported n1 founded a new store without n3");
+            expect_announced(&world, 1, "reported n1 bootstrapped a new store without n3");
             expect_matches!(
                 "a key at a late voter",
                 voter(3)?.store().get("key").await?,

@@ -47,7 +47,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "every backend answers as a map would, and a replica has each change at once";
+    let story =
+        "every registry backend matches a map model, and a replica receives each change promptly";
     builder("registry_model", story, WORKLOAD, |world, context| {
         Box::pin(run(world, context))
     })

@@ -40,7 +40,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "replicas get what they missed, also through others, and say when they are behind";
+    let story = "registry replicas recover missed changes, directly or through peers, and report \
+        when they lag";
     builder("replication_model", story, WORKLOAD, |world, _| {
         Box::pin(run(world))
     })

@@ -41,7 +41,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "a request gets the first answer of the node that was asked; all else is counted";
+    let story = "a request returns the first response from its target; late and invalid messages \
+        are counted";
     builder("request_model", story, WORKLOAD, |world, _| {
         Box::pin(run(world))
     })

@@ -48,7 +48,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "sessions end on time, and calls say what is known when the store is down or full";
+    let story =
+        "sessions expire on time, and calls return accurate errors when the store is down or full";
     builder("session_model", story, WORKLOAD, |world, context| {
         Box::pin(run(world, context))
     })

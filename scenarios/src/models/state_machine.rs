@@ -27,7 +27,7 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "the store's state machine applies a repeated command once, and keeps its limits";
+    let story = "the store's state machine deduplicates retried commands and enforces its limits";
     builder("state_machine_model", story, WORKLOAD, |world, _| {
         Box::pin(async move { run(&world) })
     })

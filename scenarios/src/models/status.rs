@@ -21,7 +21,7 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "the status of a node names who holds each semaphore and who waits for it";
+    let story = "a node's status lists the holders and waiters of each semaphore";
     builder("status_model", story, WORKLOAD, |world, context| {
         Box::pin(run(world, context))
     })

@@ -27,7 +27,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "requests wait while a store restarts, and fail in time if it does not come back";
+    let story =
+        "requests wait while a store restarts, and fail within a bounded time if it stays down";
     builder("store_restart_model", story, WORKLOAD, |world, context| {
         Box::pin(run(world, context))
     })

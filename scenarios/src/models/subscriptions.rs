@@ -32,7 +32,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "subscribers get exactly what their filters match; limits and counts are exact";
+    let story = "subscribers receive exactly the changes that match their filters; limits and \
+        counts are exact";
     builder("subscription_model", story, WORKLOAD, |world, context| {
         Box::pin(run(world, context))
     })

@@ -45,7 +45,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "supervisors wait as long as they should, keep their limits and name what failed";
+    let story =
+        "supervisors apply backoff and timeouts, enforce limits and report which child failed";
     builder("supervision_model", story, WORKLOAD, |world, context| {
         Box::pin(run(world, context))
     })

@@ -50,7 +50,7 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "a supervisor that is busy, upgraded or stopping gives each call the right answer";
+    let story = "calls to a busy, upgrading or stopping supervisor return the expected result";
     builder(
         "supervisor_call_model",
         story,
@@ -437,7 +437,8 @@ async fn flood(context: &Context) -> Checked {
     context.node().kill(process);
     let refused = (0..100_000)
         .find_map(|count| Some((count, Polled::start(pool.count_children()).output()?)));
-    expect_matches!("calls before, result", refused, Some((count, Err(CallError::Overloaded { limit }))) if count == limit)?;
+    expect_matches!("calls before, \
+        result", refused, Some((count, Err(CallError::Overloaded { limit }))) if count == limit)?;
     context.sleep(ms(5)).await;
     expect_eq(
         "an earlier process",

@@ -24,7 +24,8 @@ const WORKLOAD: Workload = Workload {
 };
 
 pub(super) fn scenario() -> Arc<dyn Scenario> {
-    let story = "results of many tasks come in the order and at the time that their options say";
+    let story = "task streams and `wait_many` return results in the order and at the times their \
+        options specify";
     builder("task_stream_model", story, WORKLOAD, |world, context| {
         Box::pin(run(world, context))
     })

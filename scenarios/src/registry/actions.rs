@@ -27,8 +27,11 @@ impl Player {
         match self.registry().register(registration).await {
             Ok(Registered { entry, fresh }) => {
                 if entry.process != self.id() || fresh != (before != Some(self.id())) {
-                    let detail =
-                        format!("{} won {entry:?} as {fresh}, held by {before:?}", self.id());
+                    let detail = format!(
+                        "{} registered {entry:?} with fresh = {fresh}, but the previous holder \
+                         was {before:?}",
+                        self.id()
+                    );
                     self.failed("a winner is told what it won", detail);
                 }
                 self.is(&entry, &wanted);
@@ -39,7 +42,8 @@ impl Player {
                 let comes = now.is_none() && holder.node != self.id().node;
                 if !comes && now != Some(holder) || holder == self.id() {
                     let detail = format!(
-                        "{} was refused {name} of {holder}, held by {now:?}",
+                        "{} failed to register {name} with reported holder {holder}, but the \
+                         holder is {now:?}",
                         self.id()
                     );
                     self.failed("a loser learns the holder", detail);
@@ -61,7 +65,10 @@ impl Player {
         match self.registry().unregister(removal).await {
             Ok(entry) => {
                 if !mine || entry.process != self.id() {
-                    let detail = format!("{} let go of {entry:?}", self.id());
+                    let detail = format!(
+                        "{} unregistered {entry:?}, which it did not hold",
+                        self.id()
+                    );
                     self.failed("only what it holds", detail);
                 }
             }
@@ -74,7 +81,7 @@ impl Player {
             Err(error) => self.unexpected("release", &error),
         }
         if mine && self.reader.holder(scope, &name) == Some(self.id()) {
-            let detail = format!("{} let go of {name} and holds it still", self.id());
+            let detail = format!("{} unregistered {name} but still holds it", self.id());
             self.failed("what is let go of is gone", detail);
         }
         self.reader.keys(self.id());
@@ -96,7 +103,8 @@ impl Player {
         match self.registry().register_all(wanted).await {
             Ok(registered) => {
                 if registered.len() != count {
-                    let detail = format!("{count} asked for, {} given", registered.len());
+                    let detail =
+                        format!("requested {count} names, registered {}", registered.len());
                     self.failed("all or none", detail);
                 }
                 for registered in &registered {
@@ -153,12 +161,15 @@ impl Player {
             (Ok(before), Ok(gone)) if before == gone => {}
             (Err(RegistryError::UnknownScope { .. }), Err(RegistryError::UnknownScope { .. })) => {}
             (before, gone) => {
-                let detail = format!("{before:?} were held, {gone:?} went");
+                let detail = format!("held {before:?}, but {gone:?} were removed");
                 self.failed("a sweep takes what is meant", detail);
             }
         }
         if self.registry().count(scope, &mine).unwrap_or(0) > 0 {
-            let detail = format!("{} holds some of {scope} after its sweep", self.id());
+            let detail = format!(
+                "{} still holds matching names in {scope} after unregistering them",
+                self.id()
+            );
             self.failed("what is let go of is gone", detail);
         }
         self.reader.keys(self.id());
@@ -179,7 +190,7 @@ impl Player {
             }
             Ok(entry) if entry == before => {}
             Ok(entry) => {
-                let detail = format!("{before:?} was held, {entry:?} went");
+                let detail = format!("the entry was {before:?}, but {entry:?} was removed");
                 self.failed("what goes is what was held", detail);
             }
             Err(RegistryError::NotOwner { .. }) if self.owner_only && !mine => {}
@@ -207,7 +218,7 @@ impl Player {
         if let (Ok(held), Ok(gone)) = (&before.0, &cleared)
             && (gone < held || gone > held && !is_replicated)
         {
-            let detail = format!("{held} registrations, {gone} went");
+            let detail = format!("the scope had {held} entries, but {gone} were removed");
             self.failed("a clear takes everything", detail);
         }
         let after = (count(TESTS), count(SERVICES));
@@ -399,7 +410,7 @@ impl Player {
         }
         let read = self.entry(&key.scope, &key.name);
         if read.as_ref() != Some(entry) {
-            let detail = format!("{key} is answered as {entry:?}, and read as {read:?}");
+            let detail = format!("{key} was returned as {entry:?}, but read as {read:?}");
             self.failed("what was answered is read", detail);
         }
     }
@@ -481,7 +492,11 @@ impl Player {
     /// Checks that a message sent by name or to a group reached the intended process.
     pub(super) fn hear(&self, command: Command) {
         if command.value != 0 && command.value != self.id().local {
-            let detail = format!("{} was sent what was for {}", self.id(), command.value);
+            let detail = format!(
+                "{} received a message intended for process {}",
+                self.id(),
+                command.value
+            );
             self.reader
                 .failed("a message goes to whoever holds the name", detail);
         }
@@ -501,7 +516,8 @@ impl Player {
         };
         let reached: Vec<ProcessId> = told.iter().map(|one| one.process).collect();
         if reached != members {
-            let detail = format!("{group} is {members:?}, told were {reached:?}");
+            let detail =
+                format!("{group} has members {members:?}, but the dispatch reached {reached:?}");
             self.reader.failed("every member is told once", detail);
         }
         for one in told {
@@ -532,7 +548,10 @@ impl Player {
         };
         let fixture = self.context.runtime().board::<Fixture>();
         let Some(_inside) = fixture.enter_room(self.id(), &name) else {
-            let detail = format!("{} is not alone with {name}", self.id());
+            let detail = format!(
+                "{} locked {name} while another process held the lock",
+                self.id()
+            );
             return self.reader.failed("a lock has one holder", detail);
         };
         let time = Duration::from_millis(command.variant() % 150);

@@ -162,7 +162,7 @@ async fn until_unseen(world: &World, node: NodeId, invariant: &str, is_gone: imp
         if world.time() > limit {
             let others = others().filter(|other| sees(*other));
             let others: Vec<_> = others.map(|other| other.to_string()).collect();
-            let detail = format!("{} still see what {node} holds", others.join(", "));
+            let detail = format!("{} still have entries of {node}", others.join(", "));
             if let Some(registry) = fixture.registry(node) {
                 Reader::new(registry).failed(invariant, detail);
             }

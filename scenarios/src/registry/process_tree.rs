@@ -154,7 +154,7 @@ async fn vacate(world: &World, node: NodeId) {
     };
     let left = registry.scopes().iter().any(|(scope, _)| &**scope == TEST);
     if cleared.is_ok() && left {
-        let detail = format!("{cleared:?}, and {TEST} is there");
+        let detail = format!("clearing returned {cleared:?}, but scope {TEST} still exists");
         Reader::new(registry.clone()).failed("a cleared scope is gone", detail);
     }
     let opened = registry.open_scope(TEST, Keys::Unique);

@@ -53,12 +53,16 @@ impl Reader {
         self.rows(scope, named(name), entry.as_slice());
         let holder = entry.as_ref().map(|entry| entry.process);
         if self.registry.whereis(scope, name) != Ok(holder) {
-            let detail = format!("{scope}:{name} is held by {holder:?}, or not");
+            let detail = format!(
+                "lookup of {scope}:{name} returned holder {holder:?}, but whereis disagrees"
+            );
             self.failed("whereis and lookup agree", detail);
         }
         let members = self.registry.members(scope, name);
         if members.as_deref() != Ok(entry.as_slice()) {
-            let detail = format!("{scope}:{name} is held by {entry:?}, or by {members:?}");
+            let detail = format!(
+                "lookup of {scope}:{name} returned {entry:?}, but members returned {members:?}"
+            );
             self.failed("members and lookup agree", detail);
         }
         entry

@@ -63,25 +63,26 @@ pub(super) fn specimens() -> Vec<Specimen> {
     vec![
         barrier(
             "barrier_ghosts",
-            "one who gave up at a barrier is still counted, and others pass without it",
+            "a participant that timed out is still counted, so the others pass the barrier \
+             without it",
             Broken::Double(DoubleBarrierBug::CountsGhosts),
             "nobody_passes_before_all_are_there",
         ),
         barrier(
             "reset_drops_waiters",
-            "a barrier is reset, and those who wait at it are told nothing",
+            "resetting a barrier does not notify its waiters",
             Broken::Double(DoubleBarrierBug::ForgetsWhoWaits),
             "a_reset_answers_all_who_wait",
         ),
         barrier(
             "barrier_held_twice",
-            "whoever finds a barrier free holds it, though another one found the same",
+            "check-then-act race: two clients find a barrier free and both hold it",
             Broken::Single(BarrierBug::LooksThenHolds),
             "one_holds_a_barrier",
         ),
         barrier(
             "barrier_passed_early",
-            "one who waits at a barrier takes any news of it for its end",
+            "a waiter treats any change to a barrier as its release",
             Broken::Single(BarrierBug::TakesNewsForTheEnd),
             "nobody_passes_a_held_barrier",
         ),

@@ -15,19 +15,19 @@ pub(super) fn specimens() -> Vec<Specimen> {
     vec![
         consensus(
             "lonely_decision",
-            "who knows of no decision takes its own proposal for one",
+            "a proposer that sees no decision treats its own proposal as decided",
             ConsensusBug::TrustsItsView,
             "one_value_is_decided",
         ),
         consensus(
             "decision_by_clock",
-            "whoever proposed first is right, by clocks that differ",
+            "the proposal with the earliest timestamp wins, although node clocks are skewed",
             ConsensusBug::TrustsClocks,
             "one_value_is_decided",
         ),
         consensus(
             "aborted_and_decided",
-            "a proposal is said to be aborted though it may have been decided",
+            "an indeterminate proposal is reported as aborted although it may have been decided",
             ConsensusBug::TakesUnknownForNothing,
             "what_came_to_nothing_is_not_decided",
         ),

@@ -17,12 +17,12 @@ pub(super) fn specimens() -> Vec<Specimen> {
     vec![
         counter(
             "lost_increment",
-            "a counter is read and then written, so that of two who add at once one is lost",
+            "a counter uses a non-atomic read-modify-write, so concurrent increments are lost",
             CounterBug::WritesWhatItRead,
         ),
         counter(
             "increment_counted_twice",
-            "an addition that may have happened is made again",
+            "an indeterminate increment is retried and may be applied twice",
             CounterBug::AddsAgain,
         ),
     ]

@@ -16,21 +16,21 @@ pub(super) fn specimens() -> Vec<Specimen> {
     vec![
         election(
             "two_leaders",
-            "a candidate that sees nobody leading leads, though another one did the same",
+            "check-then-act race: two candidates see no leader and both become leader",
             ElectionBug::LeadsWhatSeemsFree,
             "leaderships",
             "one_leads",
         ),
         election(
             "clock_term",
-            "terms come from the clocks of the nodes, which differ",
+            "election terms are derived from skewed node clocks",
             ElectionBug::CountsByClock,
             "leaderships",
             "terms_grow",
         ),
         election(
             "backward_observer",
-            "an observer that gets no answer shows the leader that it knew at first",
+            "an observer whose read fails falls back to the first leader that it saw",
             ElectionBug::ShowsThePast,
             "observers",
             "an_observer_never_goes_back",

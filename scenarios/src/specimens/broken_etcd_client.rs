@@ -20,17 +20,18 @@ pub(super) fn specimens() -> Vec<Specimen> {
     vec![
         engine(
             "repeated_etcd_write",
-            "an engine asks another member of an etcd cluster for a write that one may have done",
+            "the etcd client retries an indeterminate write on another member",
             WireBug::RepeatsWrites,
         ),
         engine(
             "nearby_etcd_read",
-            "an engine reads from the nearest member of an etcd cluster, which may be cut off",
+            "the etcd client reads locally from the nearest member, which may be partitioned and \
+             stale",
             WireBug::ReadsNearby,
         ),
         engine(
             "forgotten_etcd_place",
-            "a watch of an etcd cluster that loses its member goes on elsewhere, but from now on",
+            "an etcd watch reconnects to another member at the current revision and skips events",
             WireBug::ForgetsPlace,
         ),
     ]

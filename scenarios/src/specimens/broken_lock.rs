@@ -50,43 +50,44 @@ pub(super) fn specimens() -> Vec<Specimen> {
     vec![
         lock(
             "double_grant",
-            "a lock that is seen to be free is taken, though another one did the same",
+            "check-then-act race: two clients find a lock free and both acquire it",
             LockBug::ChecksThenTakes,
             holders("holders_fit"),
         ),
         lock(
             "late_unlock",
-            "a release that is sent again, to be sure, removes the lock of whoever has it by then",
+            "a retried release removes the lock of the next holder",
             LockBug::ReleasesAnyone,
             holders("holders_fit"),
         ),
         lock(
             "inverted_lock",
-            "a lock keeps those apart who want different things, and nobody else",
+            "an inverted conflict check excludes requests for different locks instead of the \
+             same lock",
             LockBug::Inverted,
             holders("holders_fit"),
         ),
         lock(
             "zombie_request",
-            "a request whose time is over stays in line, and is granted to nobody",
+            "a timed-out lock request stays in the queue and blocks later requests",
             LockBug::LeavesItsPlace,
             CaughtBy::Stalled,
         ),
         lock(
             "lost_wake_up",
-            "a request waits for a change that came before it began to wait",
+            "a waiter misses a release that happened before it started to watch",
             LockBug::MissesWakeUps,
             CaughtBy::Stalled,
         ),
         lock(
             "clock_token",
-            "tokens come from the clocks of the nodes, which differ",
+            "fencing tokens are derived from skewed node clocks",
             LockBug::CountsByClock,
             holders("tokens_grow"),
         ),
         lock(
             "stale_lease",
-            "a holder does not look whether its session has ended",
+            "a lock holder does not check whether its session has expired",
             LockBug::OutlivesItsSession,
             CaughtBy::Checker("lock_holders"),
         ),
@@ -105,7 +106,7 @@ pub(super) fn unfenced() -> Specimen {
     specimen(
         scenario(
             "unfenced",
-            "what is guarded takes every token, also of a holder that stood still",
+            "the resource accepts stale fencing tokens from paused lock holders",
             fault_profiles::of_replicas,
             client,
         ),

@@ -17,33 +17,33 @@ pub(super) fn specimens() -> Vec<Specimen> {
     vec![
         client(
             "stale_read",
-            "a client reads what its own node has, which may have been left behind",
+            "a client reads from its local replica, which may be stale",
             ClientBehavior::ReadsLocally,
         ),
         client(
             "hopeful_write",
-            "a client takes a write for done of which nobody knows whether it happened",
+            "a client treats an indeterminate write as successful",
             ClientBehavior::TakesUnknownForDone,
         ),
         client(
             "forgotten_write",
-            "a client takes a write for failed that happens later all the same",
+            "a client treats an indeterminate write as failed, but the write is applied later",
             ClientBehavior::TakesUnknownForFailed,
         ),
         client(
             "retry_applied_twice",
-            "a client sends a change again that may have happened, and goes by the last answer",
+            "a client retries an indeterminate write and reports only the last result",
             ClientBehavior::AsksAgain,
         ),
         client(
             "lost_update",
-            "a client compares what it has read, and then writes, whatever came between",
+            "a client implements compare-and-set as a non-atomic read followed by a write",
             ClientBehavior::ComparesItself,
         ),
         specimen(
             scenario(
                 "commit_without_quorum",
-                "each node of a store is started as if it were the only one, and decides alone",
+                "each store node is configured as the only voter and commits without a quorum",
                 ClientBehavior::Correct,
                 Way::Alone,
             ),

@@ -59,7 +59,7 @@ pub fn specimens() -> Vec<Specimen> {
     specimens.push(specimen(
         flapping::scenario(
             "shared_intensity",
-            "agents share one restart limit; one that flaps takes all of them down",
+            "agents share one restart limit, so a single flapping agent terminates all of them",
             Limits::Shared,
         ),
         CaughtBy::Checker("bystanders"),
@@ -67,7 +67,7 @@ pub fn specimens() -> Vec<Specimen> {
     specimens.push(specimen(
         journal::scenario(
             "early_acknowledgement",
-            "a writer acknowledges before it syncs; a crash takes acknowledged entries back",
+            "a writer acknowledges before fsync, so a crash loses acknowledged entries",
             Acknowledge::BeforeSync,
         ),
         CaughtBy::Checker("claims"),
@@ -82,25 +82,25 @@ fn broken_workers() -> Vec<Specimen> {
     vec![
         worker(
             "unsupervised_spawn",
-            "a worker starts a task of its own, forgets it and ends",
+            "a worker spawns an unsupervised task and exits, leaving the task orphaned",
             WorkerBug::SpawnsOrphan,
             CaughtBy::Checker("orphans"),
         ),
         worker(
             "swallowed_send_error",
-            "a worker catches every error of its sends and looks at none",
+            "a worker silently discards send errors",
             WorkerBug::SwallowsSendError,
             CaughtBy::Checker("books"),
         ),
         worker(
             "wait_without_limit",
-            "workers wait for a message without a time limit; when it is lost they wait for ever",
+            "workers wait for a message without a timeout and hang when it is lost",
             WorkerBug::WaitsForEver,
             CaughtBy::Stalled,
         ),
         worker(
             "panic_at_boot",
-            "the code that starts a node unwraps what is not there after a crash",
+            "a node's boot code panics on state that is missing after a crash",
             WorkerBug::PanicsAtBoot,
             CaughtBy::Panicked,
         ),
@@ -116,13 +116,13 @@ fn broken_memberships() -> Vec<Specimen> {
     vec![
         membership(
             "unforgiving_membership",
-            "a member that was taken for dead while it lived stays dead for ever",
+            "a live member that was wrongly declared down is never readmitted",
             MembershipBug::NeverForgives,
             "the_core_agrees",
         ),
         membership(
             "kept_incarnation",
-            "a restarted node goes on under its first incarnation, as if it had not been away",
+            "a restarted node reuses its first incarnation number, so peers miss the restart",
             MembershipBug::KeepsIncarnation,
             "the_core_agrees",
         ),
@@ -139,25 +139,25 @@ fn broken_supervisors() -> Vec<Specimen> {
     vec![
         supervisor(
             "lost_restart",
-            "of two children that end together the supervisor restarts one",
+            "the supervisor restarts only one of two children that exit simultaneously",
             SupervisorBug::LosesRestart,
             CaughtBy::Checker("restart_budget"),
         ),
         supervisor(
             "impatient_stop",
-            "the supervisor kills children before their time to stop is over",
+            "the supervisor kills children before their shutdown timeout expires",
             SupervisorBug::Impatient,
             CaughtBy::Checker("shutdown"),
         ),
         supervisor(
             "forward_stop",
-            "the supervisor stops children in the order in which it started them",
+            "the supervisor stops children in start order instead of reverse order",
             SupervisorBug::ForwardStop,
             CaughtBy::Checker("child_order"),
         ),
         supervisor(
             "resetting_window",
-            "the supervisor counts restarts in buckets that are emptied at fixed times",
+            "the supervisor counts restarts in fixed windows instead of a sliding window",
             SupervisorBug::ResettingWindow,
             CaughtBy::Checker("restart_budget"),
         ),

@@ -11,7 +11,7 @@ pub(super) fn specimens() -> Vec<Specimen> {
         specimen(
             store_members::scenario(
                 "second_beginning",
-                "a node that is to join is told that it decides, and begins a store of its own",
+                "a joining node is misconfigured as the only voter and bootstraps a second cluster",
                 Newcomer::Begins,
             ),
             CaughtBy::Invariant {
@@ -22,7 +22,8 @@ pub(super) fn specimens() -> Vec<Specimen> {
         specimen(
             rolling_restart::scenario(
                 "hasty_restarts",
-                "the next node is restarted before the one before it is back",
+                "a rolling restart stops the next node before the previous one is back, losing \
+                 the quorum",
                 Operator::Hasty,
             ),
             CaughtBy::Invariant {

@@ -36,7 +36,7 @@ async fn lead(
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     ScenarioBuilder::new(
         "separate_stores",
-        "nodes claim names in a store, but each in one of its own, so that all of them win",
+        "each node backs its registry with a separate store, so all of them acquire the same name",
     )
     .boot(|node, _plan| boot(node))
     .checker(Exclusive::new)
@@ -50,7 +50,7 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     let mut session = None;
     let registry = Registry::with_backend(&node, "names", |host| {
         let config = ConsistentConfig::default();
-        let backend = Consistent::new(host, runtime, config).expect("it makes sense");
+        let backend = Consistent::new(host, runtime, config).expect("the configuration is valid");
         session = Some(backend.child_spec("session", store));
         backend
     });
@@ -59,7 +59,7 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, Duration::from_secs(1))
         .child(served)
-        .child(session.ok_or("it was made")?)
+        .child(session.ok_or("the registry session was not created")?)
         .child(leader);
     Supervisor::start(&node, "top", spec).await?;
     Ok(())

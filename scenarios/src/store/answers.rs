@@ -164,7 +164,7 @@ impl StoreAnswers {
         };
         let is_invalid = matches!(answer, Told::Refused(Refusal::Invalid(_)));
         if makes_sense(&asked.what, &bounds).is_some_and(|sense| sense == is_invalid) {
-            let detail = format!("{:?} is answered by {answer:?}", asked.what);
+            let detail = format!("{:?} returned {answer:?}", asked.what);
             findings.violated("limits_hold", detail);
         }
         if let Told::Nothing(why) | Told::Unknown(why) = &answer
@@ -187,13 +187,16 @@ impl StoreAnswers {
         let local = matches!(&asked.what, Call::Read(search) if search.local);
         let least = asked.newest + u64::from(changed);
         if revision < least && !local {
-            let detail = format!("{call} is answered at {revision}, after {}", asked.newest);
+            let detail = format!(
+                "{call} returned revision {revision} after revision {} was observed",
+                asked.newest
+            );
             findings.violated("nobody_sees_the_past", detail);
         }
         self.serves |= changed;
         self.newest = self.newest.max(revision);
         if changed && let Some(other) = self.causes.insert(revision, call.clone()) {
-            let detail = format!("{call} and {other} both made revision {revision}");
+            let detail = format!("{call} and {other} both created revision {revision}");
             findings.violated("every_change_was_asked_for", detail);
         }
         self.waiting.insert((revision, call), (asked, answer, now));
@@ -288,7 +291,7 @@ impl StoreAnswers {
             _ => true,
         };
         if !fits {
-            let detail = format!("{asked:?} is answered by {answer:?}");
+            let detail = format!("{asked:?} returned {answer:?}");
             findings.violated("history_is_kept", detail);
         }
     }
@@ -331,7 +334,8 @@ impl StoreAnswers {
                 let rows = self.rows.get(&at).or((at < FIRST).then_some(&nothing));
                 let expected = rows.map(|rows| find(rows, search, revision, bounds));
                 if let Some(expected) = expected.filter(|expected| expected != found) {
-                    let detail = format!("{call} {search:?} finds {found:?}, not {expected:?}");
+                    let detail =
+                        format!("{call} {search:?} returned {found:?}, expected {expected:?}");
                     findings.violated("an_answer_follows_from_the_state", detail);
                 }
             }
@@ -354,8 +358,10 @@ impl StoreAnswers {
                 let expected = carry_out(rows, steps, revision, bounds);
                 if *succeeded != success || *done != expected.done {
                     let (tells, right) = ((succeeded, done), (success, &expected.done));
-                    let detail =
-                        format!("{call} {:?} is told {tells:?}, not {right:?}", asked.what);
+                    let detail = format!(
+                        "{call} {:?} returned {tells:?}, expected {right:?}",
+                        asked.what
+                    );
                     findings.violated("an_answer_follows_from_the_state", detail);
                 }
                 let told = self.told.get(&revision).filter(|_| before < revision);
@@ -387,7 +393,10 @@ impl StoreAnswers {
             .map_or(usize::MAX, |bounds| bounds.bytes);
         let puts = bytes_with_puts(rows, steps);
         if let Some(puts) = puts.filter(|puts| *puts > most && *puts > bytes(rows)) {
-            findings.violated("limits_hold", format!("{call} made {puts} bytes of {most}"));
+            findings.violated(
+                "limits_hold",
+                format!("{call} grew the store to {puts} bytes, limit is {most}"),
+            );
         }
         for step in steps {
             if let Step::Put {
@@ -395,7 +404,8 @@ impl StoreAnswers {
             } = step
                 && self.leases.was_gone(*lease, asked.at)
             {
-                let detail = format!("{call} put something under lease {lease}, which was gone");
+                let detail =
+                    format!("{call} attached a key to lease {lease}, which had already ended");
                 findings.violated("leases_last", detail);
             }
         }
@@ -419,7 +429,10 @@ impl StoreAnswers {
         });
         // Revisions before a resync are unknown.
         if !fits && self.rows.contains_key(from) {
-            let detail = format!("from {from} on, {keys:?} changed in {first:?}, not {changes:?}");
+            let detail = format!(
+                "the first change to {keys:?} since revision {from} is {first:?}, but the watch \
+                 reported {changes:?}"
+            );
             findings.violated("a_watch_misses_nothing", detail);
         }
     }
@@ -429,13 +442,18 @@ impl StoreAnswers {
         let (revision, changes) = (glance.revision, &glance.changes);
         if glance.keys == Keys::Prefix(String::new()) {
             if revision != glance.from {
-                let detail = format!("{revision} was told, and {} was next", glance.from);
+                let detail = format!(
+                    "a watch reported revision {revision}, expected {}",
+                    glance.from
+                );
                 findings.violated("a_watch_misses_nothing", detail);
             }
             let known = self.told.entry(revision);
             let (first, _) = known.or_insert_with(|| (changes.clone(), now));
             if without_before(first) != without_before(changes) {
-                let detail = format!("revision {revision} is {first:?}, and {changes:?}");
+                let detail = format!(
+                    "revision {revision} was reported both as {first:?} and as {changes:?}"
+                );
                 findings.violated("watches_agree", detail);
             }
         }
@@ -600,7 +618,7 @@ impl StoreAnswers {
                 let detail = format!("a lease ended early in {revision}: {changes:?}");
                 findings.violated("leases_last", detail);
             } else {
-                let detail = format!("nobody asked for revision {revision}: {changes:?}");
+                let detail = format!("no request explains revision {revision}: {changes:?}");
                 findings.violated("every_change_was_asked_for", detail);
             }
         }
@@ -660,7 +678,7 @@ impl Checker for StoreAnswers {
             Some(Ok(Note::Lapsed(lease)))
                 if self.serves && !self.disturbed && !self.leases.was_revoked(lease) =>
             {
-                let detail = format!("lease {lease} ended, which was renewed");
+                let detail = format!("lease {lease} expired although it was being renewed");
                 findings.violated("leases_last", detail);
             }
             Some(Ok(Note::Anew { .. } | Note::Lapsed(_))) => {}
@@ -676,13 +694,16 @@ impl Checker for StoreAnswers {
         if let Some(((revision, call), (_, _, at))) = untold
             && at + TOLD_WITHIN < last
         {
-            let detail = format!("{call} made revision {revision}, and no watch told it");
+            let detail = format!("{call} created revision {revision}, but no watch reported it");
             findings.violated("a_watch_misses_nothing", detail);
         }
         let kept = self.kept.values().next_back().copied().unwrap_or(0);
         let oldest = self.compaction_asked.max(kept);
         if let Some(told) = self.oldest_told.iter().find(|told| **told > oldest) {
-            let detail = format!("revisions before {told} were compacted, not before {oldest}");
+            let detail = format!(
+                "revisions before {told} were compacted, but compaction was allowed only before \
+                 {oldest}"
+            );
             findings.violated("history_is_kept", detail);
         }
     }

@@ -390,7 +390,9 @@ impl Client<'_> {
         let ended = timeout(self.runtime, time, self.ask_beside(put, run.as_mut()));
         if let Ok(end) = ended.await {
             if handle.is_valid_at(self.runtime.now()) || handle.ended().await != end {
-                self.wrong(&format!("lease {lease} has ended by {end:?}, and is valid"));
+                self.wrong(&format!(
+                    "lease {lease} ended with {end:?}, but its handle disagrees"
+                ));
             }
             return self.note(&Note::Lapsed(lease));
         }
@@ -405,7 +407,9 @@ impl Client<'_> {
         };
         let end = run.await;
         if end != wanted && end != LeaseEnd::Lapsed && end != LeaseEnd::Gone {
-            self.wrong(&format!("lease {lease} ended by {end:?}, not {wanted:?}"));
+            self.wrong(&format!(
+                "lease {lease} ended with {end:?}, expected {wanted:?}"
+            ));
         }
     }
 
@@ -445,7 +449,9 @@ impl Client<'_> {
         if let Some(Told::Found(found)) = self.ask(Call::Read(search)).await
             && let Some(row) = found.rows.iter().find(|row| row.lease == Some(lease))
         {
-            self.wrong(&format!("lease {lease} was closed, and has {row:?}"));
+            self.wrong(&format!(
+                "lease {lease} was closed, but {row:?} is still attached"
+            ));
         }
     }
 

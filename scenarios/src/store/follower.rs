@@ -75,18 +75,20 @@ impl Checker for Followers {
         else {
             return;
         };
-        let version: u64 = version.parse().expect("followers note numbers");
+        let version: u64 = version
+            .parse()
+            .expect("a follower note ends with a version number");
         if let Some(before) = self.versions.insert(of.to_owned(), version)
             && version != before + 1
         {
-            let detail = format!("{of}: change {version} was told after change {before}");
+            let detail = format!("{of}: received version {version} after version {before}");
             findings.violated(Self::EVERY_CHANGE, detail);
         }
     }
 
     fn finish(&mut self, findings: &mut Findings) {
         if self.versions.is_empty() {
-            findings.violated("told", "no follower was told of a change");
+            findings.violated("told", "no follower received any change");
         }
     }
 }

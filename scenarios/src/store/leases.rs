@@ -107,13 +107,20 @@ impl Leases {
                 let wrong = wanted.is_some_and(|wanted| wanted != *lease);
                 let right_time = ttl_ms.max(bounds.ttl_min_ms);
                 if wrong || *ttl != right_time {
-                    return Some(format!("lease {lease} for {ttl} ms, not {right_time} ms"));
+                    return Some(format!(
+                        "lease {lease} was granted for {ttl} ms, expected {right_time} ms"
+                    ));
                 }
                 if lives {
-                    return Some(format!("lease {lease} was granted, and exists"));
+                    return Some(format!(
+                        "lease {lease} was granted although it already exists"
+                    ));
                 }
-                (living >= bounds.leases)
-                    .then(|| format!("lease {lease} was granted beside {living} others"))
+                (living >= bounds.leases).then(|| {
+                    format!(
+                        "lease {lease} was granted over the limit, with {living} other live leases"
+                    )
+                })
             }
             Told::Kept(lease) => {
                 let known = Lease {
@@ -129,15 +136,19 @@ impl Leases {
             }
             Told::Refused(Refusal::LeaseExists(lease)) => (wanted != Some(*lease)
                 || self.was_gone(*lease, asked))
-            .then(|| format!("lease {lease} is said to exist, {wanted:?} was asked for")),
+            .then(|| format!("the grant of {wanted:?} wrongly reported that lease {lease} exists")),
             Told::Refused(Refusal::TooManyLeases(most)) => {
                 let possible = self
                     .known
                     .values()
                     .filter(|lease| lease.gone.is_none_or(|gone| gone >= asked));
                 let possible = possible.count() + uncertain;
-                (*most != bounds.leases || possible < *most)
-                    .then(|| format!("{most} leases are too many, and there are {possible}"))
+                (*most != bounds.leases || possible < *most).then(|| {
+                    format!(
+                        "a grant was rejected at a limit of {most} leases, but at \
+                        most {possible} exist"
+                    )
+                })
             }
             _ => None,
         }
@@ -163,24 +174,30 @@ impl Leases {
         match answer {
             Told::Renewed(ttl_ms) => {
                 known.renewed = known.renewed.max(asked);
-                (gone || !known.may_last(*ttl_ms))
-                    .then(|| format!("lease {lease} was renewed for {ttl_ms} ms, as {known:?}"))
+                (gone || !known.may_last(*ttl_ms)).then(|| {
+                    format!(
+                        "lease {lease} was renewed for {ttl_ms} ms, which contradicts {known:?}"
+                    )
+                })
             }
 
             Told::Lease {
                 ttl_ms, left_ms, ..
-            } => (gone || !known.may_last(*ttl_ms) || left_ms > ttl_ms)
-                .then(|| format!("lease {lease} has {left_ms} of {ttl_ms} ms, as {known:?}")),
+            } => (gone || !known.may_last(*ttl_ms) || left_ms > ttl_ms).then(|| {
+                format!(
+                    "lease {lease} has {left_ms} of {ttl_ms} ms left, which contradicts {known:?}"
+                )
+            }),
             Told::Revoked(_) => {
                 known.gone.get_or_insert(now);
-                gone.then(|| format!("lease {lease} was revoked, which was gone"))
+                gone.then(|| format!("lease {lease} was revoked although it had already ended"))
             }
             Told::Refused(Refusal::NoLease(_)) => {
                 let lives = known.lives(now);
                 if changes {
                     known.gone.get_or_insert(now);
                 }
-                lives.then(|| format!("lease {lease} is gone before its time"))
+                lives.then(|| format!("lease {lease} expired early"))
             }
             _ => None,
         }
@@ -194,7 +211,7 @@ impl Leases {
         all_known: bool,
     ) -> Wrong {
         if !listed.is_sorted_by(|one, next| one < next) {
-            return Some(format!("{listed:?} is in no order"));
+            return Some(format!("the lease list {listed:?} is not sorted"));
         }
         let missing = self
             .known
@@ -206,7 +223,7 @@ impl Leases {
         let ghost = listed.iter().find(|lease| {
             self.was_gone(**lease, asked) || (all_known && !self.known.contains_key(lease))
         });
-        ghost.map(|lease| format!("there is no lease {lease}, of {listed:?}"))
+        ghost.map(|lease| format!("lease {lease} is listed in {listed:?} but does not exist"))
     }
 }
 

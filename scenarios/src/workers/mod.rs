@@ -142,7 +142,7 @@ pub(crate) async fn obey(
             Next::Signal(Signal::Exit { reason, .. }) => {
                 context.runtime().sleep(stop.delay).await;
                 return if stop.fails {
-                    ExitReason::failed("a bad farewell")
+                    ExitReason::failed("injected failure during shutdown")
                 } else {
                     reason
                 };
@@ -171,7 +171,7 @@ pub(crate) async fn ask_supervisor(context: &Context<SimRuntime>) {
         .delete_child("unheard of")
         .await;
     if let Err(DeleteChildError::Call(SupervisorCallError::TimedOut { .. })) = answer {
-        let note = "failed: a supervisor does not wait for who waits for it: it did";
+        let note = "failed: a supervisor does not wait for who waits for it: the call timed out";
         context.runtime().note(note);
     }
 }
@@ -196,7 +196,7 @@ async fn stop_itself(context: &Context<SimRuntime>, own: &Label) {
         ))
     );
     if !is_told {
-        let note = format!("failed: who stops itself does not wait: {own} was told {answer:?}");
+        let note = format!("failed: who stops itself does not wait: {own} received {answer:?}");
         context.runtime().note(note);
     }
 }

@@ -44,11 +44,11 @@ fn specs() -> [(Spec, &'static str); 17] {
         ),
         (spec().intensity(1, Duration::ZERO), "is zero"),
         (with(child("a").limit(limit(1, Duration::ZERO))), "is zero"),
-        (spec().backoff(backoff(f64::NAN, 0.0)), "invalid back-off"),
-        (spec().backoff(backoff(-1.0, 0.0)), "invalid back-off"),
+        (spec().backoff(backoff(f64::NAN, 0.0)), "invalid backoff"),
+        (spec().backoff(backoff(-1.0, 0.0)), "invalid backoff"),
         (
             with(child("a").backoff(backoff(1.0, 1.1))),
-            "invalid back-off",
+            "invalid backoff",
         ),
         (
             with(significant.clone().restart(Restart::Transient)),
@@ -96,7 +96,9 @@ pub(crate) async fn are_refused(node: &Node<SimRuntime>) -> Result<(), TestError
         for answer in answers {
             let told = answer.map_err(|error| ExitReason::error(&error).to_string());
             if !told.as_ref().is_err_and(|told| told.contains(why)) {
-                return Err(format!("{why}: the supervisor answers {told:?}").into());
+                return Err(
+                    format!("expected a start error containing `{why}`, got {told:?}").into(),
+                );
             }
         }
     }
@@ -104,7 +106,10 @@ pub(crate) async fn are_refused(node: &Node<SimRuntime>) -> Result<(), TestError
     let pool = DynamicSupervisor::start(node, "wrong", pool).await;
     let idle = Supervisor::start_with(node, "idle", || SupervisorInit::Ignore).await;
     if !matches!(pool, Err(StartError::Invalid(_))) || !matches!(idle, Err(StartError::Ignored)) {
-        return Err(format!("supervisors that must not start answer {pool:?}, {idle:?}").into());
+        return Err(format!(
+            "expected `Invalid` and `Ignored` start errors, got {pool:?} and {idle:?}"
+        )
+        .into());
     }
     let most = Spec::new(Strategy::OneForOne)
         .intensity(RestartLimit::INTENSITY_MAX, SECOND)
@@ -120,7 +125,10 @@ pub(crate) async fn are_refused(node: &Node<SimRuntime>) -> Result<(), TestError
     }
     let after = node.process_count();
     if after != before {
-        return Err(format!("{after} processes are left, there were {before}").into());
+        return Err(format!(
+            "{after} processes are running after the rejected starts, expected {before}"
+        )
+        .into());
     }
     Ok(())
 }

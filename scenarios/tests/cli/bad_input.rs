@@ -105,12 +105,12 @@ fn broken_capsules_are_told_with_file_and_field() {
     refused(
         &steadfast,
         "check --model register .",
-        &["history .", "directory", "name a file"],
+        &["history .", "directory", "readable file"],
     );
     refused(
         &steadfast,
         "replay cut.json --seed 4",
-        &["cut.json is a file", "leave out --seed"],
+        &["cut.json is a file", "omit --seed"],
     );
     let trace = steadfast.say("trace node_crash --seed 5 --numbers");
     write("trace.txt", &trace.stdout);

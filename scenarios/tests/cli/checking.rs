@@ -162,7 +162,7 @@ fn what_is_no_history_is_told_with_file_line_and_reason() {
         ),
         (
             "check --model kv kv.json",
-            ["kv.json: line 1: ", "names no key"],
+            ["kv.json: line 1: ", "requires a key"],
         ),
         ("check --model kv binary", ["binary: line 1: ", "Jepsen"]),
         (
@@ -202,7 +202,7 @@ fn the_first_value_of_registers_can_be_said_and_is_proposed_where_it_decides() {
     assert!(
         wrong
             .stdout
-            .contains("if the registers begin as 0: say --initial 0\n"),
+            .contains("if the registers start as 0: pass --initial 0\n"),
         "{wrong:?}"
     );
     assert_eq!(check("--model register --initial 0", text).code, 0);
@@ -252,7 +252,7 @@ fn an_empty_text_after_a_delete_is_wrong_unless_it_means_missing() {
     let wrong = check_text(&steadfast, "--model kv", &text);
     assert_eq!(wrong.code, 10, "{wrong:?}");
     assert!(
-        wrong.stdout.contains("say --empty-is-missing\n"),
+        wrong.stdout.contains("pass --empty-is-missing\n"),
         "{wrong:?}"
     );
     assert_eq!(
@@ -265,8 +265,13 @@ fn an_empty_text_after_a_delete_is_wrong_unless_it_means_missing() {
 fn every_key_without_an_order_is_told() {
     let steadfast = Steadfast::new();
     let lines = |keys: std::ops::Range<u8>| -> String {
-        keys.map(|key| format!("0 :invoke :write [{key} 1]\n0 :ok :write [{key} 1]\n0 :invoke :read [{key} nil]\n0 :ok :read [{key} 2]\n"))
-            .collect()
+        keys.map(|key| {
+            format!(
+                "0 :invoke :write [{key} 1]\n0 :ok :write [{key} 1]\n0 :invoke \
+            :read [{key} nil]\n0 :ok :read [{key} 2]\n"
+            )
+        })
+        .collect()
     };
     let two = check_text(&steadfast, "--model register", &lines(1..3));
     assert_eq!(two.code, 10, "{two:?}");
@@ -276,7 +281,7 @@ fn every_key_without_an_order_is_told() {
     let many = check_text(&steadfast, "--model register", &lines(1..9));
     assert!(
         many.stdout
-            .contains("and 3 more keys without an order, the first of them \"6\""),
+            .contains("and 3 more non-linearizable keys, starting with \"6\""),
         "{many:?}"
     );
     let json = check_text(&steadfast, "--model register --format json", &lines(1..9));
@@ -296,7 +301,7 @@ fn what_repeats_additions_in_json_is_told() {
     let said = check_text(&steadfast, "--model counter", &text);
     assert_eq!(said.code, 10, "{said:?}");
     assert!(
-        said.stdout.contains("hint: every add that is ok"),
+        said.stdout.contains("hint: every successful add"),
         "{said:?}"
     );
     // The same, in the form in which Jepsen writes it.

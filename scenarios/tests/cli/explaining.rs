@@ -33,7 +33,7 @@ fn replay(specimen: &str) -> Said {
 /// The report without what differs between builds and machines.
 fn report(said: &Said) -> String {
     let lines = said.stdout.lines().skip(1);
-    let lines = lines.take_while(|line| !line.starts_with("  all that happened"));
+    let lines = lines.take_while(|line| !line.starts_with("  full trace"));
     let lines = lines.map(|line| match line.split_once(", digest ") {
         Some((known, _)) => known,
         None => line,
@@ -67,7 +67,7 @@ fn reports_name_the_cause() {
             "node crashed, incarnation 1, its disk wiped",
         ),
         ("unsupervised_spawn", "the owner of n1.1/3"),
-        ("retry_applied_twice", "is told: not done, the answer to"),
+        ("retry_applied_twice", "receives: failure, the response to"),
         ("wait_without_limit", "the last message to that node"),
     ];
     for (specimen, line) in causes {
@@ -85,11 +85,11 @@ fn a_lost_entry_is_explained() {
       claims: acknowledged entries stay
       n1 acknowledged entry 71, but its disk ends at 69
       at +2.900058050s, record 127 of 129
-      what led to it, with the numbers of the records:
+      relevant events, by record number:
          111 +1.805086654s n1.1 disk lost 32 bytes of "journal/entries" in the crash
          112 +1.805086654s n1.1 node crashed, incarnation 1
          115 +2.861902747s n1.2 node started, incarnation 2
-      … 126 other records: 101 of files, 6 of supervisors, 6 of faults, 4 of processes
+      … 126 other records: 101 disk, 6 supervision, 6 fault, 4 process
       plan: 1 node
       faults: 3 planned, 1 effective
         0 crash on n1 at 1.805086604s for 1.056816043s (effective, healed)
@@ -103,15 +103,15 @@ fn a_lost_restart_is_explained() {
     insta::assert_snapshot!(report(&replay("lost_restart")), @r#"
     lost_restart seed 2: violated
       restart_budget: no_restart_is_lost
-      <n1.1.2> owes the restart of child2 for 4.415999936s
+      <n1.1.2> has not restarted child2 after 4.415999936s
       at +4.804000238s, record 37 of 39
-      what led to it, with the numbers of the records:
+      relevant events, by record number:
           22 +0.000000478s n1.1 supervisor <n1.1.2> "top/homemade" child "child2" started as <n1.1.5> "top/homemade/child2", start 1
           31 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child2" exited unasked, was <n1.1.5> "top/homemade/child2": panic: told to panic
           32 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child1" exited unasked, was <n1.1.4> "top/homemade/child1": panic: told to panic
           33 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child1" to be restarted in 0ns, 1 in the window
           36 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child1" started as <n1.1.7> "top/homemade/child1", start 2
-      … 34 other records: 11 of supervisors, 10 of processes, 9 of tasks, 3 notes
+      … 34 other records: 11 supervision, 10 process, 9 task, 3 run
       plan: 1 node, 8 operations (6 fail, 2 panic)
     "#);
 }

@@ -43,7 +43,7 @@ fn a_guided_sweep_ends_when_nothing_new_comes_and_says_so() {
     let steadfast = Steadfast::new();
     let said = steadfast.say("run flapping_agent --guided --until-stable=3 --seeds 0..200");
     assert_eq!(said.code, 0, "{said:?}");
-    let stable = "stable: the last 3 runs of each scenario did nothing new";
+    let stable = "stable: the last 3 runs of each scenario found no new coverage";
     assert!(said.stdout.contains(stable), "{said:?}");
     let told = steadfast.json("run flapping_agent --guided --seeds 0..5 --format json");
     let explored = &told["explored"]["flapping_agent"];

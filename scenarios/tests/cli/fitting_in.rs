@@ -15,14 +15,17 @@ fn ci_systems_are_told_of_each_kind_of_failure() {
     assert_eq!(said.code, 10, "{said:?}");
     let annotations: Vec<_> = said.stderr.lines().collect();
     assert_eq!(annotations.len(), 1, "{said:?}");
-    let start = "::error title=unsupervised_spawn%3A violated/orphans/no_task_outlives_its_owner in 3 runs::";
+    let start = "::error title=unsupervised_spawn%3A violated/orphans/no_task_outlives_its_owner \
+        in 3 runs::";
     assert!(annotations[0].starts_with(start), "{said:?}");
     assert!(annotations[0].contains("%0Areproduce with:%0A"), "{said:?}");
     let xml = fs::read_to_string(steadfast.path().join("result.xml")).unwrap();
     for part in [
         "tests=\"2\" failures=\"1\" errors=\"0\"",
-        "<testcase classname=\"journal\" name=\"seeds\">\n      <system-out>3 of 3 runs passed</system-out>",
-        "<testcase classname=\"unsupervised_spawn\" name=\"violated/orphans/no_task_outlives_its_owner\">\n      \
+        "<testcase classname=\"journal\" name=\"seeds\">\n      <system-out>3 of 3 runs \
+         passed</system-out>",
+        "<testcase classname=\"unsupervised_spawn\" \
+         name=\"violated/orphans/no_task_outlives_its_owner\">\n      \
          <failure type=\"violated\" message=\"unsupervised_spawn: ",
         "reproduce with:",
     ] {
@@ -45,7 +48,8 @@ fn a_sweep_that_is_not_whole_is_no_green_result() {
 #[test]
 fn arguments_come_before_the_file_and_the_file_before_defaults() {
     let steadfast = Steadfast::new();
-    let config = "scenarios = ['journal', 'unsupervised_spawn']\nseeds = '0..3'\nshrink = '0'\nout = 'found'\n";
+    let config = "scenarios = ['journal', 'unsupervised_spawn']\nseeds = '0..3'\nshrink = \
+        '0'\nout = 'found'\n";
     fs::write(steadfast.path().join("steadfast.toml"), config).unwrap();
     let below = steadfast.path().join("below/deep");
     fs::create_dir_all(&below).unwrap();
@@ -126,7 +130,7 @@ fn tables_fit_eighty_columns() {
     let (_, tables) = said.stdout.split_once("\nSCENARIO").unwrap();
     for line in tables
         .lines()
-        .filter(|line| !line.starts_with("see one with: "))
+        .filter(|line| !line.starts_with("replay one with: "))
     {
         assert!(line.chars().count() <= 80, "{line}");
     }
@@ -146,7 +150,7 @@ fn certificates_are_made_once_and_more_are_added() {
     let refused = steadfast.say("certificates --cluster shop --nodes 3,2 --out tls");
     assert_eq!(refused.code, 2, "{refused:?}");
     assert!(
-        refused.stderr.contains("tls/n2.pem is there already"),
+        refused.stderr.contains("tls/n2.pem already exists"),
         "{refused:?}"
     );
     assert_eq!(steadfast.say("certificates --nodes 3 --out tls").code, 0);

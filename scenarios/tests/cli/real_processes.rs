@@ -30,7 +30,10 @@ fn cuts_act_on_packets_in_a_network_namespace() {
     let said = steadfast.say(line);
     if said.code == 2 {
         // A system without `ip` or `nft`, or one that allows no namespaces.
-        assert!(said.stderr.contains("no network namespace"), "{said:?}");
+        assert!(
+            said.stderr.contains("cannot create a network namespace"),
+            "{said:?}"
+        );
         return;
     }
     let told: serde_json::Value = serde_json::from_str(&said.stdout).unwrap();

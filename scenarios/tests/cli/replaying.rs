@@ -64,7 +64,10 @@ fn a_capsule_that_is_not_reproduced_says_from_which_event_on() {
     let said = steadfast.say("replay other.json");
     assert_eq!(said.code, 12, "{said:?}");
     assert!(said.stdout.contains("diverged"), "{said:?}");
-    assert!(said.stdout.contains("they part at record "), "{said:?}");
+    assert!(
+        said.stdout.contains("two runs diverged at record "),
+        "{said:?}"
+    );
     assert!(!said.stdout.contains("same digest"), "{said:?}");
 }
 

@@ -75,7 +75,7 @@ fn a_failure_fits_a_screen_and_ends_with_the_command_that_repeats_it() {
         );
         assert_eq!(again.stdout.lines().last(), Some(command));
     }
-    for part in ["shrunk: ", "as a test: capsules/unsupervised_spawn-"] {
+    for part in ["shrunk: ", "regression test: capsules/unsupervised_spawn-"] {
         assert!(parts[1].contains(part), "{}", parts[1]);
     }
 }
@@ -174,7 +174,7 @@ fn an_interrupted_hunt_tells_what_was_caught_by_then() {
     let said = said(&hunt.wait_with_output().unwrap());
     assert_eq!(said.code, 130, "{said:?}");
     assert!(said.stdout.contains("INTERRUPTED after "), "{said:?}");
-    assert!(said.stdout.ends_with(" hunts\n"), "{said:?}");
+    assert!(said.stdout.ends_with(" searches\n"), "{said:?}");
 }
 
 #[test]

@@ -16,8 +16,8 @@ fn own_scenarios(line: &str) -> Said {
 fn scenarios_are_the_same_in_two_processes() {
     let said = Steadfast::new().say("selftest boot locks --seeds 0..2");
     assert_eq!((said.code, said.stderr.as_str()), (0, ""), "{said:?}");
-    let expected = "boot: 2 seeds, each the same in two processes\n\
-                    locks: 2 seeds, each the same in two processes\n";
+    let expected = "boot: 2 seeds, deterministic across two processes\n\
+                    locks: 2 seeds, deterministic across two processes\n";
     assert_eq!(said.stdout, expected);
     assert_eq!(Steadfast::new().say("selftest boat").code, 2);
 }
@@ -29,10 +29,10 @@ fn the_first_event_that_differs_is_named() {
     let mut lines = said.stdout.lines();
     assert_eq!(
         lines.next(),
-        Some("calm: 2 seeds, each the same in two processes")
+        Some("calm: 2 seeds, deterministic across two processes")
     );
     for part in [
-        "careless seed 3: two processes did different things",
+        "careless seed 3: runs diverged between two processes",
         "first difference: record ",
         "first process:  +0.0",
         "second process: +0.0",

@@ -19,7 +19,7 @@ fn a_failing_seed_becomes_a_small_capsule_and_a_test() {
         "books: every_failure_is_settled",
         "replay capsules/swallowed_send_error-0-small.json\n",
         " faults became 1 after ",
-        "\nas a test: capsules/swallowed_send_error-0-small.rs\n",
+        "\nregression test: capsules/swallowed_send_error-0-small.rs\n",
     ] {
         assert!(said.stdout.contains(part), "{part}: {said:?}");
     }

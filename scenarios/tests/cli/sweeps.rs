@@ -49,7 +49,7 @@ fn merged_shards_are_the_whole_sweep() {
     };
     refused(
         "merge 1.journal 3.journal",
-        "shard 2/3 of seeds 3..10 is in none",
+        "shard 2/3 of seeds 3..10 is missing",
     );
     refused(
         "merge 1.journal 2.journal 3.journal 2.journal",
@@ -130,7 +130,7 @@ fn a_sweep_that_was_ended_by_a_signal_goes_on_where_it_was() {
             let other = steadfast.say(&line);
             assert_eq!(other.code, 2, "{other:?}");
             assert!(
-                other.stderr.contains("another sweep writes it"),
+                other.stderr.contains("locked by another sweep"),
                 "{other:?}"
             );
         }
@@ -164,12 +164,12 @@ fn a_journal_of_something_else_is_refused_and_left_alone() {
     for (line, what) in [
         (
             "node_crash --seeds 0..3",
-            "the seeds there: 0..2; here: 0..3",
+            "the seeds in the journal: 0..2; in this sweep: 0..3",
         ),
         ("node_crash --seeds 0..2 --shard 1/2", "the shard"),
         (
             "journal --seeds 0..2",
-            "scenarios that are only there: node_crash; here: journal",
+            "scenarios only in the journal: node_crash; in this sweep: journal",
         ),
     ] {
         let said = run(line);

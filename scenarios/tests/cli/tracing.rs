@@ -129,23 +129,20 @@ fn filters_choose_lines_and_say_what_there_is() {
     assert_eq!(numbers.collect::<Vec<_>>(), ["38", "39", "40", "41", "42"]);
 
     for (filter, what) in [
-        (
-            "--node n9",
-            "nothing happens on n9; there are world, n1, n2, n3",
-        ),
-        ("--node nine", "a node is called n1"),
-        ("--domain disks", "the domains are process, supervision"),
+        ("--node n9", "no events on n9; available: world, n1, n2, n3"),
+        ("--node nine", "a node name such as n1"),
+        ("--domain disks", "valid domains are process, supervision"),
         (
             "--subject nobody",
-            "nothing is about \"nobody\"; there are ",
+            "no events for subject \"nobody\"; available: ",
         ),
         (
             "--around 99999999",
-            "there is no record 99999999; there are 0 to ",
+            "no record 99999999; the trace has records 0 to ",
         ),
-        ("--time 5", "write it as 1.2s..3s"),
+        ("--time 5", "a range such as 1.2s..3s"),
         ("--context 3", "--around"),
-        ("--format json --node n1", "a trace file must be whole"),
+        ("--format json --node n1", "a trace file must be complete"),
     ] {
         let said = steadfast.say(&format!("trace run.json {filter}"));
         assert_eq!(said.code, 2, "{filter}: {said:?}");

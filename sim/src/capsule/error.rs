@@ -82,15 +82,15 @@ impl CapsuleError {
     #[must_use]
     pub const fn remedy(&self) -> &'static str {
         match self {
-            Self::Read { .. } => "name a file that exists and can be read",
+            Self::Read { .. } => "specify an existing, readable file",
             Self::Syntax { .. } | Self::Field { .. } | Self::Plan { .. } => {
-                "correct the file by hand, or run the seed again to write it anew"
+                "correct the file, or rerun the seed to regenerate it"
             }
             Self::Format { .. } => {
-                "replay it with the build that wrote it, or run the seed again to write it anew"
+                "replay it with the build that wrote it, or rerun the seed to regenerate it"
             }
             Self::OtherBuild { .. } => {
-                "replay it with the build that wrote it, or say --any-build to run its plan with \
+                "replay it with the build that wrote it, or pass --any-build to run its plan with \
                  this one"
             }
         }
@@ -102,7 +102,7 @@ impl CapsuleError {
 #[non_exhaustive]
 pub enum CapsuleWriteError {
     /// The directory cannot be created or is not writable. Retry after fixing the cause.
-    #[error("capsules cannot be written into {}: {source}", path.display())]
+    #[error("cannot write capsules to {}: {source}", path.display())]
     Folder {
         /// The path of the directory.
         path: PathBuf,
@@ -120,7 +120,7 @@ pub enum CapsuleWriteError {
     /// All file names for this scenario and seed are taken by other capsules. Retry after
     /// deleting some.
     #[error(
-        "{} and {} more of that name hold other capsules, and none is overwritten",
+        "cannot write capsule: {} and {} numbered variants already hold other capsules",
         path.display(), Capsule::SAME_NAME_MAX - 1
     )]
     Taken {

@@ -106,7 +106,7 @@ impl Capsule {
     #[must_use]
     pub fn to_text(&self) -> String {
         let mut text = serde_json::to_string_pretty(self)
-            .expect("every part of a capsule has a JSON form, with texts as keys");
+            .expect("a capsule serializes to JSON because all map keys are strings");
         text.push('\n');
         text
     }

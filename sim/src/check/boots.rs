@@ -431,7 +431,8 @@ impl Boot {
         let expected = cause.map(|cause| (name.clone(), cause.clone()));
         let dependent = self.dependent.take();
         if dependent != expected {
-            let detail = format!("{dependent:?} is said, not {expected:?}");
+            let detail =
+                format!("dependent restart reported as {dependent:?}, expected {expected:?}");
             findings.violated("dependents_are_named", detail);
         }
         self.begin(name);
@@ -469,7 +470,7 @@ impl Boot {
         }
         if running && service.told != service.health {
             let (told, health) = (service.told, service.health);
-            let detail = format!("{name} is said to be {told:?}, not {health:?}");
+            let detail = format!("{name} is reported as {told:?}, expected {health:?}");
             findings.violated("health_is_what_checks_say", detail);
         }
         if result == HealthStatus::Unhealthy {

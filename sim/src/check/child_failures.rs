@@ -144,7 +144,8 @@ impl Supervisor {
             E::SupervisorStopped { .. } => {
                 if self.given < self.seen {
                     let (seen, given) = (self.seen, self.given);
-                    let detail = format!("{id} saw {seen} failures and was given {given}");
+                    let detail =
+                        format!("{id} observed {seen} child failures but received {given}");
                     findings.violated("a_failed_child_is_a_failure", detail);
                 }
             }

@@ -274,7 +274,7 @@ impl ChildList {
                 let detail = format!("{} was started again before {failed}", left.id);
                 ("children_start_in_order", detail)
             } else {
-                let detail = format!("{failed} was restarted while {} ran on", left.id);
+                let detail = format!("{failed} was restarted while {} kept running", left.id);
                 ("a_group_restarts_as_a_whole", detail)
             };
             report(invariant, detail);
@@ -286,7 +286,7 @@ impl ChildList {
         for child in earlier {
             let runs = child.process.is_some();
             if runs && child.started < group.decided {
-                let detail = format!("{failed} was restarted while {} ran on", child.id);
+                let detail = format!("{failed} was restarted while {} kept running", child.id);
                 report("a_group_restarts_as_a_whole", detail);
             } else if !child.temporary && child.tried < group.decided {
                 let detail = format!("{failed} was started again before {}", child.id);

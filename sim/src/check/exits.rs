@@ -85,7 +85,7 @@ impl Exits {
             } => {
                 let node_contents = self.node_contents(*process);
                 if process.local <= node_contents.last {
-                    let detail = format!("{process} {path} has the number of an earlier process");
+                    let detail = format!("{process} {path} has the ID of an earlier process");
                     findings.violated("a_process_starts_once", detail);
                 }
                 node_contents.last = node_contents.last.max(process.local);
@@ -116,7 +116,7 @@ impl Exits {
     fn supervision(&mut self, event: &SupervisionEvent, findings: &mut Findings) {
         let (supervisor, _) = subject(event);
         let node_contents = self.node_contents(supervisor);
-        node_contents.expect_alive(supervisor, "went on supervising", findings);
+        node_contents.expect_alive(supervisor, "continued supervising", findings);
         if let SupervisionEvent::SupervisorStarted { .. } = event {
             node_contents.supervisors.insert(supervisor.local);
         }
@@ -197,11 +197,8 @@ impl Checker for Exits {
                 process: Some(process),
                 ..
             })) => {
-                self.node_contents(*process).expect_alive(
-                    *process,
-                    "was given a failure",
-                    findings,
-                );
+                self.node_contents(*process)
+                    .expect_alive(*process, "received a failure", findings);
             }
             TraceEvent::Core(_) => {}
             TraceEvent::Node(event) => {
@@ -284,7 +281,10 @@ impl NodeContents {
             return;
         };
         if unseen.supervisor != supervisor.local {
-            let detail = format!("{supervisor} saw the exit of {}, not below it", unseen.path);
+            let detail = format!(
+                "{supervisor} saw the exit of {}, not its child",
+                unseen.path
+            );
             findings.violated("an_exit_is_seen_by_the_parent", detail);
             return;
         }

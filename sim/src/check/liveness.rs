@@ -47,7 +47,7 @@ impl Checker for Liveness {
 
     fn finish(&mut self, findings: &mut Findings) {
         if self.phase == Some(Phase::Liveness) {
-            let detail = "the run is over, but its core had not converged";
+            let detail = "the run ended before the healed quorum converged";
             findings.violated("the_healed_core_converges", detail);
         }
     }

@@ -145,7 +145,7 @@ impl Membership {
             MembershipEvent::MemberDown { member } | MembershipEvent::MemberLeft { member } => {
                 let gone = view.up.remove(&member.node);
                 if gone.map(|up| up.incarnation) != Some(member.incarnation) {
-                    let detail = format!("{observer}: {member} goes, but {gone:?} was up");
+                    let detail = format!("{observer}: {member} is removed, but {gone:?} was up");
                     findings.violated("up_and_gone_alternate", detail);
                 }
             }
@@ -196,7 +196,7 @@ impl View {
             suspected: false,
         };
         if let Some(before) = self.up.insert(node, up) {
-            let detail = format!("{observer}: {node}.{incarnation} comes, but {before:?} is up");
+            let detail = format!("{observer}: {node}.{incarnation} joins, but {before:?} is up");
             findings.violated("up_and_gone_alternate", detail);
         }
     }
@@ -239,7 +239,7 @@ impl Checker for Membership {
             && self.is_calm(record.time, Duration::from_secs(3))
             && !self.down.contains(&member.node)
         {
-            let detail = format!("{:?} says that {member} does not answer", record.node);
+            let detail = format!("{:?} reports {member} as unresponsive", record.node);
             findings.violated("nobody_is_suspected_for_nothing", detail);
         }
         if let TraceEvent::Run(RunEvent::PhaseStarted { .. }) = &record.event

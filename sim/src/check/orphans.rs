@@ -59,7 +59,7 @@ impl Orphans {
     fn core(&mut self, record: &Record, event: &Event, findings: &mut Findings) {
         let Some(node) = record.node else { return };
         if let Some(over) = self.node_contents(node).is_over(actor(event)) {
-            let detail = format!("{node} announced a fact after it had {over}");
+            let detail = format!("{node} emitted an event after it had {over}");
             findings.violated("nothing_is_seen_after_the_end", detail);
             return;
         }
@@ -249,7 +249,7 @@ impl Orphans {
                 continue;
             }
             let detail = format!(
-                "task {task} {} of {} is alive {:?} after its owner was over",
+                "task {task} {} of {} is alive {:?} after its owner terminated",
                 entry.name,
                 entry.place,
                 Duration::from_nanos(now - since)

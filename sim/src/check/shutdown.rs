@@ -162,7 +162,7 @@ impl Shutdown {
         let strict = !above.is_some_and(|above| above.tasks);
         let path = &living.path;
         let fault = match self.stops.get(&process) {
-            None => Some("without having been asked".to_owned()),
+            None => Some("without a stop request".to_owned()),
             Some(stop) => match stop.shutdown {
                 ShutdownPolicy::Timeout(limit) => {
                     let earliest = self.clocks.earliest(process.node, stop.asked, time, limit);
@@ -257,7 +257,7 @@ impl Shutdown {
                 let since = self.nodes.remove(&node).map_or(time, |(_, since)| since);
                 if !orderly && !self.clocks.is_disturbed(node, since, time) {
                     let after = Duration::from_nanos(time.saturating_sub(since));
-                    let detail = format!("{node} stopped after {after:?}, but not in good order");
+                    let detail = format!("{node} stopped after {after:?}, but not gracefully");
                     findings.violated("a_node_stops_in_time", detail);
                 }
                 self.forget(node, *incarnation);
@@ -325,7 +325,7 @@ impl Checker for Shutdown {
     fn finish(&mut self, findings: &mut Findings) {
         // Nodes are stopped only in a run that reached the stop phase.
         if let Some((node, _)) = self.nodes.first_key_value().filter(|_| self.stopping) {
-            let detail = format!("{node} was to be stopped and never did");
+            let detail = format!("{node} never finished stopping");
             findings.violated("a_node_stops_in_time", detail);
         }
     }

@@ -314,7 +314,8 @@ impl Signals {
             SignalNote::Awaited { process, reason } => {
                 let ended = self.ended.get(&process);
                 if reason != ExitReason::NoProcess && ended != Some(&reason) || ended.is_none() {
-                    let detail = format!("{process} is said to have ended: {reason}; {ended:?}");
+                    let detail =
+                        format!("awaiting {process} returned {reason}, expected {ended:?}");
                     findings.violated("a_signal_has_a_cause", detail);
                 }
             }
@@ -398,7 +399,7 @@ impl Signals {
         };
         let mut waiting = process.signals.iter();
         let Some(place) = waiting.position(|(_, _, waiting)| waiting == signal) else {
-            let detail = format!("{id} is told {signal:?}, not one of {:?}", process.signals);
+            let detail = format!("{id} received {signal:?}, not one of {:?}", process.signals);
             findings.violated("a_signal_has_a_cause", detail);
             return;
         };
@@ -416,7 +417,7 @@ impl Signals {
             }
         });
         if let Some((_, _, overtaken)) = overtaken {
-            let detail = format!("{id} is told {signal:?} before {overtaken:?}");
+            let detail = format!("{id} received {signal:?} before {overtaken:?}");
             findings.violated("signals_come_in_order", detail);
         }
         if record.time
@@ -425,7 +426,7 @@ impl Signals {
                 .latest(id.node, since, record.time, Self::WITHIN)
         {
             let after = Duration::from_nanos(record.time.saturating_sub(since));
-            let detail = format!("{id} is told {signal:?} after {after:?}");
+            let detail = format!("{id} received {signal:?} after {after:?}");
             findings.violated("a_signal_comes_soon", detail);
         }
     }
@@ -505,7 +506,7 @@ impl Signals {
                 .latest(id.node, since, record.time, Self::WITHIN)
         {
             let after = Duration::from_nanos(record.time.saturating_sub(since));
-            let detail = format!("{id} goes on for {after:?} although it must end");
+            let detail = format!("{id} kept running for {after:?} although it must exit");
             findings.violated("who_must_end_does", detail);
         }
     }
@@ -524,7 +525,7 @@ impl Signals {
                         .latest(id.node, *since, record.time, Self::WITHIN)
             });
             if let Some((_, _, signal)) = late {
-                let detail = format!("{id} was not told {signal:?}");
+                let detail = format!("{id} did not receive {signal:?}");
                 findings.violated("a_signal_comes_soon", detail);
             }
         }

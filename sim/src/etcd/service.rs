@@ -165,7 +165,7 @@ impl<R: Runtime> Service<R> {
         begun
             .map(Told::Watching)
             .ok_or_else(|| WireError::NotTaken {
-                reason: "the connection has no room for another watch".to_owned(),
+                reason: "too many watches on the connection".to_owned(),
             })
     }
 
@@ -178,7 +178,7 @@ impl<R: Runtime> Service<R> {
         let mut watch = match taken {
             Some(Watching::Goes(watch)) => watch,
             Some(Watching::Over(error)) => return self.over(connection, number, &error),
-            None => return Err(lost("there is no such watch, or it is being asked already")),
+            None => return Err(lost("the watch does not exist or is already being polled")),
         };
         let mut told = Vec::new();
         let mut over = None;

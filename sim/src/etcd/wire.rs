@@ -62,7 +62,10 @@ impl<R: Runtime> MemberWire<R> {
     ) -> Result<Self, BindError> {
         let limits = RequestLimits::default().in_flight_max(IN_FLIGHT_MAX);
         let members: Vec<_> = members.into_iter().collect();
-        assert!(!members.is_empty(), "a cluster has members");
+        assert!(
+            !members.is_empty(),
+            "a cluster must have at least one member"
+        );
         Ok(Self(Arc::new(Asking {
             requester: Requester::open(runtime, answers, limits)?,
             members,
@@ -109,7 +112,9 @@ impl<R: Runtime> Asking<R> {
                 self.lock().insert(endpoint, connection);
                 return Ok(connection);
             }
-            Ok(Reply::NotConnected | Reply::Done(_)) => "no answer of a member".to_owned(),
+            Ok(Reply::NotConnected | Reply::Done(_)) => {
+                "unexpected response to a connect request".to_owned()
+            }
             Err(error) => error.to_string(),
         };
         Err(WireError::NotTaken { reason })
@@ -176,7 +181,7 @@ impl<R: Runtime> Asking<R> {
 
 /// Returns the error for a response of the wrong type.
 fn stray() -> WireError {
-    let reason = "the member answered something else".to_owned();
+    let reason = "unexpected response type from the member".to_owned();
     WireError::Lost { reason }
 }
 

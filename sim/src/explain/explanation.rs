@@ -122,12 +122,12 @@ pub(super) fn line(renderer: &mut Renderer, record: &Record) -> Option<String> {
             let words = [entry.op, entry.key].into_iter().flatten();
             let value = (!entry.value.is_null()).then(|| entry.value.to_string().into());
             let words: Vec<Label> = words.chain(value).collect();
-            format!("asks: {}", words.join(" "))
+            format!("invokes: {}", words.join(" "))
         }
-        Kind::Ok if entry.value.is_null() => "is told: done".to_owned(),
-        Kind::Ok => format!("is told: {}", entry.value),
-        Kind::Fail => "is told: not done".to_owned(),
-        Kind::Info => "is told nothing".to_owned(),
+        Kind::Ok if entry.value.is_null() => "receives: ok".to_owned(),
+        Kind::Ok => format!("receives: {}", entry.value),
+        Kind::Fail => "receives: failure".to_owned(),
+        Kind::Info => "receives: no response".to_owned(),
     };
     let plain = Record {
         event: TraceEvent::Run(RunEvent::Note {
@@ -161,19 +161,19 @@ fn folded(left: &BTreeMap<Domain, u64>) -> Option<String> {
 /// Returns the label that follows a domain's record count.
 const fn things(domain: Domain) -> &'static str {
     match domain {
-        Domain::Process => "of processes",
-        Domain::Supervision => "of supervisors",
-        Domain::Boot => "of services",
-        Domain::Registry => "of names",
-        Domain::Coordination => "of locks and the like",
-        Domain::Store => "of the store's log",
-        Domain::Failure => "of failures",
-        Domain::Membership => "of members",
-        Domain::Run => "notes",
-        Domain::Node => "of nodes",
-        Domain::Task => "of tasks",
-        Domain::Net => "of messages",
-        Domain::Disk => "of files",
-        Domain::Fault => "of faults",
+        Domain::Process => "process",
+        Domain::Supervision => "supervision",
+        Domain::Boot => "boot",
+        Domain::Registry => "registry",
+        Domain::Coordination => "coordination",
+        Domain::Store => "store",
+        Domain::Failure => "failure",
+        Domain::Membership => "membership",
+        Domain::Run => "run",
+        Domain::Node => "node",
+        Domain::Task => "task",
+        Domain::Net => "network",
+        Domain::Disk => "disk",
+        Domain::Fault => "fault",
     }
 }

@@ -91,7 +91,7 @@ pub fn explain(records: &[Record], outcome: &Outcome) -> Explanation {
             if told && records[fact.place].node.is_some_and(|on| !known(on)) {
                 remarks
                     .entry(fact.place)
-                    .or_insert_with(|| format!("{node} had not heard of it"));
+                    .or_insert_with(|| format!("not yet visible to {node}"));
             }
         }
     }

@@ -139,7 +139,7 @@ fn candidates(failed: &PlannedRun) -> Vec<Candidate> {
         (0..WAYS).map(move |way| (after, way))
     });
     let reseeds = reseeds.map(|(after, way)| Candidate {
-        change: format!("with other decisions after {after:?}"),
+        change: format!("when reseeded after {after:?}"),
         plan: plan.clone(),
         reseed: Some(Reseed::new(after, way)),
     });

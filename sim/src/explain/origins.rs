@@ -60,11 +60,14 @@ fn write_of_answer(records: &[Record]) -> Option<Vec<(usize, String)>> {
         .find(|(_, it)| it.process == write.process);
     let mut found = vec![(
         invoked,
-        "the last call with the value of the wrong answer".to_owned(),
+        "the last call with the incorrectly returned value".to_owned(),
     )];
-    found.extend(
-        completed.map(|(place, _)| (place, format!("the answer to {}", records[invoked].index))),
-    );
+    found.extend(completed.map(|(place, _)| {
+        (
+            place,
+            format!("the response to record {}", records[invoked].index),
+        )
+    }));
     Some(found)
 }
 

@@ -75,10 +75,10 @@ fn both_holders_of_a_lock_are_found_and_other_locks_are_not() {
     let lines = explanation.lines(10);
     // A name that is a verb is not read as one, and what nobody knew is said.
     assert!(lines[0].contains("lock \"failed\" granted to"), "{lines:?}");
-    assert!(lines[0].ends_with("n2 had not heard of it"), "{lines:?}");
+    assert!(lines[0].ends_with("not yet visible to n2"), "{lines:?}");
     assert_eq!(
         lines[2],
-        "… 3001 other records: 3000 of messages, 1 of locks and the like"
+        "… 3001 other records: 3000 network, 1 coordination"
     );
 }
 

@@ -38,9 +38,9 @@ impl Open<'_> {
     /// Returns the remark for the record that started it.
     const fn remark(&self) -> &'static str {
         match self {
-            Self::Down => "and never started again",
-            Self::Pause => "and never went on",
-            Self::Place(..) => "and its place was never removed",
+            Self::Down => "and never restarted",
+            Self::Pause => "and never resumed",
+            Self::Place(..) => "and its queue entry was never removed",
             Self::Lock(..)
             | Self::Election(..)
             | Self::Barrier(..)
@@ -48,7 +48,7 @@ impl Open<'_> {
             | Self::Restart(..)
             | Self::ChildStop(..)
             | Self::SupervisorStop(_)
-            | Self::Operation(_) => "without an answer to the end",
+            | Self::Operation(_) => "still pending at the end",
         }
     }
 }
@@ -117,10 +117,10 @@ pub(super) fn waiting(records: &[Record]) -> BTreeMap<usize, &'static str> {
         waiting.insert(place, "the last message to that node");
     }
     for place in lost.into_values().filter(silent) {
-        waiting.insert(place, "and none was lost after it");
+        waiting.insert(place, "the last message lost from that node");
     }
     for place in spoken.into_values().filter(silent) {
-        waiting.insert(place, "and nothing more about it");
+        waiting.insert(place, "the last event for that object");
     }
     for ((_, what), place) in open {
         waiting.insert(place, what.remark());

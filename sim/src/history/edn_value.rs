@@ -22,9 +22,10 @@ pub(super) fn read_value(text: &str) -> Result<(Value, &str), Stopped<'_>> {
     let mut scanner = Scanner { rest: text };
     match scanner.value(0) {
         Ok(Edn::Value(value)) => Ok((value, scanner.rest)),
-        Ok(Edn::Map(_) | Edn::Other) => {
-            Err((format!("{} is no value of an operation", clip(text)), text))
-        }
+        Ok(Edn::Map(_) | Edn::Other) => Err((
+            format!("{} is not a valid operation value", clip(text)),
+            text,
+        )),
         Err(reason) => Err((reason, scanner.rest)),
     }
 }
@@ -87,7 +88,7 @@ impl<'a> Scanner<'a> {
         }
         self.skip(depth)?;
         let Some(first) = self.rest.chars().next() else {
-            return Err("the text ends where a value must be".to_owned());
+            return Err("expected a value, found end of input".to_owned());
         };
         match first {
             '"' => self.text().map(|text| Edn::Value(Value::from(&*text))),
@@ -96,7 +97,7 @@ impl<'a> Scanner<'a> {
             '{' => self.map(depth),
             '#' => self.tagged(depth),
             '\\' => Ok(self.character()),
-            ']' | ')' | '}' => Err(format!("{first:?} stands where a value must be")),
+            ']' | ')' | '}' => Err(format!("expected a value, found {first:?}")),
             _ => Ok(self.atom()),
         }
     }
@@ -210,7 +211,9 @@ impl<'a> Scanner<'a> {
                         let digits = self.rest.get(at + 1..at + 5);
                         let code = digits.and_then(|digits| u32::from_str_radix(digits, 16).ok());
                         let Some(code) = code else {
-                            return Err("\\u in a text is not followed by four digits".to_owned());
+                            return Err(
+                                "\\u in a string is not followed by four hex digits".to_owned()
+                            );
                         };
                         // A surrogate is not a valid character.
                         text.push(char::from_u32(code).unwrap_or(char::REPLACEMENT_CHARACTER));
@@ -218,14 +221,16 @@ impl<'a> Scanner<'a> {
                     }
                     Some((_, escaped @ ('"' | '\\'))) => text.push(escaped),
                     Some((_, other)) if other.is_control() => {
-                        return Err(format!("\\ before {other:?} in a text is not known"));
+                        return Err(format!("\\ before {other:?} is an unknown escape sequence"));
                     }
-                    Some((_, other)) => return Err(format!("\\{other} in a text is not known")),
+                    Some((_, other)) => {
+                        return Err(format!("\\{other} is an unknown escape sequence"));
+                    }
                     None => break,
                 },
                 _ => text.push(char),
             }
         }
-        Err("a text does not end".to_owned())
+        Err("unterminated string".to_owned())
     }
 }

@@ -38,13 +38,13 @@ pub enum HistoryError {
 #[non_exhaustive]
 pub enum EventError {
     /// The line, or the event that starts on it, is too long.
-    #[error("longer than {max} bytes, the most of a line")]
+    #[error("longer than the line limit of {max} bytes")]
     TooLong {
         /// Maximum length of a line, in bytes.
         max: usize,
     },
     /// The file is too large. The limit applies to the decompressed text.
-    #[error("the file is larger than {max} bytes, the most of a history")]
+    #[error("the file is larger than the limit of {max} bytes")]
     TooLarge {
         /// Maximum size of a file, in bytes.
         max: u64,
@@ -62,7 +62,7 @@ pub enum EventError {
     #[error("{0}")]
     Meaning(String),
     /// A process invokes an operation while another is pending.
-    #[error("process {process} asks again, but its operation of {since} is still open")]
+    #[error("process {process} invokes again, but its operation at {since} is still pending")]
     StillOpen {
         /// The process.
         process: Label,
@@ -70,13 +70,13 @@ pub enum EventError {
         since: u64,
     },
     /// A completion has no matching invocation.
-    #[error("process {process} has no open operation that could end here")]
+    #[error("process {process} has no pending operation to complete")]
     NothingOpen {
         /// The process.
         process: Label,
     },
     /// The event's position is not after that of the previous event.
-    #[error("events must be added in the order of real time")]
+    #[error("events must be added in real-time order")]
     Backwards,
     /// The timestamps show that the lines are not in real-time order, as in concatenated
     /// logs of several clients.

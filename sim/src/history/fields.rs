@@ -73,7 +73,7 @@ impl Fields {
             }
         };
         match field.replace(value) {
-            Some(_) => Err(format!("{name} stands there twice")),
+            Some(_) => Err(format!("{name} appears twice")),
             None => Ok(()),
         }
     }
@@ -115,7 +115,7 @@ impl Fields {
             .is_none()
         {
             return Err(format!(
-                "{colon}{name} is no field of an event; write {colon}{known} if it is that"
+                "unknown field {colon}{name}; did you mean {colon}{known}?"
             ));
         }
         let value = match kind {
@@ -161,7 +161,7 @@ fn named(field: Option<Field>, colon: &str, name: &str) -> Result<Label, String>
         None => "a fraction or a map".to_owned(),
     };
     Err(format!(
-        "{colon}{name} is a text or a whole number, not {found}"
+        "{colon}{name} must be a string or an integer, not {found}"
     ))
 }
 

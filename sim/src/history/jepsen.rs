@@ -79,7 +79,7 @@ pub(super) fn parse(line: &str, in_log: bool) -> Result<Line, Fault> {
         return Ok(Line::Skipped);
     }
     if !is_number(process) {
-        let reason = format!("a process is a whole number, not {process:?}");
+        let reason = format!("a process must be an integer, not {process:?}");
         return Err(Fault::at(line, event.trim_start(), reason));
     }
     let Some(kind) = keyword(kind).and_then(Kind::parse) else {
@@ -87,7 +87,7 @@ pub(super) fn parse(line: &str, in_log: bool) -> Result<Line, Fault> {
         return Err(Fault::at(line, after_process.trim_start(), reason));
     };
     let Some(op) = keyword(op) else {
-        let reason = format!("an operation begins with a colon, not {op:?}");
+        let reason = format!("an operation must start with a colon, not {op:?}");
         return Err(Fault::at(line, after_kind.trim_start(), reason));
     };
     // A failed or indeterminate completion may have an error in place of the value.

@@ -35,17 +35,17 @@ fn version_line(fields: &Fields, version: &Field, first: bool) -> Result<Line, S
     if *version != Some(Value::Int(VERSION)) {
         let found = match version {
             Some(version) => version.to_string(),
-            None => "no whole number".to_owned(),
+            None => "not an integer".to_owned(),
         };
         return Err(format!(
             "history_version is {found}, and only {VERSION} can be read"
         ));
     }
     if !first {
-        return Err("history_version stands only on the first line".to_owned());
+        return Err("history_version must be on the first line".to_owned());
     }
     if !fields.is_version_alone() {
-        return Err("history_version stands on a line of its own".to_owned());
+        return Err("history_version must be on a line of its own".to_owned());
     }
     Ok(Line::Skipped)
 }
@@ -193,5 +193,5 @@ pub(super) fn write(entry: &Entry, error: Option<&str>) -> String {
         time: entry.time,
         error,
     };
-    serde_json::to_string(&line).expect("a line of texts and numbers can be written")
+    serde_json::to_string(&line).expect("strings and numbers always serialize")
 }

@@ -154,7 +154,7 @@ fn detect(scanner: &mut Scanner<'_>) -> Result<Format, HistoryError> {
         Some(line) => Err(HistoryError::Line {
             line,
             reason: EventError::Syntax(
-                "neither a line of Jepsen's log, nor of EDN, nor of JSON".to_owned(),
+                "unknown format: expected a Jepsen log, EDN or JSON".to_owned(),
             ),
         }),
         None => Err(HistoryError::Empty {
@@ -247,7 +247,7 @@ impl<V: Vocabulary> Reader<'_, V> {
             match asked.complaint {
                 Some(complaint) if asked.value != entry.value => {
                     return Err(EventError::Meaning(format!(
-                        "{complaint}, and the answer is {}",
+                        "{complaint}, and the result is {}",
                         entry.value
                     )));
                 }
@@ -391,7 +391,7 @@ fn asked<'a, V: Vocabulary>(
         return Err(EventError::NothingOpen { process });
     };
     let differs = |what: &str, said: &Label, asked: &str| {
-        let text = format!("process {process} ends {what} {said:?}, but asked for {asked:?}");
+        let text = format!("process {process} completes {what} {said:?}, but invoked {asked:?}");
         Err(EventError::Meaning(text))
     };
     let op = vocabulary.op(&open.call);

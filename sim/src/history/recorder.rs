@@ -99,7 +99,7 @@ impl HistoryRecorder {
 
 /// A pending operation. If it is dropped, its outcome is unknown: it may take effect at any
 /// later time, or never.
-#[must_use = "say how the operation ended; dropped, its outcome is unknown"]
+#[must_use = "record the operation's outcome; if dropped, the outcome is unknown"]
 pub struct RecordedCall {
     recorder: HistoryRecorder,
     process: Label,

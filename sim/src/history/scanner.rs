@@ -107,7 +107,7 @@ impl<'a> Scanner<'a> {
             Some((end, line)) => Err(HistoryError::Line {
                 line,
                 reason: EventError::Syntax(format!(
-                    "the file ends before the {:?} that belongs to the bracket here: it was cut off",
+                    "the file ends before the {:?} that closes this bracket: it is truncated",
                     char::from(end)
                 )),
             }),

@@ -20,19 +20,19 @@ use super::stopwatch::Stopwatch;
 pub enum ForkError {
     /// The process has more than one thread, so a child could inherit locks held by the
     /// others. Nothing was forked; retry after the other threads have exited.
-    #[error("the process has {threads} threads, and only a process with one may fork")]
+    #[error("cannot fork: the process has {threads} threads, but must be single-threaded")]
     Threads {
         /// The number of threads.
         threads: usize,
     },
     /// The threads could not be counted because `/proc` is unavailable. Nothing was forked.
-    #[error("the threads of the process cannot be counted in /proc/self/task")]
+    #[error("cannot count the threads of the process in /proc/self/task")]
     Uncounted(#[source] io::Error),
     /// The `fork` system call failed. A retry may succeed.
     #[error("fork failed")]
     Refused(#[source] Errno),
     /// The thread to fork from could not be spawned. A retry may succeed.
-    #[error("no thread to fork from")]
+    #[error("cannot spawn the thread to fork from")]
     NoThread(#[source] io::Error),
 }
 

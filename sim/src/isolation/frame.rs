@@ -19,7 +19,7 @@ pub(crate) enum FrameError {
     #[error("the other end closed the pipe")]
     Closed,
     /// No complete message arrived before the timeout.
-    #[error("no answer within the limit")]
+    #[error("timed out waiting for a message")]
     TimedOut,
     /// The message exceeds the maximum size.
     #[error("the message has {bytes} bytes, more than {}", FRAME_MAX)]

@@ -48,7 +48,7 @@ pub enum IsolationError {
     #[error("the pipe to an isolated run failed")]
     Pipe(#[source] io::Error),
     /// No thread could be spawned, so the closure did not run. A retry may succeed.
-    #[error("no thread for an isolated run: {reason}")]
+    #[error("cannot spawn a thread for an isolated run: {reason}")]
     Thread {
         /// The operating system's error message.
         reason: String,
@@ -56,7 +56,7 @@ pub enum IsolationError {
     /// The closure ran, but its result is too large to send back. Retrying cannot succeed;
     /// capture less data.
     #[error(
-        "the answer of an isolated run has {bytes} bytes, more than {}",
+        "the result of an isolated run has {bytes} bytes, more than {}",
         FRAME_MAX
     )]
     AnswerTooLong {
@@ -65,7 +65,7 @@ pub enum IsolationError {
     },
     /// The closure ran, but its result cannot be encoded or decoded. Retrying cannot
     /// succeed.
-    #[error("the answer of an isolated run cannot be encoded: {reason}")]
+    #[error("the result of an isolated run cannot be encoded: {reason}")]
     Encoding {
         /// The codec's error message.
         reason: String,
@@ -245,7 +245,7 @@ pub(super) fn encode_answer<T: Serialize>(ending: Result<Ending<T>, IsolationErr
 
 fn encode_unsent(unsent: Unsent) -> Vec<u8> {
     postcard::to_stdvec(&Answer::<()>::Unsent(unsent))
-        .expect("memory can be written to, and a short text has an encoding")
+        .expect("encoding a short string into memory cannot fail")
 }
 
 /// Decodes the message that a child sent back.

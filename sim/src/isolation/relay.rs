@@ -114,7 +114,7 @@ pub enum RelayError {
     Fork(#[from] ForkError),
     /// The inner process exited without sending a result. A retry fails the same way.
     #[error(
-        "the inner process of the test ended without an answer ({status}); it printed:\n{output}"
+        "the inner process of the test exited without a result ({status}); its output:\n{output}"
     )]
     Ended {
         /// The exit status.
@@ -191,7 +191,7 @@ where
         Ending::Returned(value) => Ok(value),
         Ending::Panicked(text) => panic!("{text}"),
         Ending::TimedOut | Ending::Signalled { .. } | Ending::Exited(_) => {
-            unreachable!("an answer is a value or the text of a panic")
+            unreachable!("a result is a value or a panic message")
         }
     }
 }
@@ -209,7 +209,7 @@ fn varies() -> bool {
 
 #[expect(
     clippy::disallowed_methods,
-    reason = "an inner process knows what it is for by its environment alone"
+    reason = "an inner process is configured only through its environment"
 )]
 fn inner_call() -> Option<usize> {
     env::var(INNER_CALL).ok()?.parse().ok()
@@ -363,7 +363,7 @@ fn await_answer(
                     return Err(IsolationError::AnswerTooLong { bytes }.into());
                 }
                 Err(FrameError::Io(error)) => return Err(error.into()),
-                Err(FrameError::TimedOut) => unreachable!("nothing is timed here"),
+                Err(FrameError::TimedOut) => unreachable!("this read has no timeout"),
             }
         }
     }

@@ -25,7 +25,7 @@ pub struct Length {
 #[non_exhaustive]
 pub enum LengthError {
     /// The scenario only runs in simulation.
-    #[error("{scenario} cannot be played on operating-system processes: {reason}")]
+    #[error("{scenario} cannot run on operating-system processes: {reason}")]
     SimulatedOnly {
         /// The name of the scenario.
         scenario: &'static str,
@@ -33,7 +33,7 @@ pub enum LengthError {
         reason: &'static str,
     },
     /// The scenario has a fixed number of nodes.
-    #[error("{scenario} has {nodes} nodes, and no other number of them")]
+    #[error("{scenario} has {nodes} nodes and supports no other number")]
     FixedNodes {
         /// The name of the scenario.
         scenario: &'static str,
@@ -243,7 +243,7 @@ mod tests {
             "script needs 3 to 9 nodes, not 10"
         );
         let fixed = refused(with(2), script());
-        assert_eq!(fixed, "script has 3 nodes, and no other number of them");
+        assert_eq!(fixed, "script has 3 nodes and supports no other number");
         let simulated = script().simulated_only("it looks at two nodes at one instant");
         let refused = refused(Length::default(), simulated);
         assert!(

@@ -1,8 +1,5 @@
 //! The process of one node.
-#![expect(
-    clippy::disallowed_methods,
-    reason = "what happens here follows the clock of the machine"
-)]
+#![expect(clippy::disallowed_methods, reason = "this code runs in real time")]
 
 use std::fs::File;
 use std::future::Future;
@@ -135,7 +132,8 @@ impl LiveNode {
         let disk = begin.disk.clone();
         let real = RealNode::new(runtime, shared, announcer.clone(), begin.start, disk);
         let world = RealWorld::new(begin, real, announcer.clone());
-        let world = world.ok_or_else(|| io::Error::other("there is no thread for a world"))?;
+        let world = world
+            .ok_or_else(|| io::Error::other("cannot spawn the thread that creates the world"))?;
         Ok(Self {
             scenario,
             announcer,
@@ -260,7 +258,7 @@ impl LiveNode {
     /// Spawns a part of the scenario that does not belong to any process of the node.
     #[expect(
         clippy::disallowed_methods,
-        reason = "what the scenario does from outside is not below any supervisor"
+        reason = "the scenario's workload is not supervised"
     )]
     fn spawn<F>(&self, work: impl FnOnce(Hosted) -> F) -> AbortHandle
     where

@@ -55,13 +55,13 @@ const TAIL_MAX: usize = 30;
 #[non_exhaustive]
 pub enum RealError {
     /// An operating-system call failed. A retry may succeed.
-    #[error("the operating system refuses what a run on processes needs")]
+    #[error("an operating-system call failed during a run on real processes")]
     System(#[from] io::Error),
     /// The plan is invalid.
     #[error(transparent)]
     Plan(#[from] PlanError),
     /// The node's executable does not have the requested scenario.
-    #[error("no scenario is called {name:?}")]
+    #[error("unknown scenario {name:?}")]
     UnknownScenario {
         /// The name of the scenario.
         name: String,
@@ -412,7 +412,9 @@ impl Play<'_> {
             (_, Ok(None)) | (Some(Leaving::Stopping), Ok(_)) => {}
             (Some(Leaving::Killed { wiped }), Ok(Some(_))) => self.crashed(node, wiped),
             (None, Ok(Some((status, words)))) => self.end(Outcome::Panicked {
-                text: format!("the process of {node}.{incarnation} has ended: {status}\n{words}"),
+                text: format!(
+                    "the process of {node}.{incarnation} exited unexpectedly: {status}\n{words}"
+                ),
                 place: None,
             }),
         }

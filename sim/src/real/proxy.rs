@@ -3,10 +3,7 @@
 //! Each pair of nodes has a path in each direction, which starts at a listener of this
 //! process. A connection opened while its path is blocked is never forwarded, as if its
 //! first packet had been lost.
-#![expect(
-    clippy::disallowed_methods,
-    reason = "what happens here follows the clock of the machine"
-)]
+#![expect(clippy::disallowed_methods, reason = "this code runs in real time")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;

@@ -62,7 +62,7 @@ impl FailureReport<'_> {
             commands.push(format!("  capsule: {}", capsule.display()));
         }
         if let Some(trace) = self.trace {
-            commands.push(format!("  all that happened: {trace}"));
+            commands.push(format!("  full trace: {trace}"));
         }
         commands.extend(more.iter().map(|line| format!("  {line}")));
         commands.push("reproduce with:".to_owned());
@@ -72,7 +72,7 @@ impl FailureReport<'_> {
         let room = LINES_MAX.saturating_sub(taken);
         let story = &report.tail[report.tail.len().saturating_sub(room)..];
         if !story.is_empty() {
-            lines.push("  what led to it, with the numbers of the records:".to_owned());
+            lines.push("  relevant events, by record number:".to_owned());
             lines.extend(story.iter().map(|line| format!("  {line}")));
         }
         lines.extend(circumstances);
@@ -155,7 +155,7 @@ fn detail(outcome: &Outcome, limits: &Limits) -> Vec<String> {
         Outcome::Passed => Vec::new(),
         Outcome::Violated(violation) => {
             let mut lines = vec![format!("{}: {}", violation.checker, violation.invariant)];
-            lines.extend(promise(&violation.invariant).map(|text| format!("promised: {text}")));
+            lines.extend(promise(&violation.invariant).map(|text| format!("invariant: {text}")));
             lines.extend(violation.detail.lines().map(str::to_owned));
             lines
         }
@@ -179,7 +179,7 @@ fn detail(outcome: &Outcome, limits: &Limits) -> Vec<String> {
             found,
         } => vec![
             format!(
-                "two runs are not the same: they part at record {index}, or at most {} later",
+                "two runs diverged at record {index}, or at most {} records later",
                 Recorder::PREFIX_RECORDS
             ),
             format!("expected: {expected}"),
@@ -198,19 +198,22 @@ fn remedy(bound: &str, limits: &Limits) -> Vec<String> {
     match bound {
         "safety" => vec![
             format!(
-                "the workload had not ended after {:?} of simulated time: plan.limits.safety",
+                "the workload did not finish within {:?} of simulated time: plan.limits.safety",
                 limits.safety
             ),
-            "a test sets it by `.duration(…)`, and says `.endless()` if it may go on to the end"
+            "in a test, set it with `.duration(…)`, or use `.endless()` if the workload need not \
+             finish"
                 .to_owned(),
-            "a node that has crashed never answers: ask it by way of `World::within`".to_owned(),
+            "a call to a crashed node never completes: add a timeout with \
+             `World::within`"
+                .to_owned(),
         ],
         "liveness" => vec![format!(
-            "the healed nodes had not settled after {:?} of simulated time: plan.limits.liveness",
+            "the healed nodes had not converged after {:?} of simulated time: plan.limits.liveness",
             limits.liveness
         )],
         "stop" => vec![format!(
-            "the nodes had not stopped in time, each within {:?}: plan.limits.stop",
+            "the nodes did not shut down within {:?} each: plan.limits.stop",
             limits.stop
         )],
         "records_max" => vec![format!(
@@ -224,7 +227,7 @@ fn remedy(bound: &str, limits: &Limits) -> Vec<String> {
 /// Describes when the failure occurred, if known.
 fn place(report: &RunReport) -> String {
     let Some(digest) = report.known_digest() else {
-        return "its process is gone, and its trace with it".to_owned();
+        return "no trace is available: the run's process terminated".to_owned();
     };
     match &report.outcome {
         Outcome::Violated(violation) => format!(

@@ -63,12 +63,12 @@ pub fn describe_episode(episode: &Episode) -> String {
     let word = episode.fault.word_on(&episode.target);
     let mut text = format!("{word} {}", fault_place(&episode.target));
     if let Some(strength) = fault_strength(&episode.fault) {
-        write!(text, " ({strength})").expect("a string takes any text");
+        write!(text, " ({strength})").expect("writing to a String cannot fail");
     }
     text.push(' ');
     text.push_str(&describe_start(&episode.start));
     if let Some(duration) = episode.duration {
-        write!(text, " for {duration:?}").expect("a string takes any text");
+        write!(text, " for {duration:?}").expect("writing to a String cannot fail");
     }
     text
 }
@@ -97,10 +97,10 @@ fn describe_start(start: &Start) -> String {
         Trigger::AbnormalExit => format!("on abnormal exit {count}"),
         Trigger::NodeStarted(node) => format!("on start {count} of {node}"),
         Trigger::MessageSent { from, to } => format!("on message {count} {from}->{to}"),
-        Trigger::Led => format!("on lead {count}"),
+        Trigger::Led => format!("on leader election {count}"),
         Trigger::LeaderStored => format!("on write {count} to the leader's disk"),
         Trigger::FollowerStored => format!("on write {count} to a follower's disk"),
-        Trigger::LeaderApplied => format!("on decision {count} that the leader applies"),
+        Trigger::LeaderApplied => format!("on commit {count} applied by the leader"),
         Trigger::Note(text) => match event.event_words() {
             Some(event) => format!("on event {count} {event}"),
             None => format!("on note {count} {text:?}"),

@@ -4,11 +4,11 @@
 const PROMISES: [(&str, &str); 34] = [
     (
         "a_term_comes_from_its_state",
-        "an observer sees a leader no earlier than the store has it",
+        "an observer never sees a leader before the store records it",
     ),
     (
         "an_answer_is_what_a_scan_finds",
-        "a query answers exactly the names that match it",
+        "a query returns exactly the matching names",
     ),
     (
         "applied_in_order",
@@ -16,21 +16,21 @@ const PROMISES: [(&str, &str); 34] = [
     ),
     (
         "both_tables_agree",
-        "the names of a process are those that have it as their holder",
+        "the names listed for a process are exactly those that it holds",
     ),
     (
         "committed_by_a_quorum",
-        "what is applied lies on the disks of a majority",
+        "every applied entry is durable on a majority",
     ),
     (
         "committed_stays",
-        "an entry that was applied once is in every later log",
+        "an applied entry is present in every later log",
     ),
     (
         "elected_by_a_quorum",
-        "whoever leads has the votes of a majority",
+        "a leader has the votes of a majority",
     ),
-    ("every_change", "a watch tells each change, in order"),
+    ("every_change", "a watch delivers every change, in order"),
     (
         "every_failure_is_settled",
         "each error is returned, escalated or reported, and never dropped",
@@ -41,16 +41,19 @@ const PROMISES: [(&str, &str); 34] = [
     ),
     (
         "holders_fit",
-        "holders of a lock at the same time are of kinds that go together",
+        "concurrent holders of a lock have compatible modes",
     ),
     (
         "instances_differ",
-        "two agreements do not share a place in the store",
+        "two consensus instances never share a location in the store",
     ),
-    ("judged", "the history can be judged within the bounds"),
+    (
+        "judged",
+        "the history can be checked within the search limits",
+    ),
     (
         "linearizable",
-        "one order of the operations explains every answer",
+        "some sequential order of the operations is consistent with every response",
     ),
     (
         "logs_match",
@@ -58,62 +61,62 @@ const PROMISES: [(&str, &str); 34] = [
     ),
     (
         "no_row_is_a_zombie",
-        "what a node knows of another one's names, that node knows, too",
+        "every name that a node replicates from a peer also exists on that peer",
     ),
     (
         "nothing_is_counted_twice",
-        "a counter is never higher than all that may have been added",
+        "a counter never exceeds the sum of all additions that may have taken effect",
     ),
     (
         "observers_agree",
-        "all who observe an election see the same leader for the same state",
+        "all observers of an election see the same leader for the same state",
     ),
     ("one_leads", "an election has at most one leader at a time"),
     (
         "one_value_is_decided",
-        "everybody learns the same value of an agreement",
+        "all participants of a consensus instance decide the same value",
     ),
     (
         "readable",
-        "what was recorded is an event of the history's model",
+        "every recorded event is valid for the history's model",
     ),
     ("recorded", "the history has at least one operation"),
     (
         "restarts_are_counted",
         "a supervisor counts each restart within its window",
     ),
-    ("synced_survives", "what was synced is there after a crash"),
+    ("synced_survives", "synced data survives a crash"),
     (
         "terms_grow",
-        "each leader has a higher token than the one before",
+        "each leader has a higher token than its predecessor",
     ),
     (
         "the_core_agrees",
-        "nodes that were healed see each other as they are",
+        "healed nodes have an accurate membership view of each other",
     ),
     (
         "the_core_sees_the_same",
-        "nodes that were healed know the same names",
+        "healed nodes converge on the same names",
     ),
-    ("the_core_serves", "nodes that were healed have a registry"),
+    (
+        "the_core_serves",
+        "the registry is available on healed nodes",
+    ),
     (
         "the_past_is_refused",
-        "what is guarded takes no token that is older than the last one",
+        "the guarded resource rejects stale fencing tokens",
     ),
     (
         "tokens_grow",
         "each holder of a lock has a higher token than the one before",
     ),
-    ("untouched", "whoever did not fail goes on"),
+    ("untouched", "a child that did not fail keeps running"),
     (
         "votes_grow",
-        "a node votes in ascending terms, and once in each",
+        "a node votes in increasing terms, at most once per term",
     ),
-    ("votes_survive", "a node knows its vote after a crash"),
-    (
-        "writes_go_on",
-        "a write is done every so often, whatever happens",
-    ),
+    ("votes_survive", "a node's vote survives a crash"),
+    ("writes_go_on", "writes keep completing despite faults"),
 ];
 
 /// Returns the description of an invariant, or `None` if its name is self-explanatory.
@@ -129,7 +132,7 @@ mod tests {
     #[test]
     fn promises_are_found_by_name() {
         assert!(PROMISES.is_sorted_by_key(|(name, _)| name));
-        assert!(promise("untouched").unwrap().contains("goes on"));
+        assert!(promise("untouched").unwrap().contains("keeps running"));
         assert_eq!(promise("no task outlives its owner"), None);
     }
 }

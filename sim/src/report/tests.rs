@@ -86,7 +86,7 @@ fn a_violation_is_told_on_one_screen() {
       orphans: no task outlives its owner
       top/worker still runs
       at +12.345000000s, record 1999 of 2000, digest 00000000000000000000000000000abc
-      what led to it, with the numbers of the records:
+      relevant events, by record number:
       +0s line 0
       +1s line 1
       +2s line 2
@@ -97,7 +97,7 @@ fn a_violation_is_told_on_one_screen() {
         2 crash on n3 at 1.2s for 3s (fired without effect)
         3 crash on n1 at 1.2s for 3s (armed, not fired)
       capsule: capsules/storm-17.json
-      all that happened: steadfast trace storm --seed 17 --numbers
+      full trace: steadfast trace storm --seed 17 --numbers
     reproduce with:
     steadfast replay storm --seed 17
     ");
@@ -114,7 +114,7 @@ fn a_lost_run_is_told_without_a_trace() {
     insta::assert_snapshot!(text(&planned, None), @r"
     storm seed 17: stalled
       bound: wall clock
-      its process is gone, and its trace with it
+      no trace is available: the run's process terminated
       plan: 3 nodes
     reproduce with:
     steadfast replay storm --seed 17

@@ -294,7 +294,7 @@ impl<'a> Director<'a> {
 
     #[expect(
         clippy::disallowed_methods,
-        reason = "the world's own tasks are not below any supervisor"
+        reason = "the simulator's own tasks are not supervised"
     )]
     #[expect(
         clippy::unused_self,

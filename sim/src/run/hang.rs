@@ -62,15 +62,15 @@ pub(crate) fn busy_tasks(
 fn describe(world: &Shared, now: u64, stands_still: bool) -> Vec<String> {
     let seconds = format!("+{}.{:09}s", now / 1_000_000_000, now % 1_000_000_000);
     let mut lines = vec![if stands_still {
-        format!("simulated time stands still at {seconds}: a task runs without waiting")
+        format!("simulated time is stuck at {seconds}: a task runs without yielding")
     } else {
-        format!("simulated time had come to {seconds}")
+        format!("simulated time had reached {seconds}")
     }];
     let busy = world.try_lock().map(|state| state.polled_tasks());
     lines.extend(match busy {
         None => vec!["the simulator itself is busy".to_owned()],
         Some(busy) if busy.is_empty() => {
-            vec!["no task of a node runs: look at the code outside of the nodes".to_owned()]
+            vec!["no node task is running: check the code outside the nodes".to_owned()]
         }
         Some(busy) => busy,
     });

@@ -99,7 +99,7 @@ fn simulate(
         slot.replace(Some(shared.clone()));
         hang::show(&shared);
         let director = Director::new(scenario, shared.clone(), Handle::current());
-        let director = director.expect("madsim knows the nodes that it created");
+        let director = director.expect("the workload's host was created in madsim");
         director.run().await;
         let now = shared.now();
         shared.lock().conclude(now);

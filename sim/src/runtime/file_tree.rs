@@ -400,7 +400,7 @@ fn traced(path: &Path) -> FileName {
     let text: String = path.to_string_lossy().chars().map(plain).collect();
     let start = text.len().saturating_sub(FileName::LEN_MAX);
     let name = FileName::new(text[start..].trim_start_matches('/'));
-    name.unwrap_or_else(|_| FileName::new("unnamed").expect("the name is plain"))
+    name.unwrap_or_else(|_| FileName::new("unnamed").expect("the name is valid"))
 }
 
 fn lock(content: &Mutex<FileContent>) -> MutexGuard<'_, FileContent> {

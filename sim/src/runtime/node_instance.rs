@@ -204,7 +204,8 @@ impl Observer for SimRuntime {
 
     fn unseen_panic(&self, process: ProcessId, path: &str, text: &str) {
         if self.0.is_alive() {
-            let whose = format!("{process} ({path}), a process that nobody supervises or awaits");
+            let whose =
+                format!("{process} ({path}), a process that is neither supervised nor awaited");
             self.0.shared.lock().end(unseen_panic(text, &whose));
         }
     }

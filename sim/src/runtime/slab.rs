@@ -20,7 +20,7 @@ impl<T> Slab<T> {
             self.cells[slot as usize] = Some(value);
             return slot;
         }
-        let slot = u32::try_from(self.cells.len()).expect("memory ends before the numbers do");
+        let slot = u32::try_from(self.cells.len()).expect("slab has fewer than 2^32 slots");
         self.cells.push(Some(value));
         slot
     }

@@ -290,7 +290,7 @@ impl State {
             task, name, text, ..
         }) = unseen
         {
-            let whose = format!("task {task} ({name}), whose end nobody has asked for");
+            let whose = format!("task {task} ({name}), which was never joined");
             self.journal.end(unseen_panic(text, &whose));
         }
     }

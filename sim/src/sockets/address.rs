@@ -43,7 +43,7 @@ pub fn lookup(runtime: &SimRuntime, name: &str) -> io::Result<Vec<IpAddr>> {
         state.sockets.names.get(name).copied().or(numbered)
     });
     let unknown = || {
-        let text = format!("no simulated host is called {name}; nodes are n1, n2 and so on");
+        let text = format!("no simulated host is named {name}; nodes are n1, n2 and so on");
         io::Error::new(io::ErrorKind::NotFound, text)
     };
     host.map(|host| vec![address(host)]).ok_or_else(unknown)
@@ -90,7 +90,7 @@ impl State {
                 [node] => Ok(node),
                 [one, other, ..] => {
                     let text = format!(
-                        "{to}: {one} and {other} listen on this port; say which by its address, \
+                        "{to}: {one} and {other} listen on this port; select one by its address, \
                          such as {}",
                         SocketAddr::new(self.address_of(one), to.port())
                     );

@@ -53,7 +53,7 @@ pub fn compare_with_capsule(capsule: &Capsule, found: &PlannedRun) -> Option<Out
         prefixes,
         capsule.records.min(report.records),
         format!(
-            "{}, as the capsule says",
+            "{}, according to the capsule",
             text(&capsule.outcome, capsule.digest, capsule.records)
         ),
         summary(report),
@@ -83,6 +83,6 @@ fn summary(report: &RunReport) -> String {
 fn text(outcome: &str, digest: Option<Digest>, records: u64) -> String {
     match digest {
         Some(digest) => format!("{outcome}, {records} records, digest {digest}"),
-        None => format!("{outcome}, its process gone"),
+        None => format!("{outcome}, process killed or crashed"),
     }
 }

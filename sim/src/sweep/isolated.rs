@@ -124,13 +124,13 @@ fn run_apart(
             last_panics,
         } => Outcome::Panicked {
             text: match last_panics.as_str() {
-                "" => format!("the process of the run was ended by {signal}"),
-                panics => format!("the process of the run was ended by {signal} after {panics}"),
+                "" => format!("the run's process was terminated by {signal}"),
+                panics => format!("the run's process was terminated by {signal} after {panics}"),
             },
             place: None,
         },
         Ending::Exited(code) => Outcome::Panicked {
-            text: format!("the process of the run was ended with exit code {code}"),
+            text: format!("the run's process terminated with exit code {code}"),
             place: None,
         },
     };

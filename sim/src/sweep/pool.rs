@@ -39,7 +39,7 @@ pub enum PoolError {
     #[error("the pipe to a worker failed")]
     Io(#[from] io::Error),
     /// A worker exited while it had a job, for example because it ran out of memory.
-    #[error("a worker ended in the middle of its work ({end})")]
+    #[error("a worker exited before finishing its job ({end})")]
     WorkerEnded {
         /// A description of how the exit was detected.
         end: String,
@@ -207,7 +207,7 @@ impl Worker {
         match written {
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
                 Err(PoolError::WorkerEnded {
-                    end: "it takes no more jobs".to_owned(),
+                    end: "its job pipe is closed".to_owned(),
                 })
             }
             written => Ok(written?),
@@ -233,7 +233,7 @@ impl Worker {
             (Some(number), Ok(answer)) => Ok(Some((number, answer))),
             (_, Err(reason)) => Err(PoolError::Failed { reason }),
             (None, Ok(_)) => Err(PoolError::WorkerEnded {
-                end: "it answered without a job".to_owned(),
+                end: "it sent a result without a job".to_owned(),
             }),
         }
     }

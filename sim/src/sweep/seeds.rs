@@ -37,7 +37,8 @@ pub enum SeedsError {
         text: String,
     },
     /// The range is empty or reversed.
-    #[error("the range of seeds {first}..{end} is {}, so it names no seed", if first == end { "empty" } else { "reversed" })]
+    #[error("the range of seeds {first}..{end} is {}, so it contains no \
+             seed", if first == end { "empty" } else { "reversed" })]
     Empty {
         /// The start of the range.
         first: u64,

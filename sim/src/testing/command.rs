@@ -78,7 +78,7 @@ pub(super) fn plain(name: &str) -> String {
 
 #[expect(
     clippy::disallowed_methods,
-    reason = "a test has no command line: what it is told stands in its environment"
+    reason = "a test has no command line, so it is configured through the environment"
 )]
 pub(super) fn variable(name: &str) -> Option<String> {
     env::var(name).ok()

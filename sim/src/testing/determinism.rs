@@ -61,21 +61,21 @@ fn describe(
         found,
     } = difference
     else {
-        unreachable!("a comparison finds a difference or nothing");
+        unreachable!("a comparison only returns `Outcome::Diverged`");
     };
     let mut lines = vec![
         format!("{} seed {seed}: not deterministic", runs.scenario.name()),
-        format!("  two processes did different things, from record {index} on"),
+        format!("  the traces of two processes diverge at record {index}"),
         format!("  first process:  {expected}"),
         format!("  second process: {found}"),
     ];
     if !common.is_empty() {
-        lines.push("  what both did before:".to_owned());
+        lines.push("  last common events:".to_owned());
         lines.extend(common.iter().map(|line| format!("    {line}")));
     }
     lines.push(
-        "  the code asks for something that no seed decides, such as an address, the process id, \
-         a variable, a file or a thread"
+        "  the code depends on something that the seed does not control, such as an address, the \
+         process id, an environment variable, a file or a thread"
             .to_owned(),
     );
     lines.push("reproduce with:".to_owned());

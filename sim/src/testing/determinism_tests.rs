@@ -74,7 +74,7 @@ fn what_differs_between_processes_is_caught_and_named() {
 fn a_thread_is_refused_with_its_reason() {
     let text = twice(|| thread::spawn(|| "x".to_owned()).join().unwrap()).unwrap();
     assert!(
-        text.contains("the code starts a thread, which a simulation has not"),
+        text.contains("the code spawns a thread, which the simulator does not support"),
         "{text}"
     );
 }

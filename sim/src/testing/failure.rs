@@ -40,14 +40,14 @@ pub(super) fn describe(failure: &Failure<'_>) -> String {
                 Ok(shrunk) => {
                     let before = shrunk.before;
                     if before != shrunk.after && before.episodes + before.operations > 0 {
-                        more.push(format!("made smaller: {shrunk}"));
+                        more.push(format!("shrunk: {shrunk}"));
                     } else if planned.plan.episodes != shrunk.planned.plan.episodes {
-                        let text = "made smaller: the faults are earlier, shorter or simpler";
+                        let text = "shrunk: the faults are earlier, shorter or simpler";
                         more.push(text.to_owned());
                     }
                     planned = shrunk.planned;
                 }
-                Err(error) => more.push(format!("could not be made smaller: {error}")),
+                Err(error) => more.push(format!("shrinking failed: {error}")),
             }
         }
         more.extend(hint(&planned.run.report.outcome).map(str::to_owned));
@@ -81,14 +81,14 @@ fn write_files(failure: &Failure<'_>, planned: &PlannedRun) -> Vec<String> {
             .map_err(io::Error::other)?;
         if !traced.run.trace.is_empty() {
             let path = files.write("txt", |out| write_trace(out, &traced))?;
-            lines.push(format!("whole trace: {}", path.display()));
+            lines.push(format!("full trace: {}", path.display()));
             let outcome = &traced.run.report.outcome;
             let page = files.write("html", |out| {
                 html(out, &traced.plan, &traced.run.trace, outcome)
             });
             lines.push(match page {
-                Ok(path) => format!("as a page: {}", path.display()),
-                Err(error) => format!("there is no page: {error}"),
+                Ok(path) => format!("HTML page: {}", path.display()),
+                Err(error) => format!("cannot write the HTML page: {error}"),
             });
         }
         lines.push(format!(
@@ -108,8 +108,8 @@ fn hint(outcome: &Outcome) -> Option<&'static str> {
         Outcome::Panicked {
             place: Some(place), ..
         } if place.contains("/sys/thread/") => Some(
-            "the code starts a thread, which a simulation has not: start a process, or give the \
-             test another way to do this work",
+            "the code spawns a thread, which the simulator does not support: start a process \
+             instead, or replace this work in the test",
         ),
         Outcome::Passed
         | Outcome::Violated(_)

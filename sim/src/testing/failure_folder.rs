@@ -56,7 +56,10 @@ impl FailureFolder {
         }
         let mark = root.join(MARK);
         if fs::read(&mark).ok().as_deref() != Some(MARK_TEXT.as_bytes()) {
-            let reason = format!("{} is there and was not made for them", root.display());
+            let reason = format!(
+                "{} exists and was not created by the simulator",
+                root.display()
+            );
             return Err(io::Error::other(reason));
         }
         let folder = root.join(test);
@@ -101,7 +104,7 @@ impl FailureFolder {
         }
         let folder = self.0.display();
         Err(io::Error::other(format!(
-            "{folder} is full: delete what is not needed"
+            "{folder} is full: delete unneeded files"
         )))
     }
 }
@@ -151,7 +154,7 @@ struct Limited {
 impl Write for Limited {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.left = self.left.checked_sub(bytes.len() as u64).ok_or_else(|| {
-            let reason = format!("a file would be longer than {BYTES_MAX} bytes");
+            let reason = format!("file would exceed {BYTES_MAX} bytes");
             io::Error::other(reason)
         })?;
         self.file.write_all(bytes)?;

@@ -69,10 +69,7 @@ fn a_failure_is_made_smaller_and_comes_again_from_its_capsule() {
     assert!(text.starts_with("fragile seed 4: violated"), "{text}");
     assert!(text.contains("faults: 1 planned, 1 effective"), "{text}");
     assert!(text.lines().count() <= LINES_MAX, "{text}");
-    assert!(
-        after(&text, "made smaller: ").contains(" became 1 "),
-        "{text}"
-    );
+    assert!(after(&text, "shrunk: ").contains(" became 1 "), "{text}");
     assert!(
         text.lines()
             .last()
@@ -80,9 +77,9 @@ fn a_failure_is_made_smaller_and_comes_again_from_its_capsule() {
             .starts_with("STEADFAST_SEED=4 cargo test"),
         "{text}"
     );
-    let trace = fs::read_to_string(after(&text, "whole trace: ")).unwrap();
+    let trace = fs::read_to_string(after(&text, "full trace: ")).unwrap();
     assert!(trace.contains("n2.1 node crashed"), "{trace}");
-    let page = fs::read_to_string(after(&text, "as a page: ")).unwrap();
+    let page = fs::read_to_string(after(&text, "HTML page: ")).unwrap();
     assert!(page.contains("<html") && page.contains("n2 has crashed"));
     let capsule = fs::read_to_string(after(&text, "capsule: ")).unwrap();
     let again = failure(
@@ -153,7 +150,10 @@ fn files_of_failures_overwrite_nothing_and_do_not_pile_up() {
     let error = FailureFolder::below(foreign.path(), "suite")
         .map(drop)
         .unwrap_err();
-    assert!(error.to_string().contains("not made for them"), "{error}");
+    assert!(
+        error.to_string().contains("not created by the simulator"),
+        "{error}"
+    );
 }
 
 #[test]

@@ -45,7 +45,7 @@ const TAIL_LINES: usize = 24;
 pub fn replay(scenario: &dyn Scenario, capsule: &str) {
     let name = scenario.name();
     let plan = stored_plan::parse(capsule)
-        .unwrap_or_else(|error| panic!("a stored run of {name:?}: {error}"));
+        .unwrap_or_else(|error| panic!("invalid stored run of {name:?}: {error}"));
     assert!(
         plan.scenario == name,
         "this is a stored run of {:?}, not of {name:?}",

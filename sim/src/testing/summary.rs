@@ -70,8 +70,8 @@ impl Summary {
         }
         if planned > 0 && self.effective.is_empty() {
             doubts.push(format!(
-                "{name} passed, but none of its {planned} planned faults changed anything: do \
-                 they come while something happens that they could disturb?"
+                "{name} passed, but none of its {planned} planned faults had any effect: check \
+                 that they overlap with the workload"
             ));
         }
         if self.answered.asked > 0 && self.answered.ok == 0 {

@@ -396,7 +396,7 @@ impl Test {
     pub fn replay(mut self, capsule: &str) -> Self {
         match stored_plan::parse(capsule) {
             Ok(plan) => self.stored.push(plan),
-            Err(error) => panic!("a stored run of {}: {error}", self.name),
+            Err(error) => panic!("invalid stored run of {}: {error}", self.name),
         }
         self
     }

@@ -163,7 +163,7 @@ fn a_closure_that_has_not_ended_fails_and_names_the_limit() {
     let limits = [("late seed 0", "10s", late), ("hangs seed 0", "1s", hangs)];
     for (name, limit, text) in limits {
         assert!(text.starts_with(name), "{text}");
-        let after = format!("had not ended after {limit} of simulated time: plan.limits.safety");
+        let after = format!("did not finish within {limit} of simulated time: plan.limits.safety");
         for part in ["bound: safety", &after, ".duration(", ".endless()"] {
             assert!(text.contains(part), "{part}: {text}");
         }
@@ -339,7 +339,7 @@ fn a_panic_that_nobody_learns_of_fails_the_test_with_its_place() {
     let whose = [
         (Panics::Process, "(request), a process that nobody"),
         (Panics::ProcessAtStop, "(request), a process that nobody"),
-        (Panics::Bare, "(request), whose end nobody has asked for"),
+        (Panics::Bare, "(request), which was never joined"),
     ];
     for (how, whose) in whose {
         let text = beside(how).unwrap_or_else(|| panic!("{how:?} passes"));

@@ -12,7 +12,7 @@ pub struct Digest(pub u128);
 
 /// The error returned when parsing an invalid digest. Not retryable.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a digest is 32 hexadecimal digits, not {text:?}")]
+#[error("invalid digest {text:?}: expected 32 hexadecimal digits")]
 pub struct DigestError {
     /// The input, truncated to [`DigestError::TEXT_MAX`] characters.
     pub text: String,

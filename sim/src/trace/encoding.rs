@@ -27,7 +27,7 @@ pub(super) fn encode(record: &Record, bytes: &mut Vec<u8>) {
     };
     record
         .serialize(&mut serializer)
-        .expect("memory can be written to, and no event has a part without a known length");
+        .expect("writing to memory cannot fail, and all event fields have a known length");
     let length = (bytes.len() - start - LENGTH) as u32;
     bytes[start..start + LENGTH].copy_from_slice(&length.to_le_bytes());
 }

@@ -47,7 +47,7 @@ type Place = Option<NodeId>;
 #[non_exhaustive]
 pub enum FilterError {
     /// The trace has no events on the node.
-    #[error("nothing happens on {node}; there are {}", known.join(", "))]
+    #[error("no events on {node}; available: {}", known.join(", "))]
     Node {
         /// The requested node.
         node: String,
@@ -55,7 +55,7 @@ pub enum FilterError {
         known: Vec<String>,
     },
     /// No event concerns the subject.
-    #[error("nothing is about {subject:?}; {}", subjects(known, *more))]
+    #[error("no events for subject {subject:?}; {}", subjects(known, *more))]
     Subject {
         /// The requested subject.
         subject: String,
@@ -65,7 +65,7 @@ pub enum FilterError {
         more: usize,
     },
     /// The trace has no record with this index.
-    #[error("there is no record {record}; there are {first} to {last}")]
+    #[error("no record {record}; the trace has records {first} to {last}")]
     Record {
         /// The requested index.
         record: u64,
@@ -75,7 +75,7 @@ pub enum FilterError {
         last: u64,
     },
     /// The time range is reversed or starts after the last record.
-    #[error("nothing happens from {from:?} to {to:?}; the records end at {last:?}")]
+    #[error("no events from {from:?} to {to:?}; the trace ends at {last:?}")]
     Time {
         /// The start of the requested range.
         from: Duration,
@@ -89,9 +89,9 @@ pub enum FilterError {
 fn subjects(known: &[String], more: usize) -> String {
     let known: Vec<String> = known.iter().map(|name| format!("{name:?}")).collect();
     match (known.as_slice(), more) {
-        ([], _) => "there are no names".to_owned(),
-        (_, 0) => format!("there are {}", known.join(", ")),
-        (_, more) => format!("there are {} and {more} more", known.join(", ")),
+        ([], _) => "the trace has no subjects".to_owned(),
+        (_, 0) => format!("available: {}", known.join(", ")),
+        (_, more) => format!("available: {} and {more} more", known.join(", ")),
     }
 }
 
@@ -424,10 +424,10 @@ mod tests {
             error(Filter::new().time(Duration::from_secs(2), Duration::from_secs(3))),
         ];
         insta::assert_snapshot!(errors.join("\n"), @r#"
-        nothing happens on n9; there are world, n1, n2
-        nothing is about "work"; there are "app/shop/worker", "app", "c", "visits", "x/1"
-        there is no record 7; there are 100 to 106
-        nothing happens from 2s to 3s; the records end at 6ms
+        no events on n9; available: world, n1, n2
+        no events for subject "work"; available: "app/shop/worker", "app", "c", "visits", "x/1"
+        no record 7; the trace has records 100 to 106
+        no events from 2s to 3s; the trace ends at 6ms
         "#);
     }
 }

@@ -77,10 +77,7 @@ pub(super) fn write(out: &mut dyn Write, picture: &Picture<'_>) -> io::Result<()
         [] => return Ok(()),
     };
     if left_out > 0 {
-        writeln!(
-            out,
-            "    Note over {across}: {left_out} events are left out"
-        )?;
+        writeln!(out, "    Note over {across}: {left_out} events omitted")?;
     }
     for (nodes, line) in &lines {
         let line = if nodes.is_empty() {
@@ -183,7 +180,7 @@ impl Diagram<'_> {
         let (line, delivery) = match message.delivery {
             Delivery::Delivered => ("->>", ""),
             Delivery::Late => ("->>", ", late"),
-            Delivery::Duplicate => ("-->>", ", once more"),
+            Delivery::Duplicate => ("-->>", ", duplicate"),
             Delivery::Dropped(_) => ("-x", ", lost"),
             Delivery::Refused => ("-x", ", refused"),
         };

@@ -197,7 +197,7 @@ impl Tracks {
             let (arrives, end) = match message.delivery {
                 Delivery::Delivered => (true, ""),
                 Delivery::Late => (true, "late"),
-                Delivery::Duplicate => (true, "once more"),
+                Delivery::Duplicate => (true, "duplicate"),
                 Delivery::Dropped(_) => (false, "lost"),
                 Delivery::Refused => (false, "refused"),
             };

@@ -62,18 +62,18 @@ impl Words {
         let key = (Label::from(history), entry.process.clone());
         let told = match entry.kind {
             Kind::Invoke => {
-                let said = format!("{who} asks: {}", named(&entry));
+                let said = format!("{who} invokes: {}", named(&entry));
                 self.asked.insert(key, entry);
                 return Some(said);
             }
-            Kind::Ok if entry.value.is_null() => "done".to_owned(),
+            Kind::Ok if entry.value.is_null() => "ok".to_owned(),
             Kind::Ok => entry.value.to_string(),
-            Kind::Fail => "not done".to_owned(),
-            Kind::Info => "nothing".to_owned(),
+            Kind::Fail => "failure".to_owned(),
+            Kind::Info => "no response".to_owned(),
         };
         let asked = self.asked.get(&key);
         let asked = asked.map_or_else(String::new, |asked| format!(" ({})", named(asked)));
-        Some(format!("{who} is told: {told}{asked}"))
+        Some(format!("{who} receives: {told}{asked}"))
     }
 }
 

@@ -278,7 +278,7 @@ fn garbage_is_counted_and_changes_nothing() {
         });
     let history = cluster.run(1);
     // Two other versions, but it is reported once for each peer, until it speaks ours.
-    assert!(incidents(&history, "n2 speaks version") >= 1);
+    assert!(incidents(&history, "n2 uses unsupported version") >= 1);
     let downs = history
         .sayings()
         .into_iter()

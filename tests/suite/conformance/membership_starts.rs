@@ -104,10 +104,10 @@ fn comes_back(leaves: bool) {
         one.node.runtime().sleep(LIMIT).await;
         assert!(one.membership.is_up(NodeId(2)) && again.membership.is_up(NodeId(1)));
         // Both have said so, with both numbers and what to do.
-        let said = "n2.85600 comes after n2.100000, although the number of a start must grow";
+        let said = "n2.85600 comes after n2.100000, but incarnation numbers must increase";
         assert_eq!(one.told(said).len(), 1, "{:#?}", one.told(""));
         assert_eq!(again.told(said).len(), 1, "{:#?}", again.told(""));
-        assert!(again.told(said)[0].contains("Set the clock"));
+        assert!(again.told(said)[0].contains("correct the clock"));
         // The next start has the greater number again, and needs nothing special.
         assert!(again.node.stop(LIMIT).await);
         drop(again);

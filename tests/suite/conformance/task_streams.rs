@@ -282,7 +282,7 @@ async fn d12_a_late_task_ends_the_stream_and_its_caller_if_told_to<R: Runtime>(b
     });
     let reason = bench.exit_of(caller).await;
     let text = reason.to_string();
-    assert!(text.contains("did not answer within 5s"), "{text}");
+    assert!(text.contains("timed out after 5s"), "{text}");
     let took = bench.now().since(began);
     assert!(took >= 5 * SECOND && took < 5 * SECOND + STEP, "{took:?}");
     bench.quiet().await;

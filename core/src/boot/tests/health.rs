@@ -94,7 +94,7 @@ fn degraded_is_told_with_its_detail_and_worsens_the_whole() {
 #[test]
 fn a_check_that_hangs_or_panics_is_a_failure_and_the_next_one_comes() {
     for (act, detail) in [
-        (Act::Hang, "no answer within 100ms"),
+        (Act::Hang, "check timed out after 100ms"),
         (Act::Panic, "check failed: panic: told to"),
     ] {
         story(|node| {

@@ -73,7 +73,7 @@ fn an_unknown_service_is_refused_by_name() {
     story(|node| async move {
         let (boot, before) = up(&node, &ServiceControl::default()).await;
         let refused = boot.restart_service("lamp", seconds(1)).await.unwrap_err();
-        assert_eq!(refused.to_string(), "no service is called `lamp`");
+        assert_eq!(refused.to_string(), "unknown service `lamp`");
         let unknown = boot.service("lamp").unwrap_err();
         assert_eq!(unknown.service, "lamp");
         assert_eq!(moves(&node).len() + 1, before);

@@ -137,7 +137,7 @@ fn a_wrong_declaration_is_refused_before_anything_starts() {
         for (spec, text) in [
             (
                 shop(&control).service(control.service("till", "rest", &["web", "lamp"])),
-                "the services cannot be put in order: \
+                "the services have no valid start order: \
                  service `till` depends on the unknown service `lamp`",
             ),
             (
@@ -146,21 +146,21 @@ fn a_wrong_declaration_is_refused_before_anything_starts() {
             ),
             (
                 empty().service(control.service("web", "base", &[]).health(check)),
-                "the health check of service `web` is wrong: the time limit is zero",
+                "invalid health check for service `web`: the timeout is zero",
             ),
             (
                 empty().service(ServiceSpec::new("base", twice)),
-                "the specs of the services are wrong: the spec of the nested supervisor `pool` is \
-                 wrong: child id `a` is used twice",
+                "invalid service specs: invalid spec for nested supervisor `pool`: child id `a` \
+                 is used twice",
             ),
             (
                 empty().intensity(1, seconds(0)),
-                "the specs of the services are wrong: the period of a restart limit is zero",
+                "invalid service specs: the period of a restart limit is zero",
             ),
         ] {
             let refused = Boot::start(&node, "shop", spec).await.unwrap_err();
             let whole = ExitReason::error(&refused).to_string();
-            let expected = format!("error: the declaration of the services is wrong: {text}");
+            let expected = format!("error: invalid boot spec: {text}");
             assert_eq!(whole, expected);
         }
         assert_eq!(script(&node), "");

@@ -22,7 +22,7 @@ pub enum BarrierError {
     },
     /// The barrier was not released in time, in which case a retry may succeed; or not all
     /// participants of a double barrier left in time, and this one left without them.
-    #[error("{barrier} could not be passed within {within:?}")]
+    #[error("waiting for {barrier} timed out after {within:?}")]
     TimedOut {
         /// The barrier.
         barrier: Label,
@@ -77,7 +77,7 @@ pub enum BarrierError {
         barrier: Label,
     },
     /// The session has ended. Retry with a new session.
-    #[error("the session ended ({end}) at {barrier}")]
+    #[error("the session ended ({end}) while using {barrier}")]
     SessionEnded {
         /// The barrier.
         barrier: Label,

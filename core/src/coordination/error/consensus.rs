@@ -23,7 +23,7 @@ pub enum ConsensusError {
     /// The store did not respond in time. Retrying is safe, even with the same value,
     /// because an instance is decided only once.
     #[error(
-        "the decision of {instance} was not learned within {waited:?}; the value {}",
+        "the proposal in {instance} timed out after {waited:?}; the value {}",
         if *.pending { "may have been chosen" } else { "was not chosen" }
     )]
     TimedOut {

@@ -41,7 +41,7 @@ pub enum CounterError {
         found: i64,
     },
     /// The update timed out because of contention. A retry may succeed.
-    #[error("{counter} was not changed within {within:?}, because others kept changing it")]
+    #[error("updating {counter} timed out after {within:?} because of concurrent updates")]
     TimedOut {
         /// The counter.
         counter: Label,
@@ -50,7 +50,7 @@ pub enum CounterError {
     },
     /// The store rejected the update permanently or until the timeout. Retryability depends
     /// on the source.
-    #[error("the store refused a change of {counter}")]
+    #[error("the store rejected an update of {counter}")]
     Refused {
         /// The counter.
         counter: Label,
@@ -68,7 +68,7 @@ pub enum CounterError {
     },
     /// The outcome is unknown: the update may have been applied, or may still be, at most
     /// once. A retry may apply it a second time.
-    #[error("it is not known whether {counter} was changed")]
+    #[error("the outcome of updating {counter} is unknown")]
     Unknown {
         /// The counter.
         counter: Label,

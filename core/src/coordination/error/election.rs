@@ -20,7 +20,7 @@ pub enum ElectionError {
         election: Label,
     },
     /// The session is not, or is no longer, the leader. No effect; campaign again.
-    #[error("the session does not lead {election}{}", why(.cause.as_ref()))]
+    #[error("the session is not the leader of {election}{}", why(.cause.as_ref()))]
     NotLeader {
         /// The election.
         election: Label,

@@ -62,7 +62,7 @@ pub enum LockError {
     },
     /// The semaphore's holders or waiters use a different capacity. Retry after they are
     /// gone.
-    #[error("others use {lock} with a capacity of {found}, not {capacity}")]
+    #[error("{lock} is in use with a capacity of {found}, not {capacity}")]
     Capacity {
         /// The lock.
         lock: Label,
@@ -82,7 +82,7 @@ pub enum LockError {
         capacity: u64,
     },
     /// The request names no locks or too many. Not retryable.
-    #[error("{count} locks were asked for at once, not 1 to {count_max}")]
+    #[error("cannot acquire {count} locks at once: request 1 to {count_max}")]
     Count {
         /// The number of distinct names.
         count: usize,

@@ -21,13 +21,13 @@ pub(in crate::coordination) enum QueueError {
     #[error("place removed")]
     Removed,
     /// Other requests use a different capacity.
-    #[error("there are {found} for those in line")]
+    #[error("queued requests use a capacity of {found}")]
     Capacity { found: u64 },
     /// The queue is too long to be read.
-    #[error("more than {limit} in line")]
+    #[error("more than {limit} requests queued")]
     TooLong { limit: usize },
     /// The coordinator has reached its limit of requests.
-    #[error("{limit} requests already")]
+    #[error("limit of {limit} requests reached")]
     TooMany { limit: usize },
     /// The store did not accept the request.
     #[error(transparent)]

@@ -24,15 +24,15 @@ pub enum SessionError {
     NotRunning,
     /// Granting the lease failed. Retryability depends on the source. After an unknown
     /// outcome, an unrenewed lease may exist until it expires.
-    #[error("the store granted no lease")]
+    #[error("failed to grant the session's lease")]
     Lease(#[from] LeaseError),
     /// The lease was granted, but writing the session's key failed. Retryability depends on
     /// the source.
-    #[error("the store refused the key of the session")]
+    #[error("failed to write the session's key")]
     Key(#[from] TransactError),
     /// The process that renews the session failed to start. Retryability depends on the
     /// source.
-    #[error("the process of the session did not start")]
+    #[error("failed to start the session's process")]
     Process(#[from] StartChildError),
 }
 

@@ -12,7 +12,7 @@ use crate::runtime::{Clock, timeout};
 use crate::telemetry::spans;
 
 /// The reply channel of a call. Dropping it without replying fails the call.
-#[must_use = "dropping it tells the caller that no answer will come"]
+#[must_use = "dropping it without replying fails the call"]
 pub struct Reply<T>(ReplySender<T>);
 
 impl<T> Reply<T> {

@@ -57,14 +57,14 @@ pub enum CallError<M> {
     Closed(M),
     /// The message was delivered, but the reply timed out. The message may still be
     /// handled, in which case its reply is dropped.
-    #[error("no answer within {limit:?}")]
+    #[error("call timed out after {limit:?}")]
     TimedOut {
         /// The timeout.
         limit: Duration,
     },
     /// The message was delivered and then dropped without a reply: the receiver exited, the
     /// mailbox policy discarded it, or the receiver did not reply. A retry may succeed.
-    #[error("the message was dropped unanswered")]
+    #[error("the message was dropped without a reply")]
     Unanswered,
 }
 
@@ -101,7 +101,7 @@ impl<M: 'static> From<CallError<M>> for ExitReason {
 pub enum LendError {
     /// Another process is borrowing the mailbox. The call had no effect. Retry after that
     /// process has exited.
-    #[error("the mailbox is lent already")]
+    #[error("the mailbox is already lent to another process")]
     AlreadyLent,
 }
 

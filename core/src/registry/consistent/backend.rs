@@ -42,7 +42,7 @@ impl Consistent {
             let most = view.config.queue_max;
             let queued = view.serves().and_then(|()| {
                 if view.queue.len() >= most {
-                    let why = format!("nothing has changed: {most} changes wait already");
+                    let why = format!("nothing has changed: the queue is full with {most} changes");
                     return Err(RegistryError::Unavailable { why: why.into() });
                 }
                 view.queue.push_back(job);
@@ -55,7 +55,7 @@ impl Consistent {
 
 /// Returns the error for a change whose reply was dropped.
 fn forsaken() -> RegistryError {
-    let why = "it may have happened: the session ended before the answer came".into();
+    let why = "it may have happened: the session ended before the store responded".into();
     RegistryError::Unavailable { why }
 }
 
@@ -108,7 +108,7 @@ impl Backend for Consistent {
     fn register(&self, wanted: Registration) -> Asked<Registered> {
         self.register_all(vec![wanted]).map(|batch| {
             let mut given = batch.map_err(|(_, error)| error)?;
-            Ok(given.pop().expect("one was asked for, and one was given"))
+            Ok(given.pop().expect("a batch of one has one result"))
         })
     }
 
@@ -180,7 +180,7 @@ impl Backend for Consistent {
         {
             let view = self.shared.lock();
             if !view.fields.contains_key(&field) && view.fields.len() >= limit {
-                let what = "fields of the registry".into();
+                let what = "the number of registry-wide values".into();
                 return Answer::Now(Err(RegistryError::LimitReached { what, limit }));
             }
         }
@@ -227,7 +227,7 @@ impl Backend for Consistent {
             Ok(()) => {
                 let (waiting, leaving) = (view.queue.len(), view.deletions.len());
                 let detail = format!(
-                    "{entries} registrations, {waiting} changes wait, {leaving} deletions to do"
+                    "{entries} registrations, {waiting} queued changes, {leaving} pending deletions"
                 );
                 BackendHealth::new(HealthStatus::Healthy, detail, entries)
             }

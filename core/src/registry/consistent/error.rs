@@ -10,7 +10,7 @@ use crate::store::LeaseEnd;
 pub enum ConsistencyError {
     /// The store is unavailable. Changes are rejected, reads return the last known state,
     /// and the driver retries. Reported once per outage.
-    #[error("the store of {registry} does not answer: {why}")]
+    #[error("the store of registry {registry} is unavailable: {why}")]
     StoreSilent {
         /// The registry.
         registry: Label,
@@ -19,7 +19,7 @@ pub enum ConsistencyError {
     },
     /// This node's store session ended, and its processes lost their names. A new session
     /// is opened, but the names are not re-registered.
-    #[error("the session of {registry} has ended ({end:?}), and {entries} names with it")]
+    #[error("the session of {registry} has ended ({end:?}); {entries} names were lost")]
     SessionLost {
         /// The registry.
         registry: Label,

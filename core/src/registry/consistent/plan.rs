@@ -84,9 +84,11 @@ impl View {
         let retired = self.role == Role::Retired;
         let why = match (retired, &self.silent, self.driven) {
             (true, _, _) => "another backend has taken over".to_owned(),
-            _ if self.drained => "this node has handed its names over".to_owned(),
+            _ if self.drained => "this node has been drained".to_owned(),
             (false, Some(why), _) => format!("nothing has changed: {why}"),
-            (false, None, false) => "nothing has changed: its driver does not run".to_owned(),
+            (false, None, false) => {
+                "nothing has changed: the backend's driver is not running".to_owned()
+            }
             (false, None, true) => return Ok(()),
         };
         Err(RegistryError::Unavailable { why: why.into() })
@@ -123,7 +125,7 @@ impl View {
             }
             let limit = self.config.entries_max;
             if self.own() + added >= limit {
-                let what = "registrations of this node".into();
+                let what = "the number of registrations on this node".into();
                 let error = RegistryError::LimitReached { what, limit };
                 return held.or(Some((index, error)));
             }
@@ -315,7 +317,7 @@ impl View {
                     let known = self.rows.get(&place);
                     let entry = known.and_then(Known::entry);
                     entry.ok_or_else(|| RegistryError::Unavailable {
-                        why: "the registration went meanwhile".into(),
+                        why: "the registration was removed concurrently".into(),
                     })
                 });
                 drop(reply.send(done.map(|entry| Updated { entry, before })));
@@ -354,7 +356,7 @@ impl View {
                 // The registration is being deleted.
                 let entry = entry.ok_or_else(|| match self.drained {
                     true => {
-                        let why = "this node has handed its names over".into();
+                        let why = "this node has been drained".into();
                         (index, RegistryError::Unavailable { why })
                     }
                     // The process has exited in the meantime.
@@ -383,11 +385,11 @@ impl View {
             .find(|(_, (_, (place, _)))| holders.contains_key(place));
         let (index, why) = match own {
             Some((index, (row, _))) => {
-                let why = "is held by another session of this node, or was a moment ago";
+                let why = "is or was recently held by another session of this node";
                 (index, format!("nothing has changed: {} {why}", row.key))
             }
             None => {
-                let why = "nothing has changed: a name was let go of at the same time";
+                let why = "nothing has changed: a name was released concurrently";
                 (0, why.to_owned())
             }
         };

@@ -24,7 +24,7 @@ impl Row {
 /// Encodes a value.
 pub(super) fn encoded<T: Serialize>(value: &T) -> store::Value {
     let bytes = postcard::to_allocvec(value);
-    bytes.expect("memory is all that encoding needs").into()
+    bytes.expect("encoding to memory cannot fail").into()
 }
 
 /// Decodes a value. Returns `None` if the bytes are malformed.

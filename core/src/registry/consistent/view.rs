@@ -346,7 +346,9 @@ impl View {
             for place in places {
                 let known = self.rows.get(place);
                 if known.is_none_or(|known| known.row.process != *process) {
-                    problems.push(format!("{process} holds what the store does not have").into());
+                    problems.push(
+                        format!("{process} has a registration that is not in the store").into(),
+                    );
                 }
             }
         }
@@ -561,7 +563,7 @@ impl View {
                 Some(claims.remove(place))
             });
             let lost = || RegistryError::Unavailable {
-                why: format!("{} is not claimed any more", entry.key).into(),
+                why: format!("the claim on {} was lost", entry.key).into(),
             };
             places.push(place.ok_or_else(lost)?);
         }

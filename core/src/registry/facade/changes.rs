@@ -28,7 +28,7 @@ pub(super) const ROWS_MAX: usize = 65_536;
 pub enum RegisterAllError {
     /// The first row that could not be registered. The batch had no effect. Whether a retry
     /// can succeed depends on the cause.
-    #[error("row {row}, {key}, was not registered, and so was none")]
+    #[error("batch rejected: entry {row} ({key}) could not be registered")]
     Row {
         /// The zero-based index of the row.
         row: usize,
@@ -183,7 +183,7 @@ impl Shared {
             return Progress::refused(error);
         }
         if query.most().is_some() {
-            let why = "what is taken away has no limit".into();
+            let why = "a query for removal must not have a limit".into();
             return Progress::refused(RegistryError::InvalidQuery { why });
         }
         self.change(Operation::UnregisterMatching, limit, move |backend| {

@@ -22,7 +22,7 @@ use crate::supervision::{StartChildError, StartError, Supervisor};
 #[non_exhaustive]
 pub enum StartRegistryError {
     /// The configuration is invalid. Not retryable.
-    #[error("the configuration is wrong")]
+    #[error("invalid registry configuration")]
     Config(#[from] ConfigError),
     /// A configured scope could not be opened. Whether a retry can succeed depends on the
     /// cause.
@@ -36,11 +36,11 @@ pub enum StartRegistryError {
     },
     /// The registry's supervisor failed to start. Whether a retry can succeed depends on
     /// the cause.
-    #[error("its supervisor did not start")]
+    #[error("the registry's supervisor failed to start")]
     Supervisor(#[from] StartError),
     /// The registry's supervisor failed to start as a child of another supervisor. Whether
     /// a retry can succeed depends on the cause.
-    #[error("its supervisor did not start below another one")]
+    #[error("the registry's supervisor failed to start as a child")]
     Child(#[from] StartChildError),
 }
 

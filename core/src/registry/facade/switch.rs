@@ -69,13 +69,13 @@ pub struct Switched {
 #[non_exhaustive]
 pub enum SwitchError {
     /// The switch timed out waiting for other switches. A retry may succeed.
-    #[error("other switches took the whole {limit:?}")]
+    #[error("backend switch timed out after {limit:?} waiting for other switches")]
     Busy {
         /// The timeout that elapsed.
         limit: Duration,
     },
     /// The switch timed out waiting for in-flight changes. A retry may succeed.
-    #[error("{changes} changes were still under way after {limit:?}")]
+    #[error("backend switch timed out: {changes} changes were still in flight after {limit:?}")]
     Underway {
         /// Number of changes still in flight.
         changes: usize,
@@ -84,7 +84,10 @@ pub enum SwitchError {
     },
     /// The switch would drop remote registrations, and the caller has not allowed that. See
     /// [`SwitchOptions::giving_up_remote_entries`].
-    #[error("{entries} registrations of other nodes would no longer be seen")]
+    #[error(
+        "the switch would drop {entries} registrations of other nodes; allow this with \
+         `giving_up_remote_entries`"
+    )]
     RemoteEntries {
         /// Number of remote registrations.
         entries: usize,
@@ -92,7 +95,7 @@ pub enum SwitchError {
     /// Remote processes hold names that local processes also hold, and the caller has not
     /// accepted losing them. See [`SwitchOptions::giving_up_taken_names`]. Retryable once
     /// one side has released each name.
-    #[error("{} names are held elsewhere, the first of them {}", names.len(), first(names))]
+    #[error("{} names are held on other nodes, including {}", names.len(), first(names))]
     NamesTaken {
         /// The conflicting names and their remote holders, in local registration order.
         names: Vec<(Key, ProcessId)>,
@@ -105,11 +108,11 @@ pub enum SwitchError {
         why: Label,
     },
     /// The old backend could not export its registrations. A retry may succeed.
-    #[error("the backend could not hand over")]
+    #[error("the old backend failed to export its registrations")]
     Export(#[source] RegistryError),
     /// The new backend could not import the registrations. Whether a retry can succeed
     /// depends on the cause.
-    #[error("the new backend could not take over")]
+    #[error("the new backend failed to take over the registrations")]
     Import(#[source] RegistryError),
     /// The new backend is missing registrations after the import, which is a bug in it.
     #[error("the new backend holds {found} of {expected} registrations")]
@@ -128,7 +131,7 @@ pub enum SwitchError {
     /// The new backend needs a driver, but the registry has no supervisor to run it. See
     /// [`Registry::start`](super::Registry::start) and
     /// [`Registry::child_spec`](super::Registry::child_spec).
-    #[error("nobody runs the driver that the new backend needs")]
+    #[error("the new backend needs a driver, but the registry's supervisor is not running")]
     NoSupervisor,
     /// The new backend **has taken over** with all data, but its driver is not running. The
     /// driver is started when its supervisor restarts.

@@ -161,7 +161,7 @@ impl Backend for Local {
             self.serves()?;
             if !fields.contains_key(&field) && fields.len() >= LocalOptions::META_MAX {
                 return Err(RegistryError::LimitReached {
-                    what: "the number of values of the registry".into(),
+                    what: "the number of registry-wide values".into(),
                     limit: LocalOptions::META_MAX,
                 });
             }
@@ -199,7 +199,7 @@ impl Backend for Local {
             .filter(|one| one.is_poisoned())
             .count();
         let (status, detail) = if broken > 0 {
-            let detail = format!("a change panicked half-way in {broken} partitions");
+            let detail = format!("a writer panicked in {broken} partitions");
             (HealthStatus::Unhealthy, detail)
         } else if let Some(what) = disagreement {
             (HealthStatus::Unhealthy, format!("counts disagree: {what}"))
@@ -248,15 +248,21 @@ impl Backend for Local {
             let stats = state.stats();
             let (came, went) = (stats.registered, stats.removed);
             if came - went != stats.entries as u64 {
-                let what = format!("partition {number}: {came} came and {went} went: {stats:?}");
+                let what = format!(
+                    "partition {number}: {came} added and {went} removed, but the entry count \
+                     differs: {stats:?}"
+                );
                 problems.push(what.into());
             }
             for held in state.table.holdings.iter() {
                 if self.number_of(&held.key) != number {
-                    problems.push(format!("{} lies in partition {number}", held.key).into());
+                    problems.push(
+                        format!("{} is stored in the wrong partition {number}", held.key).into(),
+                    );
                 }
                 if !self.holders.of(held.process).any(|noted| noted == number) {
-                    let what = format!("the end of {} will not find {}", held.process, held.key);
+                    let what =
+                        format!("the exit of {} would not remove {}", held.process, held.key);
                     problems.push(what.into());
                 }
             }
@@ -308,7 +314,7 @@ impl Backend for Local {
         if transfer.remote_entries > 0 {
             let (kind, count) = (self.kind, transfer.remote_entries);
             return unavailable(format!(
-                "{kind} knows only this node, and {count} registrations are of others"
+                "{kind} is node-local and cannot import {count} registrations of other nodes"
             ));
         }
         self.reserve(transfer.entries.len())?;
@@ -325,7 +331,10 @@ impl Backend for Local {
             let fits = state.table.scope(&entry.key.scope).is_some()
                 && state.table.holder(probe).is_none();
             if !fits {
-                return unavailable(format!("{} does not fit into what came", entry.key));
+                return unavailable(format!(
+                    "cannot import {}: unknown scope or duplicate name",
+                    entry.key
+                ));
             }
             state.table.add(&entry);
             state.registered += 1;

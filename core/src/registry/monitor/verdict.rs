@@ -66,11 +66,12 @@ pub(super) fn observe(
         let detail = format!("{failed} of {count} changes failed");
         (HealthStatus::Degraded, detail)
     } else if let Some((operation, mean)) = slow {
-        let detail = format!("{operation} takes {mean:?}, and {latency_max:?} is the most");
+        let detail =
+            format!("{operation} takes {mean:?} on average, above the limit of {latency_max:?}");
         (HealthStatus::Degraded, detail)
     } else if window.look > latency_max {
         let look = window.look;
-        let detail = format!("a look takes {look:?}, and {latency_max:?} is the most");
+        let detail = format!("the health check takes {look:?}, above the limit of {latency_max:?}");
         (HealthStatus::Degraded, detail)
     } else {
         (HealthStatus::Healthy, String::new())

@@ -113,16 +113,19 @@ impl Backend for Replicated {
             names.join(", ")
         };
         let (status, detail) = if !state.driven {
-            let detail = "its driver does not run: nothing is replicated".to_owned();
+            let detail = "the driver is not running: nothing is replicated".to_owned();
             (HealthStatus::Unhealthy, detail)
         } else if !late.is_empty() {
-            let detail = format!("changes of {} have been missing for long", names(&late));
+            let detail = format!(
+                "replication from {} lags by more than `lag_max`",
+                names(&late)
+            );
             (HealthStatus::Degraded, detail)
         } else if !full.is_empty() {
-            let detail = format!("changes of {} came too fast to be kept", names(&full));
+            let detail = format!("the buffer for changes from {} overflowed", names(&full));
             (HealthStatus::Degraded, detail)
         } else {
-            let detail = format!("{entries} registrations, {peers} other nodes, none late");
+            let detail = format!("{entries} registrations, {peers} peers, none lagging");
             (HealthStatus::Healthy, detail)
         };
         BackendHealth::new(status, detail, entries)

@@ -11,7 +11,10 @@ use crate::runtime::NodeId;
 pub enum ReplicationError {
     /// A peer uses another protocol version, so nothing is replicated with it. Reported
     /// once per peer. Run the same version on all nodes.
-    #[error("{peer} speaks version {version} of the replication, which this node does not")]
+    #[error(
+        "{peer} uses unsupported replication protocol version {version}; run the same version on \
+         all nodes"
+    )]
     VersionMismatch {
         /// The peer.
         peer: NodeId,
@@ -34,7 +37,7 @@ pub enum ReplicationError {
     },
     /// The network's maximum message size is too small for the largest registration. The
     /// driver exits. Not retryable.
-    #[error("the network takes {len_max} bytes a message, and replication needs {needed}")]
+    #[error("the network limits messages to {len_max} bytes, but replication needs {needed}")]
     NetworkTooNarrow {
         /// The maximum message size, in bytes.
         len_max: usize,
@@ -42,7 +45,7 @@ pub enum ReplicationError {
         needed: usize,
     },
     /// The runtime closed the inbox. The driver exits. Not retryable.
-    #[error("the inbox of the replication was closed")]
+    #[error("the replication inbox was closed")]
     Closed,
 }
 

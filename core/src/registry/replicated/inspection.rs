@@ -104,7 +104,7 @@ pub(super) fn import(
 ) -> Result<(), RegistryError> {
     let limit = replica.config.entries_max;
     if transfer.entries.len() > limit {
-        let what = "registrations of this node".into();
+        let what = "the number of registrations on this node".into();
         return Err(RegistryError::LimitReached { what, limit });
     }
     replica.view.count_from(transfer.revision);
@@ -216,7 +216,7 @@ fn audit_names(replica: &Replica, problems: &mut Vec<Label>) {
             problems.push(format!("{key}: the best claim is not shown").into());
         }
         if keys == Keys::Unique && replica.view.beaten(replica.me.node, &key).is_some() {
-            problems.push(format!("{key} was lost and not given up").into());
+            problems.push(format!("{key} lost a conflict but was not released").into());
         }
     }
     if shown != replica.view.shown() {

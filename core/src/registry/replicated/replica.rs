@@ -319,8 +319,8 @@ impl Replica {
                 && let Some(keys) = keys
             {
                 let what = format!(
-                    "scope {scope:?} has {keys} keys, but {owner} opened it with others; \
-                     what it holds there is not seen"
+                    "scope {scope:?} has {keys} keys, but {owner} opened it with the other kind; \
+                     its entries are hidden"
                 );
                 self.out.push(Effect::Warn(what.into()));
             }
@@ -401,7 +401,7 @@ impl Replica {
     fn claim_scope(&mut self, scope: &Label, keys: Keys) -> Answer<()> {
         let limit = self.config.scopes_max;
         if self.own.scopes.len() >= limit {
-            let what = "scopes".into();
+            let what = "the number of scopes".into();
             return Err(RegistryError::LimitReached { what, limit });
         }
         self.closed.retain(|closed| closed != scope);
@@ -482,12 +482,12 @@ impl Replica {
         }
         let limit = self.config.entries_max;
         if self.own.rows.len() + added >= limit {
-            let what = "registrations of this node".into();
+            let what = "the number of registrations on this node".into();
             return Err(RegistryError::LimitReached { what, limit }.into());
         }
         let scopes = self.config.scopes_max;
         if !self.own.scopes.contains_key(&key.scope) && self.own.scopes.len() >= scopes {
-            let (what, limit) = ("scopes".into(), scopes);
+            let (what, limit) = ("the number of scopes".into(), scopes);
             return Err(RegistryError::LimitReached { what, limit }.into());
         }
         Ok(true)
@@ -570,7 +570,7 @@ impl Replica {
         let own = own.filter(|it| it.owner == self.me.node && it.row.number == number);
         own.filter_map(Contender::entry)
             .next()
-            .expect("readers see what was just registered")
+            .expect("a local row is visible in the view")
     }
 
     pub(super) fn unregister(&mut self, removal: &Removal) -> Answer<Entry> {
@@ -668,7 +668,7 @@ impl Replica {
                 return Ok(None);
             }
             if self.meta.len() >= limit {
-                let what = "fields of the registry".into();
+                let what = "the number of registry-wide values".into();
                 return Err(RegistryError::LimitReached { what, limit });
             }
         }
@@ -692,7 +692,7 @@ impl Replica {
         let why = match (self.ended, self.handed_over) {
             (false, false) => return Ok(()),
             (true, _) => "the replica has ended",
-            (false, true) => "this node has handed its names over",
+            (false, true) => "this node has been drained",
         };
         Err(RegistryError::Unavailable { why: why.into() })
     }

@@ -393,7 +393,7 @@ impl Shared {
             Effect::Change(Change::Registered(entry)) => table.add(entry),
             Effect::Change(Change::Updated { entry, .. }) | Effect::Refresh { entry, .. } => {
                 let before = table.entry(table.probe(&entry.key));
-                table.replace(&before.expect("what changes was seen"), entry);
+                table.replace(&before.expect("an updated entry is in the table"), entry);
             }
             Effect::Change(Change::Unregistered { entry, .. }) => {
                 table.remove(&entry.key, entry.process, entry.revision);

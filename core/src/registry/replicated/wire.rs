@@ -113,7 +113,8 @@ impl Seal {
         message.push(VERSION);
         message.extend(self.0.to_be_bytes());
         message.extend([0; 4]);
-        let mut message = postcard::to_extend(packet, message).expect("memory takes any packet");
+        let mut message =
+            postcard::to_extend(packet, message).expect("encoding to memory cannot fail");
         let checksum = self.checksum(&message[ENVELOPE_LEN..]);
         message[ENVELOPE_LEN - 4..ENVELOPE_LEN].copy_from_slice(&checksum.to_be_bytes());
         message
@@ -146,7 +147,7 @@ impl Seal {
 
     #[expect(
         clippy::cast_possible_truncation,
-        reason = "half of a good hash is a good hash"
+        reason = "the checksum is the low half of the hash"
     )]
     fn checksum(self, packet: &[u8]) -> u32 {
         xxh3_64_with_seed(packet, self.0) as u32
@@ -156,7 +157,7 @@ impl Seal {
 /// Returns the encoded length of a value, in bytes.
 pub(super) fn len(value: &impl Serialize) -> usize {
     postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default())
-        .expect("counting takes anything")
+        .expect("computing the size cannot fail")
 }
 
 #[cfg(test)]

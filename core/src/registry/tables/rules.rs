@@ -87,7 +87,7 @@ impl Rules {
             (Keys::Unique, expected) => self.owned(key, named(), expected, removal.by),
             (Keys::Duplicate, None) => Err(RegistryError::Unsupported {
                 operation: "unregister".into(),
-                why: "a group is left by a process, and none was named".into(),
+                why: "leaving a group requires a process; specify it with `Removal::of`".into(),
             }),
             (Keys::Duplicate, Some(process)) => {
                 let member = joined(process).ok_or_else(|| RegistryError::NotJoined {
@@ -113,7 +113,7 @@ impl Rules {
             Keys::Unique => self.owned(&update.key, named(), update.process, update.by),
             Keys::Duplicate => Err(RegistryError::Unsupported {
                 operation: "update".into(),
-                why: "the metadata of a group's member stay as they were joined with".into(),
+                why: "the metadata of a group member cannot be changed after joining".into(),
             }),
         }
     }

@@ -130,7 +130,7 @@ impl Table {
     pub(crate) fn add(&mut self, entry: &Entry) {
         let key = &entry.key;
         let scope = self.scopes.get_mut(&key.scope);
-        let scope = scope.expect("whoever adds has looked the scope up");
+        let scope = scope.expect("the caller has checked that the scope exists");
         let probe = self.names.map().probe(&key.scope, &key.name);
         let (first, held_before) = match scope.keys {
             Keys::Unique => (true, self.names.put_one(probe.hash, entry)),
@@ -161,9 +161,12 @@ impl Table {
     /// Panics if `before` is not in the table or has another holder.
     pub(crate) fn replace(&mut self, before: &Entry, entry: &Entry) {
         let key = &before.key;
-        assert_eq!(before.process, entry.process, "the holder of {key} stays");
+        assert_eq!(
+            before.process, entry.process,
+            "the holder of {key} must not change"
+        );
         let scope = self.scopes.get_mut(&key.scope);
-        let scope = scope.expect("a registration lies in a scope");
+        let scope = scope.expect("the scope of a registration exists");
         let hash = self.names.map().probe(&key.scope, &key.name).hash;
         let held_before = self.names.put_one(hash, entry);
         assert!(held_before, "{key} was found under the same lock");
@@ -216,7 +219,7 @@ impl Table {
     fn withdraw(&mut self, entry: &Entry) {
         let key = &entry.key;
         let scope = self.scopes.get_mut(&key.scope);
-        let scope = scope.expect("a registration lies in a scope");
+        let scope = scope.expect("the scope of a registration exists");
         let probe = self.names.map().probe(&key.scope, &key.name);
         let rest = match scope.keys {
             Keys::Unique => Members::default(),
@@ -231,7 +234,7 @@ impl Table {
             self.names.put_group(probe.hash, key, rest);
         }
         let gone = scope.rows.remove(entry);
-        assert!(gone, "{key} is held by {} in this way", entry.process);
+        assert!(gone, "{key} must be registered to {}", entry.process);
         scope.index.remove(entry);
         self.size.remove_row(scope.keys, &entry.metadata);
     }

@@ -20,7 +20,7 @@ impl Filter {
         query.check()?;
         if query.most().is_some() {
             return Err(RegistryError::InvalidQuery {
-                why: "a watch has no limit".into(),
+                why: "a query for a watch must not have a limit".into(),
             });
         }
         Ok(Self { scope, query })

@@ -92,7 +92,7 @@ pub(crate) async fn before(
         if let Poll::Ready(verdict) = case.as_mut().poll(context) {
             return Poll::Ready(verdict);
         }
-        let what = || format!("the case did not end within {CASE_LIMIT:?}");
+        let what = || format!("the case timed out after {CASE_LIMIT:?}");
         over.as_mut()
             .poll(context)
             .map(|()| Err(Broken { what: what() }))

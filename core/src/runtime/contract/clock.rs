@@ -13,17 +13,19 @@ use crate::runtime::{Clock, Elapsed, Spawner, TaskEnd, Timestamp, timeout};
 
 promises! {
     "clock.monotonic" "The clock never goes back." monotonic;
-    "clock.advances" "The clock moves on while time passes." advances;
+    "clock.advances" "The clock advances as time passes." advances;
     "clock.shared" "All clones of a value read the same clock." shared;
     "clock.never_early" "A sleep never ends before its deadline." never_early;
     "clock.ends" "A sleep ends once its deadline has passed." ends;
     "clock.past" "A sleep whose deadline has passed ends at once." past;
     "clock.many" "Many sleeps at the same time all end, none of them early." many;
-    "clock.far" "A sleep until the end of time does not end and does no harm." far;
-    "clock.withdrawn" "A sleep that is dropped wakes nobody and disturbs no other." withdrawn;
-    "clock.in_tasks" "Tasks sleep as everyone does." in_tasks;
-    "clock.timeout" "A time limit ends work that takes longer, and not before." time_limit;
-    "clock.timeout_prefers_work" "Work that is ready wins against its limit, even a limit of zero." prefers_work;
+    "clock.far" "A sleep until the maximum timestamp never completes and does not affect other \
+        sleeps." far;
+    "clock.withdrawn" "A dropped sleep wakes no task and does not affect other sleeps." withdrawn;
+    "clock.in_tasks" "Sleeps work inside spawned tasks." in_tasks;
+    "clock.timeout" "A timeout cancels slower work, and never fires early." time_limit;
+    "clock.timeout_prefers_work" "Ready work takes precedence over its timeout, even a timeout \
+        of zero." prefers_work;
 }
 
 async fn monotonic<H: Harness>(harness: Arc<H>) -> Verdict {

@@ -10,11 +10,13 @@ use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::runtime::{Network, NodeId, Port};
 
 promises! {
-    "network.delivers" "A message that is sent often enough arrives, between any two nodes." delivers;
+    "network.delivers" "A message that is sent often enough arrives, between any two \
+        nodes." delivers;
     "network.to_itself" "A node may send to itself." to_itself;
-    "network.sender" "A message says truly who sent it." sender;
+    "network.sender" "A message identifies its true sender." sender;
     "network.unaltered" "A payload arrives as it was sent, from empty to the longest." unaltered;
-    "network.invents_nothing" "Whatever arrives was sent, to this port, by the sender that it names." invents_nothing;
+    "network.invents_nothing" "Every received message was sent to this port by the sender that \
+        it names." invents_nothing;
     "network.after_restart" "A node that has restarted is reached again." after_restart;
 }
 

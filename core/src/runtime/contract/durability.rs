@@ -9,15 +9,18 @@ use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::runtime::{Storage, StorageError};
 
 promises! {
-    "durability.append" "What was appended and synced survives a crash." append;
-    "durability.append_synced" "What was appended durably survives a crash." append_synced;
-    "durability.replace" "What was replaced and synced survives a crash." replace;
+    "durability.append" "Data that was appended and synced survives a crash." append;
+    "durability.append_synced" "Data written with `append_synced` survives a crash." append_synced;
+    "durability.replace" "A synced replace survives a crash." replace;
     "durability.remove" "A removal that was synced survives a crash." remove;
-    "durability.prefix" "Of what was appended after the last sync, a crash leaves at most a part." prefix;
-    "durability.old_or_new" "A replace that was not synced is undone or whole after a crash, never a mix." old_or_new;
-    "durability.removed_or_not" "A removal that was not synced is undone or done after a crash." removed_or_not;
+    "durability.prefix" "A crash preserves at most a prefix of the data appended after the last \
+        sync." prefix;
+    "durability.old_or_new" "A replace that was not synced is undone or whole after a crash, \
+        never a mix." old_or_new;
+    "durability.removed_or_not" "A removal that was not synced is undone or done after a \
+        crash." removed_or_not;
     "durability.each_file" "A sync covers its own file, whatever happens to others." each_file;
-    "durability.repeated" "Crash after crash, what was synced stays." repeated;
+    "durability.repeated" "Synced data survives repeated crashes." repeated;
 }
 
 async fn append<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -79,7 +82,7 @@ async fn remove<H: Harness>(harness: Arc<H>) -> Verdict {
     storage.sync(&file).await?;
     let storage = harness.crash_and_restart(NODES[0]).await;
     let gone = StorageError::NotFound { file: file.clone() };
-    ensure_eq!(storage.read(&file).await, Err(gone), "the read said");
+    ensure_eq!(storage.read(&file).await, Err(gone), "the read returned");
     ensure_eq!(storage.list("").await?, [], "the list");
     Ok(())
 }
@@ -124,7 +127,7 @@ async fn removed_or_not<H: Harness>(harness: Arc<H>) -> Verdict {
     let content = storage.read(&file).await;
     let gone = Err(StorageError::NotFound { file: file.clone() });
     let fine = content == gone || content == Ok(b"old".to_vec());
-    ensure!(fine, "the read said {content:?}");
+    ensure!(fine, "the read returned {content:?}");
     Ok(())
 }
 

@@ -8,15 +8,16 @@ use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::runtime::Identity;
 
 promises! {
-    "identity.node" "A runtime value says which node it belongs to." node;
-    "identity.constant" "Node and incarnation are the same on all clones of a value, also after the next incarnation began." constant;
+    "identity.node" "A runtime returns the id of its node." node;
+    "identity.constant" "Node and incarnation are the same on all clones of a value, also after \
+        the next incarnation began." constant;
     "identity.grows" "The incarnation of a node grows with each start." grows;
 }
 
 async fn node<H: Harness>(harness: Arc<H>) -> Verdict {
     for node in NODES {
         let runtime = harness.runtime(node).await;
-        ensure_eq!(runtime.node(), node, "the value of {node} says");
+        ensure_eq!(runtime.node(), node, "the runtime of {node} returned");
     }
     Ok(())
 }
@@ -27,8 +28,16 @@ async fn constant<H: Harness>(harness: Arc<H>) -> Verdict {
     let before = runtime.incarnation();
     harness.crash_and_restart(NODES[0]).await;
     for value in [&runtime, &clone] {
-        ensure_eq!(value.node(), NODES[0], "after the crash a value says");
-        ensure_eq!(value.incarnation(), before, "after the crash a value says");
+        ensure_eq!(
+            value.node(),
+            NODES[0],
+            "after the crash the runtime returned"
+        );
+        ensure_eq!(
+            value.incarnation(),
+            before,
+            "after the crash the runtime returned"
+        );
     }
     Ok(())
 }

@@ -9,18 +9,23 @@ use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::runtime::{BindError, Network, Port, SendError};
 
 promises! {
-    "network.port_in_use" "A port has one inbox at a time; it is free again once that inbox is dropped." port_in_use;
+    "network.port_in_use" "A port has one inbox at a time; it is free again once that inbox is \
+        dropped." port_in_use;
     "network.port_per_node" "Each node has ports of its own." port_per_node;
-    "network.no_capacity" "An inbox without room is refused." no_capacity;
-    "network.too_long" "A payload over the limit is refused with both lengths, and not delivered." too_long;
-    "network.stranger" "A send to a node without an address is refused, naming the node." stranger;
-    "network.unbound" "A message for a port that nobody holds harms nothing." unbound;
+    "network.no_capacity" "An inbox with zero capacity is rejected." no_capacity;
+    "network.too_long" "An oversized payload is rejected with both lengths, and is not \
+        delivered." too_long;
+    "network.stranger" "A send to a node without an address fails with an error that names the \
+        node." stranger;
+    "network.unbound" "A message to an unbound port does not affect other ports." unbound;
     "network.bounded" "An inbox holds no more than its capacity; the rest is lost." bounded;
     "network.separate_ports" "A message goes to its own port and to no other." separate_ports;
     "network.cancel_safe" "A receive that is dropped takes no message." cancel_safe;
     "network.wakes" "A receiver that waits is woken by a message." wakes;
-    "network.dead_is_silent" "An incarnation that has crashed sends nothing and binds nothing." dead_is_silent;
-    "network.dead_inbox_ends" "The inbox of a crashed incarnation takes nothing from its successor." dead_inbox_ends;
+    "network.dead_is_silent" "An incarnation that has crashed sends nothing and binds \
+        nothing." dead_is_silent;
+    "network.dead_inbox_ends" "The inbox of a crashed incarnation takes nothing from its \
+        successor." dead_inbox_ends;
 }
 
 const PORT: Port = Port(7);
@@ -30,13 +35,13 @@ async fn port_in_use<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
     let node = NODES[0];
     let first = runtime.bind(PORT, 4);
-    ensure!(first.is_ok(), "the first bind said {first:?}");
+    ensure!(first.is_ok(), "the first bind returned {first:?}");
     let second = runtime.clone().bind(PORT, 4).err();
     let in_use = BindError::InUse { node, port: PORT };
-    ensure_eq!(second, Some(in_use), "the second bind said");
+    ensure_eq!(second, Some(in_use), "the second bind returned");
     drop(first);
     let third = runtime.bind(PORT, 4);
-    ensure!(third.is_ok(), "the bind of a free port said {third:?}");
+    ensure!(third.is_ok(), "the bind of a free port returned {third:?}");
     Ok(())
 }
 
@@ -44,7 +49,7 @@ async fn port_per_node<H: Harness>(harness: Arc<H>) -> Verdict {
     let mut inboxes = Vec::new();
     for node in NODES {
         let bound = harness.runtime(node).await.bind(PORT, 4);
-        ensure!(bound.is_ok(), "the bind of {node} said {bound:?}");
+        ensure!(bound.is_ok(), "the bind of {node} returned {bound:?}");
         inboxes.extend(bound);
     }
     Ok(())
@@ -53,9 +58,9 @@ async fn port_per_node<H: Harness>(harness: Arc<H>) -> Verdict {
 async fn no_capacity<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
     let refused = runtime.bind(PORT, 0).err();
-    ensure_eq!(refused, Some(BindError::NoCapacity), "the bind said");
+    ensure_eq!(refused, Some(BindError::NoCapacity), "the bind returned");
     let bound = runtime.bind(PORT, 1);
-    ensure!(bound.is_ok(), "the bind after it said {bound:?}");
+    ensure!(bound.is_ok(), "the next bind returned {bound:?}");
     Ok(())
 }
 
@@ -69,7 +74,7 @@ async fn too_long<H: Harness>(harness: Arc<H>) -> Verdict {
     let len = len_max + 1;
     let refused = from.send(NODES[1], PORT, vec![7; len]);
     let expected = Err(SendError::TooLong { len, len_max });
-    ensure_eq!(refused, expected, "the send said");
+    ensure_eq!(refused, expected, "the send returned");
     let received = race(&*harness, WATCH, inbox.receive()).await;
     ensure!(received.is_none(), "it was delivered all the same");
     Ok(())
@@ -79,7 +84,7 @@ async fn stranger<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
     let refused = runtime.send(STRANGER, PORT, vec![7]);
     let expected = Err(SendError::Unreachable { peer: STRANGER });
-    ensure_eq!(refused, expected, "the send said");
+    ensure_eq!(refused, expected, "the send returned");
     Ok(())
 }
 
@@ -189,14 +194,21 @@ async fn dead_is_silent<H: Harness>(harness: Arc<H>) -> Verdict {
     exchange(&*harness, &dead, (NODES[1], PORT), &[1], &mut inbox).await?;
     let heir = harness.crash_and_restart(NODES[0]).await;
     let refused = dead.send(NODES[1], PORT, vec![2]);
-    ensure!(refused.is_err(), "a send of the dead was taken");
+    ensure!(
+        refused.is_err(),
+        "a send by a crashed incarnation succeeded"
+    );
     let bound = dead.bind(OTHER, 4).err();
     let closed = BindError::Closed { node: NODES[0] };
-    ensure_eq!(bound, Some(closed), "a bind of the dead said");
+    ensure_eq!(
+        bound,
+        Some(closed),
+        "a bind by a crashed incarnation returned"
+    );
     let inbox_of_heir = heir.bind(OTHER, 4);
     ensure!(
         inbox_of_heir.is_ok(),
-        "its successor's bind said {inbox_of_heir:?}"
+        "its successor's bind returned {inbox_of_heir:?}"
     );
     while let Some(message) = race(&*harness, WATCH, inbox.receive()).await {
         let message = message.map(|message| message.payload);

@@ -86,7 +86,7 @@ pub(super) async fn exchange<H: Harness>(
     }
     Err(Broken {
         what: match refused {
-            Some(error) => format!("no message arrived at {to}; the last send said: {error}"),
+            Some(error) => format!("no message arrived at {to}; the last send failed: {error}"),
             None => format!("no message arrived at {to}, though it was sent many times"),
         },
     })

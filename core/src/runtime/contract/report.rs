@@ -38,6 +38,6 @@ impl fmt::Display for Report {
             }
         }
         let (broken, all) = (self.broken().count(), self.cases.len());
-        write!(f, "{} of {all} promises kept", all - broken)
+        write!(f, "{} of {all} cases passed", all - broken)
     }
 }

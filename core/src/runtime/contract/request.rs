@@ -13,12 +13,13 @@ use crate::runtime::{
 };
 
 promises! {
-    "request.answered" "A request gets the answer to it, and to no other." answered;
-    "request.limit" "A request without an answer ends at its limit, and not before." limit;
-    "request.late" "A late answer is dropped and leaves nothing behind." late;
+    "request.answered" "A request receives its own response and no other." answered;
+    "request.limit" "A request without a response times out, and never early." limit;
+    "request.late" "A late response is dropped and leaves no state behind." late;
     "request.bounded" "The number of requests in flight is bounded." bounded;
-    "request.stranger" "A request to a node without an address ends at once, naming the node." stranger;
-    "request.lost_peer" "A request whose peer crashed ends at its limit at the latest." lost_peer;
+    "request.stranger" "A request to a node without an address fails immediately and names the \
+        node." stranger;
+    "request.lost_peer" "A request to a crashed peer fails no later than its timeout." lost_peer;
 }
 
 const ASK: Port = Port(20);
@@ -58,7 +59,7 @@ async fn ask<H: Harness>(
             harness.pass(PROBE).await;
         }
     };
-    patiently(harness, "an answer", asked).await
+    patiently(harness, "a response", asked).await
 }
 
 async fn answered<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -67,7 +68,7 @@ async fn answered<H: Harness>(harness: Arc<H>) -> Verdict {
     let requester = Requester::open(&client, REPLY, limits())?;
     for number in 0..20_u8 {
         let answer = ask(&*harness, &requester, vec![number]).await?;
-        ensure_eq!(answer, [number], "the answer to {number}");
+        ensure_eq!(answer, [number], "the response to {number}");
     }
     ensure_eq!(requester.in_flight(), 0, "requests that are left");
     drop(server);
@@ -83,17 +84,17 @@ async fn limit<H: Harness>(harness: Arc<H>) -> Verdict {
     let asked = requester.request(NODES[1], ASK, vec![1], limit);
     match patiently(&*harness, "the limit", asked).await? {
         Err(RequestError::TimedOut { peer, limit: told }) => {
-            ensure_eq!((peer, told), (NODES[1], limit), "the error says");
+            ensure_eq!((peer, told), (NODES[1], limit), "the error contains");
             let now = client.now();
             ensure!(now >= deadline, "a limit until {deadline} was met at {now}");
         }
         // The adapter may not have reached the peer yet.
         Err(RequestError::NoConnection { peer }) => {
-            ensure_eq!(peer, NODES[1], "the error says");
+            ensure_eq!(peer, NODES[1], "the error contains");
         }
         other => ensure!(
             false,
-            "nobody answers, but the request ended with {other:?}"
+            "there is no responder, but the request returned {other:?}"
         ),
     }
     ensure_eq!(requester.in_flight(), 0, "requests that are left");
@@ -115,7 +116,7 @@ async fn late<H: Harness>(harness: Arc<H>) -> Verdict {
             }
         }
     };
-    patiently(&*harness, "a late answer", late).await?;
+    patiently(&*harness, "a late response", late).await?;
     ensure_eq!(requester.in_flight(), 0, "requests that are left");
     Ok(())
 }
@@ -131,7 +132,7 @@ async fn bounded<H: Harness>(harness: Arc<H>) -> Verdict {
     }
     let refused = requester.request(NODES[1], ASK, vec![2], PATIENCE).await;
     let expected = Err(RequestError::TooManyInFlight { limit: 2 });
-    ensure_eq!(refused, expected, "the third request said");
+    ensure_eq!(refused, expected, "the third request returned");
     drop(held);
     ensure_eq!(requester.in_flight(), 0, "requests that are left");
     Ok(())
@@ -143,7 +144,7 @@ async fn stranger<H: Harness>(harness: Arc<H>) -> Verdict {
     let asked = requester.request(STRANGER, ASK, vec![1], PATIENCE * 2);
     let refused = patiently(&*harness, "the refusal", asked).await?;
     let expected = Err(RequestError::NoConnection { peer: STRANGER });
-    ensure_eq!(refused, expected, "the request said");
+    ensure_eq!(refused, expected, "the request returned");
     Ok(())
 }
 
@@ -156,7 +157,7 @@ async fn lost_peer<H: Harness>(harness: Arc<H>) -> Verdict {
     // The new incarnation has no responder.
     let asked = requester.request(NODES[1], ASK, vec![2], WATCH * 3);
     let ended = patiently(&*harness, "the end of the request", asked).await?;
-    ensure!(ended.is_err(), "a crashed server answered {ended:?}");
+    ensure!(ended.is_err(), "a crashed server returned {ended:?}");
     drop(server);
     Ok(())
 }

@@ -15,11 +15,14 @@ promises! {
     "spawner.panicked" "A task that panics is reported as panicked, with the text." panicked;
     "spawner.panic_is_contained" "A panic inside a task ends no other task." panic_is_contained;
     "spawner.aborted" "A task that is aborted while it waits is reported as aborted." aborted;
-    "spawner.destructors_first" "The destructors of an aborted task run before its end is reported." destructors_first;
+    "spawner.destructors_first" "The destructors of an aborted task run before its end is \
+        reported." destructors_first;
     "spawner.dropped_handle" "Dropping the handle ends the task." dropped_handle;
     "spawner.progress" "A task makes progress whether or not its handle is awaited." progress;
-    "spawner.end_is_lasting" "The end can be asked for again, and by many at once." end_is_lasting;
-    "spawner.abort_is_idempotent" "Aborting a task that has ended changes nothing." abort_is_idempotent;
+    "spawner.end_is_lasting" "The outcome of a task can be awaited repeatedly and \
+        concurrently." end_is_lasting;
+    "spawner.abort_is_idempotent" "Aborting a task that has ended changes \
+        nothing." abort_is_idempotent;
     "spawner.nested" "A task may start tasks." nested;
     "spawner.system" "The end of a system task is reported as that of any other." system;
     "spawner.crash" "A crash ends every task of the incarnation, and each is reported." crash;
@@ -142,7 +145,7 @@ async fn progress<H: Harness>(harness: Arc<H>) -> Verdict {
             harness.pass(WATCH / 20).await;
         }
     };
-    patiently(&*harness, "progress of a task that nobody awaits", seen).await?;
+    patiently(&*harness, "progress of a task that is not awaited", seen).await?;
     drop(task);
     Ok(())
 }
@@ -158,10 +161,10 @@ async fn end_is_lasting<H: Harness>(harness: Arc<H>) -> Verdict {
     });
     harness.pass(WATCH / 10).await;
     task.abort();
-    patiently(&*harness, "the first answer", task.ended()).await?;
-    patiently(&*harness, "the second answer", second.ended()).await?;
-    let again = patiently(&*harness, "the third answer", task.ended()).await?;
-    ensure_eq!(again, TaskEnd::Aborted, "asked again");
+    patiently(&*harness, "the first waiter's result", task.ended()).await?;
+    patiently(&*harness, "the second waiter's result", second.ended()).await?;
+    let again = patiently(&*harness, "the third waiter's result", task.ended()).await?;
+    ensure_eq!(again, TaskEnd::Aborted, "awaited again");
     ensure_eq!(task.end(), Some(TaskEnd::Aborted), "without waiting");
     Ok(())
 }

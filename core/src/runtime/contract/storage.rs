@@ -12,15 +12,16 @@ use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::runtime::{FileName, Storage, StorageError};
 
 promises! {
-    "storage.missing" "Reading a file that is not there says so, naming the file." missing;
+    "storage.missing" "Reading a missing file fails with an error that names the file." missing;
     "storage.append" "Appends add to the end, creating the file." append;
     "storage.append_nothing" "Appending nothing creates the file." append_nothing;
-    "storage.replace" "A replace is the whole content, whatever was there." replace;
+    "storage.replace" "A replace overwrites the entire contents." replace;
     "storage.remove" "A removed file is gone; removing a missing file succeeds." remove;
     "storage.list" "A list holds exactly the files under the prefix, in ascending order." list;
-    "storage.names" "A name may be the beginning of another." names;
+    "storage.names" "A name may be a prefix of another." names;
     "storage.large" "A large content is read as it was written." large;
-    "storage.call_order" "Operations on one file take effect in the order of their calls." call_order;
+    "storage.call_order" "Operations on one file take effect in the order of their \
+        calls." call_order;
     "storage.per_node" "Nodes share no files." per_node;
 }
 
@@ -36,7 +37,7 @@ async fn missing<H: Harness>(harness: Arc<H>) -> Verdict {
     ensure_eq!(
         read,
         Err(StorageError::NotFound { file: file.clone() }),
-        "the read said"
+        "the read returned"
     );
     Ok(())
 }
@@ -86,7 +87,7 @@ async fn remove<H: Harness>(harness: Arc<H>) -> Verdict {
     storage.append(&file, b"old").await?;
     storage.remove(&file).await?;
     let gone = StorageError::NotFound { file: file.clone() };
-    ensure_eq!(storage.read(&file).await, Err(gone), "the read said");
+    ensure_eq!(storage.read(&file).await, Err(gone), "the read returned");
     ensure_eq!(storage.list("").await?, [], "the list");
     storage.remove(&file).await?;
     storage.append(&file, b"new").await?;

@@ -31,7 +31,7 @@ impl From<StorageError> for Broken {
 
 impl Broken {
     fn unexpected(error: &dyn std::error::Error) -> Self {
-        let what = format!("an operation that must not fail said: {error}");
+        let what = format!("an operation failed unexpectedly: {error}");
         Self { what }
     }
 }

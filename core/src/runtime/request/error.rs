@@ -12,7 +12,7 @@ use crate::types::ExitReason;
 #[non_exhaustive]
 pub enum RequestError {
     /// No response arrived within the timeout. A retry may succeed.
-    #[error("no answer from {peer} within {limit:?}")]
+    #[error("request to {peer} timed out after {limit:?}")]
     TimedOut {
         /// The peer.
         peer: NodeId,
@@ -27,14 +27,14 @@ pub enum RequestError {
     },
     /// The peer received the request and declined it. Whether a retry can succeed depends
     /// on the application protocol.
-    #[error("{peer} declined to answer")]
+    #[error("{peer} declined the request")]
     Declined {
         /// The peer.
         peer: NodeId,
     },
     /// Too many requests are in flight, so this one was not sent. Retry after one
     /// completes.
-    #[error("{limit} requests are in flight already")]
+    #[error("too many requests in flight (limit {limit})")]
     TooManyInFlight {
         /// The maximum number of requests in flight.
         limit: usize,

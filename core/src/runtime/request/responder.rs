@@ -67,7 +67,7 @@ impl<N> fmt::Debug for Responder<N> {
 }
 
 /// A received request. If it is dropped without a response, the requester times out.
-#[must_use = "the asker waits: answer the request or decline it"]
+#[must_use = "the requester is waiting: call `answer` or `decline`"]
 pub struct Request<N> {
     /// The requesting node.
     pub from: NodeId,

@@ -45,10 +45,10 @@ pub struct TokioBuilder {
 #[non_exhaustive]
 pub enum BuildError {
     /// The call was made outside a tokio runtime.
-    #[error("a node is built inside a tokio runtime")]
+    #[error("a node must be built inside a tokio runtime")]
     NoExecutor,
     /// The operating system failed to provide random bytes.
-    #[error("the operating system gives no random bytes")]
+    #[error("cannot get random bytes from the operating system")]
     Entropy(#[source] getrandom::Error),
     /// The storage directory cannot be used.
     #[error("cannot use {} for storage", .directory.display())]
@@ -73,7 +73,7 @@ pub enum BuildError {
     },
     /// The runtime's thread could not be spawned, or the listening socket could not be
     /// registered with it.
-    #[error("the operating system does not let the node run on a thread of its own")]
+    #[error("cannot start the node on its dedicated thread")]
     Thread(#[source] io::Error),
     /// A file that TLS needs cannot be used.
     #[error("{}: {problem}", .file.display())]
@@ -84,7 +84,7 @@ pub enum BuildError {
         problem: String,
     },
     /// The in-process network holds an open node with this id.
-    #[error("{node} is on this network already")]
+    #[error("{node} is already on this network")]
     NodeInUse {
         /// The id.
         node: NodeId,

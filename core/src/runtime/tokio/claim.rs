@@ -149,7 +149,8 @@ impl Claim {
     fn lost(&self, why: &str) -> io::Error {
         let root = self.root.display();
         io::Error::other(format!(
-            "this runtime was stopped and has let go of {root}, and {why}: use the runtime that has it now"
+            "this runtime was stopped and has released {root}, and {why}: use the runtime that \
+             now holds it"
         ))
     }
 

@@ -40,7 +40,7 @@ pub(super) fn counted(root: &Path, earliest: Incarnation) -> io::Result<Incarnat
 }
 
 fn broken(content: &str) -> io::Error {
-    let why = format!("{FILE} should hold the number of the last start, and holds {content:?}");
+    let why = format!("{FILE} should contain the last incarnation, but contains {content:?}");
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 

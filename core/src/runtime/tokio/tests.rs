@@ -131,7 +131,7 @@ fn a_directory_belongs_to_one_runtime_until_its_node_has_stopped() {
         let second = build().unwrap();
         second.append(&log, b" second").await.unwrap();
         let late = first.runtime().append(&log, b" late").await.unwrap_err();
-        assert!(late.to_string().contains("has let go of"), "{late}");
+        assert!(late.to_string().contains("has released"), "{late}");
         second.close().await;
         let third = build().unwrap();
         assert_eq!(third.read(&log).await.unwrap(), b"first second");

@@ -41,19 +41,24 @@ fn registry(status: &Status) -> Registry {
     ];
     r.register(
         "node",
-        "The node and the release that it runs",
+        "Node ID, cluster name and library version",
         Info::new(info),
     );
     let ready = f64::from(u8::from(status.ready.ok));
     gauge(
         r,
         "ready",
-        "Whether all parts of the node can be used",
+        "Whether all components of the node are ready",
         ready,
     );
     let uptime = status.uptime.as_secs_f64();
-    gauge(r, "uptime_seconds", "For how long the node has run", uptime);
-    gauge(r, "processes", "Processes now", count(status.processes));
+    gauge(r, "uptime_seconds", "Uptime of the node in seconds", uptime);
+    gauge(
+        r,
+        "processes",
+        "Number of running processes",
+        count(status.processes),
+    );
     members(r, status);
     let names = Labelled::default();
     for scope in status.names.iter().take(SCOPES_MAX) {
@@ -62,11 +67,11 @@ fn registry(status: &Status) -> Registry {
     }
     r.register(
         "names",
-        "Registrations that this node sees, by scope",
+        "Registrations visible on this node, by scope",
         names,
     );
     let waiting = status.locks.iter().map(|lock| lock.waiting.len());
-    let what = "Requests in the whole cluster that wait for a lock";
+    let what = "Number of waiting lock requests in the cluster";
     gauge(r, "lock_waiters", what, count(waiting.sum()));
     if let Some(store) = &status.store {
         self::store(r, status, store);
@@ -102,25 +107,30 @@ fn store(r: &mut Registry, status: &Status, store: &StoreStatus) {
     }
     let has_leader = f64::from(u8::from(store.leader.is_some()));
     let leads = f64::from(u8::from(store.leader == Some(status.node)));
-    let what = "Whether this node knows a leader of the store";
+    let what = "Whether the store has a leader known to this node";
     gauge(r, "store_has_leader", what, has_leader);
-    gauge(r, "store_leads", "Whether this node leads the store", leads);
+    gauge(
+        r,
+        "store_leads",
+        "Whether this node is the store leader",
+        leads,
+    );
     let unapplied = store.last_index.saturating_sub(store.applied_index);
-    let what = "Entries of the log that this node has and has not applied";
+    let what = "Log entries stored on this node but not yet applied";
     gauge(r, "store_unapplied_entries", what, number(unapplied));
     let lag = Labelled::default();
     for (node, entries) in &store.lag {
         let label = [("member", node.0.to_string())];
         lag.get_or_create(&label).set(number(*entries));
     }
-    let what = "On the leader, entries that another member does not have yet";
+    let what = "Replication lag of each member in log entries, reported by the leader";
     r.register("store_replication_lag_entries", what, lag);
 }
 
 fn network(r: &mut Registry, network: &NetworkStatus) {
     let received = Counter::<u64>::default();
     received.inc_by(network.received);
-    let what = "Messages from other nodes";
+    let what = "Messages received from other nodes";
     r.register("network_messages_received", what, received);
     let dropped = Family::<[(&'static str, &'static str); 1], Counter>::default();
     let reasons = [
@@ -131,7 +141,7 @@ fn network(r: &mut Registry, network: &NetworkStatus) {
     for (reason, count) in reasons {
         dropped.get_or_create(&[("reason", reason)]).inc_by(count);
     }
-    let what = "Messages between nodes that were lost, by reason";
+    let what = "Messages dropped between nodes, by reason";
     r.register("network_messages_dropped", what, dropped);
 }
 

@@ -22,7 +22,7 @@ use crate::status::sources::Sources;
 const PAGE: &str = include_str!("page.html");
 
 const TEXT: &str = "text/plain; charset=utf-8";
-const PATHS: &str = "There are /, /status, /metrics, /ready and /alive.\n";
+const PATHS: &str = "Not found. Available paths: /, /status, /metrics, /ready, /alive.\n";
 
 /// Security headers that disable caching, framing and cross-origin loading.
 const HEADERS: [(HeaderName, &str); 6] = [
@@ -64,7 +64,7 @@ impl Responder {
             let mut refused = answer(
                 StatusCode::METHOD_NOT_ALLOWED,
                 TEXT,
-                "Only GET is answered.\n",
+                "Only GET and HEAD are allowed.\n",
             );
             let allowed = HeaderValue::from_static("GET, HEAD");
             refused.headers_mut().insert(ALLOW, allowed);
@@ -73,7 +73,7 @@ impl Responder {
         // Prevents DNS rebinding, which would let another site read the responses.
         let host = request.headers().get(HOST);
         if self.address.ip().is_loopback() && !host.is_none_or(is_loopback) {
-            let what = "This address answers to `localhost` only.\n";
+            let what = "The Host header must be `localhost` or a loopback address.\n";
             return answer(StatusCode::MISDIRECTED_REQUEST, TEXT, what);
         }
         match request.uri().path() {

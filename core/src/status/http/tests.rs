@@ -237,10 +237,10 @@ fn the_page_can_be_filtered_by_key_and_says_when_the_node_is_silent() {
     assert!(!seen.filtered.contains("archive") && seen.filtered.contains("journal"));
     assert_eq!(seen.before, seen.after);
     assert!(
-        seen.silent[0].contains("n1 does not answer."),
+        seen.silent[0].contains("n1 is not responding."),
         "{:?}",
         seen.silent
     );
-    assert_eq!(seen.silent[1], "No answer");
+    assert_eq!(seen.silent[1], "Not responding");
     assert!(seen.narrow);
 }

@@ -14,11 +14,13 @@ use crate::store::handle::Store;
 use crate::store::transaction::{Compare, Operation, Transaction};
 
 promises! {
-    "contention.one_wins" "Of any number who create a key exactly one succeeds." one_wins;
-    "contention.g21_conflict" "A write on what was read happens only if that still holds." g21_conflict;
-    "contention.g21_aborted" "A transaction whose comparisons fail leaves nothing behind." g21_aborted;
-    "contention.g21_increments" "Of many increments on what was read none is lost." g21_increments;
-    "contention.order" "What one handle was answered, every other sees." order;
+    "contention.one_wins" "Exactly one of several concurrent creates of a key succeeds." one_wins;
+    "contention.g21_conflict" "A compare-and-swap succeeds only if the key is \
+        unchanged." g21_conflict;
+    "contention.g21_aborted" "A transaction whose comparisons fail leaves nothing \
+        behind." g21_aborted;
+    "contention.g21_increments" "No concurrent compare-and-swap increment is lost." g21_increments;
+    "contention.order" "An acknowledged write is visible through every handle." order;
 }
 
 type Contender = Pin<Box<dyn Future<Output = Result<usize, Broken>> + Send>>;
@@ -96,7 +98,7 @@ async fn g21_aborted<H: Harness>(harness: Arc<H>) -> Verdict {
     let aborted = Transaction::when([Compare::value("a", "9")]).then(steps);
     let answer = store.transact(aborted).await?;
     same(
-        "the answer",
+        "the response",
         (answer.succeeded, answer.revision),
         (false, before),
     )?;

@@ -16,18 +16,21 @@ use crate::store::range::KeyRange;
 use crate::store::renewal::{LeaseEnd, LeaseState};
 
 promises! {
-    "expiry.e20_time" "A lease that is not renewed ends after its time, not before it and not long after it." e20_time;
-    "expiry.e20_renewed" "A lease that is renewed lives on, for its whole time from each renewal." e20_renewed;
-    "expiry.e20_granted" "A grant tells a time that is no shorter than what was asked for." e20_granted;
-    "expiry.e21_gone" "Renewals of a lease that is gone end, and say so." e21_gone;
-    "expiry.e22_slow_holder" "Renewals go on while their holder does not look." e22_slow_holder;
-    "expiry.e24_deposed" "After a change of whoever counts, a lease lives in full again." e24_deposed;
-    "expiry.e26_race" "A renewal and the end of a lease have one outcome." e26_race;
-    "expiry.e30_closed" "A lease that is closed ends at once." e30_closed;
-    "expiry.e30_orphaned" "A lease that is orphaned is renewed no more and runs out." e30_orphaned;
-    "expiry.e32_retried" "A grant that failed because nobody served can be tried again." e32_retried;
-    "expiry.resumed" "A watch that lost its server goes on elsewhere without gap or double." resumed;
-    "expiry.kept" "What was answered is still there after a change of whoever serves." kept;
+    "expiry.e20_time" "An unrenewed lease expires after its TTL, neither earlier nor much \
+        later." e20_time;
+    "expiry.e20_renewed" "Each renewal extends a lease by its full TTL." e20_renewed;
+    "expiry.e20_granted" "The granted TTL is at least the requested one." e20_granted;
+    "expiry.e21_gone" "Renewal stops and reports it when the lease is revoked." e21_gone;
+    "expiry.e22_slow_holder" "Renewal continues while the holder is idle." e22_slow_holder;
+    "expiry.e24_deposed" "A leader change resets a lease to its full TTL." e24_deposed;
+    "expiry.e26_race" "A race between renewal and expiry has a consistent outcome." e26_race;
+    "expiry.e30_closed" "A closed lease is revoked immediately." e30_closed;
+    "expiry.e30_orphaned" "An orphaned lease is no longer renewed and expires." e30_orphaned;
+    "expiry.e32_retried" "A grant that failed because the store was unavailable can be \
+        retried." e32_retried;
+    "expiry.resumed" "A watch that lost its server resumes elsewhere without gaps or \
+        duplicates." resumed;
+    "expiry.kept" "Acknowledged writes survive a leader change." kept;
 }
 
 /// Waits until the key is deleted. Returns when it was last seen and when it was first
@@ -50,7 +53,7 @@ async fn gone<H: Harness>(
         }
         harness.pass(harness.ttl() / 20).await;
     }
-    Err(broken(format_args!("{key} does not go")))
+    Err(broken(format_args!("{key} was not deleted in time")))
 }
 
 async fn e20_time<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -63,7 +66,7 @@ async fn e20_time<H: Harness>(harness: Arc<H>) -> Verdict {
     let ttl = granted.ttl;
     ensure(
         missed >= begun + ttl,
-        format_args!("asked for at {begun}, gone at {missed}"),
+        format_args!("requested at {begun}, gone at {missed}"),
     )?;
     let latest = answered + ttl + harness.slack();
     ensure(
@@ -129,7 +132,11 @@ async fn e21_gone<H: Harness>(harness: Arc<H>) -> Verdict {
     revoked?;
     same("the end of the renewals", end, LeaseEnd::Gone)?;
     same("the end", handle.state(), LeaseState::Ended(LeaseEnd::Gone))?;
-    same("told again", handle.ended().await, LeaseEnd::Gone)
+    same(
+        "the result of `ended`",
+        handle.ended().await,
+        LeaseEnd::Gone,
+    )
 }
 
 async fn e22_slow_holder<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -158,7 +165,7 @@ async fn served<H: Harness>(harness: &H, lease: LeaseId) -> Result<Timestamp, Br
             Err(error) => return Err(error.into()),
         }
     }
-    Err(broken("nobody serves any more"))
+    Err(broken("the store remained unavailable"))
 }
 
 async fn e24_deposed<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -197,7 +204,10 @@ async fn e26_race<H: Harness>(harness: Arc<H>) -> Verdict {
             Err(LeaseError::NotFound { .. }) => break asked,
             Err(error) => return Err(error.into()),
         }
-        ensure(clock.now() < ended_by(asked, granted.ttl), "it never ends")?;
+        ensure(
+            clock.now() < ended_by(asked, granted.ttl),
+            "the lease never expires",
+        )?;
     };
     if let Some(renewed) = renewed {
         let earliest = renewed + granted.ttl;
@@ -285,7 +295,7 @@ async fn e32_retried<H: Harness>(harness: Arc<H>) -> Verdict {
             Err(error) => return Err(error.into()),
         }
     }
-    Err(broken("nobody serves any more"))
+    Err(broken("the store remained unavailable"))
 }
 
 async fn resumed<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -294,7 +304,7 @@ async fn resumed<H: Harness>(harness: Arc<H>) -> Verdict {
     let mut watch = store.watch(KeyRange::all()).await?;
     let mut written = vec![store.put("a", "0").await?, store.put("a", "1").await?];
     same(
-        "told",
+        "the delivered revision",
         super::verdict::next(&*harness, &mut watch).await?.revision,
         written[0],
     )?;
@@ -305,10 +315,10 @@ async fn resumed<H: Harness>(harness: Arc<H>) -> Verdict {
     let mut expected = written.drain(1..).peekable();
     let patience = harness.clock().now() + PATIENCE;
     while let Some(revision) = expected.peek().copied() {
-        ensure(harness.clock().now() < patience, "the watch does not go on")?;
+        ensure(harness.clock().now() < patience, "the watch did not resume")?;
         match timeout(&harness.clock(), PATIENCE, watch.next()).await {
             Ok(Ok(told)) => {
-                same("told", told.revision, revision)?;
+                same("the delivered revision", told.revision, revision)?;
                 expected.next();
             }
             Ok(Err(WatchError::Unavailable(_))) => {

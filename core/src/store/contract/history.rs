@@ -13,13 +13,13 @@ use crate::store::range::KeyRange;
 use crate::store::read::Read;
 
 promises! {
-    "history.reads" "What was before a compaction cannot be read, what is from it on can." reads;
-    "history.present" "A compaction changes nothing of the present." present;
-    "history.watches" "A watch from before a compaction is refused, from it on it begins." watches;
-    "history.twice" "A compaction that was done is refused, and one of the future." twice;
-    "history.slow" "A watch whose changes are compacted before it took them ends, and says so." slow;
-    "history.idle" "A watch that had nothing to tell is not harmed by a compaction." idle;
-    "history.bounded" "The history is bounded, and what it still has is whole." bounded;
+    "history.reads" "Revisions before a compaction cannot be read; later ones can." reads;
+    "history.present" "A compaction does not change the current state." present;
+    "history.watches" "A watch from a compacted revision is rejected; a later one starts." watches;
+    "history.twice" "Compacting a compacted or future revision is rejected." twice;
+    "history.slow" "A watch whose pending changes are compacted fails with an error." slow;
+    "history.idle" "An idle watch is not affected by a compaction." idle;
+    "history.bounded" "The history is bounded and has no gaps." bounded;
 }
 
 async fn fill(store: &Store, puts: u64) -> Result<Vec<Revision>, TransactError> {
@@ -128,7 +128,7 @@ async fn slow<H: Harness>(harness: Arc<H>) -> Verdict {
     loop {
         match timeout(&harness.clock(), super::verdict::PATIENCE, watch.next()).await {
             Ok(Ok(told)) => {
-                same("told", told.revision, expected)?;
+                same("delivered", told.revision, expected)?;
                 if expected == written[5] {
                     return Ok(());
                 }
@@ -142,7 +142,7 @@ async fn slow<H: Harness>(harness: Arc<H>) -> Verdict {
                 same("the position", watch.position(), expected)?;
                 return same("the end", error, lost);
             }
-            Err(elapsed) => return same("the watch", elapsed.to_string(), "told".into()),
+            Err(elapsed) => return same("the watch", elapsed.to_string(), "delivered".into()),
         }
     }
 }
@@ -154,7 +154,7 @@ async fn idle<H: Harness>(harness: Arc<H>) -> Verdict {
     store.compact(written[5]).await?;
     let revision = store.put("b", "x").await?;
     same(
-        "told",
+        "delivered",
         next(&*harness, &mut watch).await?.revision,
         revision,
     )

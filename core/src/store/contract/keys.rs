@@ -11,15 +11,15 @@ use crate::store::error::{Invalid, ReadError, TransactError};
 use crate::store::range::KeyRange;
 
 promises! {
-    "keys.put" "A value that was put is read, by every handle." put;
+    "keys.put" "A written value is visible through every handle." put;
     "keys.missing" "A key that was never put, or was deleted, does not exist." missing;
-    "keys.revisions" "Every change makes the next revision, and a read makes none." revisions;
-    "keys.entry" "An entry says when its key began to exist, when and how often it was put." entry;
-    "keys.again" "A key that is put after it was deleted begins anew." again;
-    "keys.nothing" "Deleting what does not exist makes no revision." nothing;
+    "keys.revisions" "Every write increments the revision; a read does not." revisions;
+    "keys.entry" "An entry records its create revision, mod revision and version." entry;
+    "keys.again" "A recreated key gets a new create revision and version 1." again;
+    "keys.nothing" "Deleting a missing key creates no revision." nothing;
     "keys.bytes" "Keys and values are any bytes; a value may be empty." bytes;
-    "keys.prefix" "Deleting a prefix deletes what begins with it and nothing else." prefix;
-    "keys.bounds" "Keys and values over their bounds are refused and change nothing." bounds;
+    "keys.prefix" "Deleting a prefix deletes exactly the keys that start with it." prefix;
+    "keys.bounds" "Oversized keys and values are rejected without effect." bounds;
 }
 
 async fn put<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -129,7 +129,7 @@ async fn bounds<H: Harness>(harness: Arc<H>) -> Verdict {
         refused,
         Err(TransactError::Invalid(Invalid::ValueTooLong { .. }))
     );
-    ensure(refused, "a long value was not refused")?;
+    ensure(refused, "an oversized value was not rejected")?;
     store.put(vec![b'k'; key_max], "1").await?;
     store.put("a", vec![0; value_max]).await?;
     let entry = store.get("a").await?;

@@ -10,16 +10,17 @@ use crate::store::lease::LeaseId;
 use crate::store::range::KeyRange;
 
 promises! {
-    "leases.distinct" "Every grant makes a lease of its own." distinct;
-    "leases.e29_identities" "Bad and taken identities, and bad times to live, are refused." e29_identities;
-    "leases.e29_missing" "A put under a lease that does not exist is refused." e29_missing;
-    "leases.e27_revoked" "When a lease is revoked all its keys go, in one revision." e27_revoked;
-    "leases.e26_over" "A lease that was revoked is not renewed, and does not come back." e26_over;
-    "leases.e21_unknown" "A lease that never was is not renewed." e21_unknown;
-    "leases.detached" "A key goes with the lease it was last put under, and with no other." detached;
-    "leases.info" "A lease tells its time to live and its keys." info;
+    "leases.distinct" "Every grant creates a distinct lease." distinct;
+    "leases.e29_identities" "Invalid or duplicate IDs and invalid TTLs are \
+        rejected." e29_identities;
+    "leases.e29_missing" "A put with a nonexistent lease is rejected." e29_missing;
+    "leases.e27_revoked" "Revoking a lease deletes all its keys in one revision." e27_revoked;
+    "leases.e26_over" "A revoked lease cannot be renewed or revived." e26_over;
+    "leases.e21_unknown" "A nonexistent lease cannot be renewed." e21_unknown;
+    "leases.detached" "A key is deleted only with the lease of its last put." detached;
+    "leases.info" "A lease lookup returns the TTL and the keys." info;
     "leases.list" "All leases are listed, and no others." list;
-    "leases.untouched" "A lease that ends touches no key of another." untouched;
+    "leases.untouched" "Revoking a lease does not affect the keys of other leases." untouched;
 }
 
 async fn distinct<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -43,16 +44,12 @@ async fn e29_identities<H: Harness>(harness: Arc<H>) -> Verdict {
     let ttl = harness.ttl() * 50;
     for lease in [LeaseId(0), LeaseId(u64::MAX), LeaseId(LeaseId::MAX.0 + 1)] {
         let refused = Err(Invalid::LeaseId { lease }.into());
-        same("a bad identity", store.grant_as(lease, ttl).await, refused)?;
+        same("an invalid ID", store.grant_as(lease, ttl).await, refused)?;
     }
     let lease = LeaseId(77);
     store.grant_as(lease, ttl).await?;
     let refused = Err(LeaseError::Exists { lease });
-    same(
-        "a taken identity",
-        store.grant_as(lease, ttl).await,
-        refused,
-    )?;
+    same("a duplicate ID", store.grant_as(lease, ttl).await, refused)?;
     for ttl in [std::time::Duration::ZERO, std::time::Duration::MAX] {
         let answer = store.grant(ttl).await;
         let refused = matches!(answer, Err(LeaseError::Invalid(Invalid::Ttl { .. })));
@@ -94,14 +91,14 @@ async fn e26_over<H: Harness>(harness: Arc<H>) -> Verdict {
     let other = harness.store().await;
     same("renewed", other.keep_alive(lease).await, Err(gone()))?;
     same("revoked again", other.revoke(lease).await, Err(gone()))?;
-    same("told of", other.lease(lease).await, Err(gone()))?;
+    same("looked up", other.lease(lease).await, Err(gone()))?;
     same("the list", other.leases().await?, Vec::new())
 }
 
 async fn e21_unknown<H: Harness>(harness: Arc<H>) -> Verdict {
     let lease = LeaseId(77);
     let answer = harness.store().await.keep_alive(lease).await;
-    same("the answer", answer, Err(LeaseError::NotFound { lease }))
+    same("the response", answer, Err(LeaseError::NotFound { lease }))
 }
 
 async fn detached<H: Harness>(harness: Arc<H>) -> Verdict {

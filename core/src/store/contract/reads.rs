@@ -13,12 +13,12 @@ use crate::store::read::{Consistency, Order, Read};
 
 promises! {
     "reads.range" "A range is read in the order of keys, its end excluded." range;
-    "reads.limit" "A read that is cut says so, and how many keys there are." limit;
-    "reads.order" "Entries come in the order of creation or of change, either way round." order;
-    "reads.created" "A read can leave out what began to exist later." created;
-    "reads.past" "A read at an earlier revision shows what was there then." past;
-    "reads.future" "A read at a revision that has not happened is refused." future;
-    "reads.local" "A local read shows one revision of the whole store." local;
+    "reads.limit" "A truncated read reports the truncation and the total key count." limit;
+    "reads.order" "Entries can be sorted by create or mod revision, in either direction." order;
+    "reads.created" "A read can exclude keys created after a revision." created;
+    "reads.past" "A read at an earlier revision returns the state at that revision." past;
+    "reads.future" "A read at a future revision is rejected." future;
+    "reads.local" "A local read returns a consistent snapshot." local;
 }
 
 fn strings<const N: usize>(keys: [&str; N]) -> Vec<String> {
@@ -116,7 +116,7 @@ async fn past<H: Harness>(harness: Arc<H>) -> Verdict {
     let read = Read::new(KeyRange::all()).at(first);
     same("at the first", keys_of(&store, read).await?, strings(["b"]))?;
     let reading = store.read(Read::new(KeyRange::key("b")).at(third)).await?;
-    same("the revision told", reading.revision, fourth.next())?;
+    same("the reported revision", reading.revision, fourth.next())?;
     same(
         "b then",
         text(reading.into_first().as_ref()),

@@ -13,17 +13,20 @@ use crate::store::read::Read;
 use crate::store::transaction::{Compare, Done, Operand, Operation, Relation, Transaction};
 
 promises! {
-    "transactions.branches" "The first list happens if all comparisons hold, otherwise the second." branches;
-    "transactions.compares" "Values, versions, revisions and leases are compared by etcd's rules." compares;
+    "transactions.branches" "The success branch runs if all comparisons hold, otherwise the \
+        failure branch." branches;
+    "transactions.compares" "Values, versions, revisions and leases are compared by etcd's \
+        rules." compares;
     "transactions.ranges" "A comparison of a range holds if it holds for every key in it." ranges;
     "transactions.one_revision" "All changes of a transaction have one revision." one_revision;
     "transactions.reads" "A read in a transaction sees the steps before it." reads;
-    "transactions.previous" "A put tells what it replaced, a delete how many there were." previous;
-    "transactions.refused" "A transaction that is refused leaves nothing behind." refused;
-    "transactions.twice" "A transaction that would change a key twice is refused." twice;
-    "transactions.bounds" "A transaction over its bounds is refused." bounds;
-    "transactions.largest" "A transaction as large as the bounds allow happens and is answered." largest;
-    "transactions.empty" "A transaction that changes nothing makes no revision." empty;
+    "transactions.previous" "A put returns the previous entry, a delete the number of deleted \
+        keys." previous;
+    "transactions.refused" "A rejected transaction has no effect." refused;
+    "transactions.twice" "A transaction that would change a key twice is rejected." twice;
+    "transactions.bounds" "A transaction that exceeds the limits is rejected." bounds;
+    "transactions.largest" "A transaction of the maximum size is applied and acknowledged." largest;
+    "transactions.empty" "A transaction that changes nothing creates no revision." empty;
 }
 
 async fn branches<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -186,7 +189,7 @@ async fn refused<H: Harness>(harness: Arc<H>) -> Verdict {
     ];
     let answer = store.transact(Transaction::of(steps)).await;
     same(
-        "the answer",
+        "the response",
         answer,
         Err(TransactError::LeaseNotFound { lease }),
     )?;

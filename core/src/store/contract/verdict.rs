@@ -31,7 +31,7 @@ macro_rules! breaks {
     ($($error:ty),+ $(,)?) => {$(
         impl From<$error> for Broken {
             fn from(error: $error) -> Self {
-                let what = format!("an operation that must not fail said: {error}");
+                let what = format!("unexpected error: {error}");
                 Self { what }
             }
         }
@@ -81,14 +81,18 @@ pub(super) fn text(entry: Option<&Entry>) -> Option<String> {
 pub(super) async fn next<H: Harness>(harness: &H, watch: &mut Watch) -> Result<Changes, Broken> {
     match timeout(&harness.clock(), PATIENCE, watch.next()).await {
         Ok(changes) => Ok(changes?),
-        Err(elapsed) => Err(broken(format_args!("no change came: {elapsed}"))),
+        Err(elapsed) => Err(broken(format_args!(
+            "the watch delivered no change: {elapsed}"
+        ))),
     }
 }
 
 /// Fails if the watch yields a change or an error.
 pub(super) async fn silent<H: Harness>(harness: &H, watch: &mut Watch) -> Verdict {
     match timeout(&harness.clock(), WATCH, watch.next()).await {
-        Ok(told) => Err(broken(format_args!("the watch told {told:?}"))),
+        Ok(told) => Err(broken(format_args!(
+            "the watch unexpectedly delivered {told:?}"
+        ))),
         Err(_) => Ok(()),
     }
 }
@@ -122,20 +126,14 @@ pub(in crate::store) async fn both<A: Future, B: Future>(
     .await
 }
 
-#[expect(
-    clippy::needless_pass_by_value,
-    reason = "callers hand over what they have just made"
-)]
+#[expect(clippy::needless_pass_by_value, reason = "callers pass temporaries")]
 pub(super) fn broken(what: impl ToString) -> Broken {
     let what = what.to_string();
     Broken { what }
 }
 
 /// Fails unless the two values are equal.
-#[expect(
-    clippy::needless_pass_by_value,
-    reason = "callers hand over what they have just made"
-)]
+#[expect(clippy::needless_pass_by_value, reason = "callers pass temporaries")]
 pub(super) fn same<T: PartialEq + Debug>(what: &str, seen: T, expected: T) -> Verdict {
     if seen == expected {
         return Ok(());

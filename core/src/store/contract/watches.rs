@@ -13,17 +13,17 @@ use crate::store::transaction::{Operation, Transaction};
 use crate::store::watch::Change;
 
 promises! {
-    "watches.now" "A watch tells every change after it began and none before." now;
-    "watches.past" "A watch from an earlier revision tells all since then, without gap or double." past;
-    "watches.future" "A watch from a revision to come tells nothing before it." future;
-    "watches.whole" "All changes of one revision are told at once, in the order of their steps." whole;
-    "watches.range" "A watch tells nothing outside its range." range;
-    "watches.previous" "A change tells what was there before." previous;
-    "watches.lease" "Keys that go with their lease are told as deleted, in one revision." lease;
-    "watches.many" "Watches do not take changes from each other." many;
-    "watches.dropped_wait" "A wait that is dropped takes no change." dropped_wait;
-    "watches.position" "Another watch goes on from the position of one that ended." position;
-    "watches.reading" "A reading and a watch from the revision after it miss nothing." reading;
+    "watches.now" "A watch delivers every change after its start and none before." now;
+    "watches.past" "A watch from an earlier revision delivers all later changes exactly once." past;
+    "watches.future" "A watch from a future revision delivers no earlier changes." future;
+    "watches.whole" "All changes of one revision are delivered together, in operation order." whole;
+    "watches.range" "A watch delivers no changes outside its range." range;
+    "watches.previous" "A change includes the previous entry." previous;
+    "watches.lease" "Keys of a revoked lease are delivered as deletions in one revision." lease;
+    "watches.many" "Concurrent watches each receive all changes." many;
+    "watches.dropped_wait" "Dropping a pending `next` call loses no change." dropped_wait;
+    "watches.position" "A new watch resumes from the position of a dropped one." position;
+    "watches.reading" "A read followed by a watch from the next revision misses no change." reading;
 }
 
 async fn now<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -57,7 +57,7 @@ async fn past<H: Harness>(harness: Arc<H>) -> Verdict {
     }
     for revision in &written[3..] {
         same(
-            "told",
+            "delivered",
             next(&*harness, &mut watch).await?.revision,
             *revision,
         )?;
@@ -73,7 +73,11 @@ async fn future<H: Harness>(harness: Arc<H>) -> Verdict {
     for round in 1..=3 {
         store.put("a", round.to_string()).await?;
     }
-    same("told", next(&*harness, &mut watch).await?.revision, from)?;
+    same(
+        "delivered",
+        next(&*harness, &mut watch).await?.revision,
+        from,
+    )?;
     silent(&*harness, &mut watch).await
 }
 
@@ -149,7 +153,7 @@ async fn lease<H: Harness>(harness: Arc<H>) -> Verdict {
     same("the revision", told.revision, revoked.revision)?;
     let deleted = |change: &Change| matches!(change, Change::Deleted { .. });
     let both = told.changes.len() == 2 && told.changes.iter().all(deleted);
-    ensure(both, format_args!("the watch told {told:?}"))
+    ensure(both, format_args!("the watch delivered {told:?}"))
 }
 
 async fn many<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -166,7 +170,11 @@ async fn many<H: Harness>(harness: Arc<H>) -> Verdict {
     drop(watches.remove(2));
     for watch in &mut watches {
         for revision in &written {
-            same("told", next(&*harness, watch).await?.revision, *revision)?;
+            same(
+                "delivered",
+                next(&*harness, watch).await?.revision,
+                *revision,
+            )?;
         }
     }
     Ok(())
@@ -182,7 +190,7 @@ async fn dropped_wait<H: Harness>(harness: Arc<H>) -> Verdict {
     }
     let revision = store.put("a", "1").await?;
     same(
-        "told",
+        "delivered",
         next(&*harness, &mut watch).await?.revision,
         revision,
     )
@@ -197,7 +205,7 @@ async fn position<H: Harness>(harness: Arc<H>) -> Verdict {
     }
     for revision in &written[..2] {
         same(
-            "told",
+            "delivered",
             next(&*harness, &mut watch).await?.revision,
             *revision,
         )?;
@@ -211,7 +219,7 @@ async fn position<H: Harness>(harness: Arc<H>) -> Verdict {
         .await?;
     for revision in &written[2..] {
         same(
-            "told",
+            "delivered",
             next(&*harness, &mut watch).await?.revision,
             *revision,
         )?;
@@ -228,9 +236,9 @@ async fn reading<H: Harness>(harness: Arc<H>) -> Verdict {
     let from = reading.revision.next();
     let mut watch = store.watch_from(KeyRange::all(), from).await?;
     let told = next(&*harness, &mut watch).await?;
-    same("told", told.revision, written)?;
+    same("delivered", told.revision, written)?;
     let Some(Change::Put { entry, .. }) = told.changes.first() else {
-        return Err(broken(format_args!("the watch told {told:?}")));
+        return Err(broken(format_args!("the watch delivered {told:?}")));
     };
     same("the value", text(Some(entry)), Some("2".into()))
 }

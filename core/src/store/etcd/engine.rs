@@ -39,9 +39,10 @@ pub(super) fn failed(refusal: &WireRefusal) -> Unavailable {
 /// error.
 pub(super) fn out_of_room() -> Unknown {
     Unknown::Full {
-        reason: "etcd is over its quota, and takes nothing but deletes until its history is \
+        reason:
+            "etcd is over its quota and rejects all writes except deletes until its history is \
                  compacted, every member defragmented and the alarm NOSPACE disarmed"
-            .to_owned(),
+                .to_owned(),
     }
 }
 

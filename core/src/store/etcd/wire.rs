@@ -102,7 +102,7 @@ pub enum WireError {
         reason: String,
     },
     /// The response was lost. The member may have applied the request.
-    #[error("the answer was lost: {reason}")]
+    #[error("the response was lost: {reason}")]
     Lost {
         /// A description of the cause.
         reason: String,
@@ -120,7 +120,7 @@ pub enum WireRefusal {
     #[error("the lease does not exist")]
     LeaseNotFound,
     /// A lease with the requested ID exists.
-    #[error("the lease exists already")]
+    #[error("the lease already exists")]
     LeaseExists,
     /// The revision is compacted.
     #[error("the revision is compacted")]

@@ -28,7 +28,8 @@ pub enum SnapshotError {
     Foreign,
     /// The snapshot was written by a later release.
     #[error(
-        "the snapshot has format {found}, but this release reads {VERSION}: use the release that wrote it"
+        "the snapshot has format {found}, but this release reads {VERSION}: use the release that \
+         wrote it"
     )]
     Version {
         /// The format version.
@@ -43,7 +44,7 @@ pub enum SnapshotError {
         expected: u64,
     },
     /// The checksum does not match.
-    #[error("the snapshot is damaged: its checksum is wrong")]
+    #[error("the snapshot is damaged: checksum mismatch")]
     Checksum,
     /// The checksum matches, but the state cannot be decoded.
     #[error("the state in the snapshot cannot be read: {reason}")]
@@ -61,7 +62,7 @@ impl Machine {
     /// Does not panic in practice: every state can be encoded.
     #[must_use]
     pub fn snapshot(&self) -> Vec<u8> {
-        let state = postcard::to_allocvec(self).expect("every part of the state has an encoding");
+        let state = postcard::to_allocvec(self).expect("encoding the state cannot fail");
         let mut bytes = Vec::with_capacity(HEADER_LEN + state.len());
         bytes.extend(MAGIC);
         bytes.extend(VERSION.to_le_bytes());

@@ -158,7 +158,7 @@ async fn remove_member(running: &Running, node: u32) -> Result<Result<(), String
         if voters.is_empty() {
             let node = NodeId(node);
             return Ok(Err(format!(
-                "{node} is the only voter: let another node join first"
+                "{node} is the only voter: add another node first"
             )));
         }
         if node == running.id()

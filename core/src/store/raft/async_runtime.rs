@@ -22,12 +22,12 @@ pub(super) struct CurrentRuntime;
 
 /// The sender was dropped without sending a value: its task panicked or the store stopped.
 #[derive(Debug, thiserror::Error)]
-#[error("the task ended without a value")]
+#[error("the task exited without returning a value")]
 pub(super) struct SenderDropped;
 
 /// An openraft timeout elapsed.
 #[derive(Debug, thiserror::Error)]
-#[error("a time limit of openraft passed")]
+#[error("an openraft operation timed out")]
 pub(super) struct TimedOut;
 
 /// An instant on the node's clock.

@@ -56,7 +56,8 @@ pub enum BackupError {
     Foreign,
     /// The backup was written by a later release.
     #[error(
-        "the backup has format {found}, but this release reads {VERSION}: use the release that wrote it"
+        "the backup has format {found}, but this release reads {VERSION}: use the release that \
+         wrote it"
     )]
     Version {
         /// The format version.
@@ -106,7 +107,7 @@ impl Backup {
         bytes.extend(VERSION.to_le_bytes());
         bytes.extend([0; 8]);
         let mut bytes =
-            postcard::to_extend(&self.header, bytes).expect("every header has an encoding");
+            postcard::to_extend(&self.header, bytes).expect("encoding a header cannot fail");
         bytes.extend(&self.state);
         let checksum = xxh3_64(&bytes[PREFIX_LEN..]);
         bytes[PREFIX_LEN - 8..PREFIX_LEN].copy_from_slice(&checksum.to_le_bytes());
@@ -185,7 +186,7 @@ pub(super) async fn of_stopped(
     let identity = Identity::new(storage.clone(), named("cluster")?, 0);
     let affiliation = identity.read().await.map_err(|error| unusable(&error))?;
     if matches!(affiliation, Some(Affiliation::New { .. })) {
-        let reason = "it had no complete copy of the store".to_owned();
+        let reason = "the node has no complete copy of the store".to_owned();
         return Err(BackupError::Files { reason });
     }
     let files = SnapshotFiles::new(storage.clone(), format!("{}/snapshot-", options.files));

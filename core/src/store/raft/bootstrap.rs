@@ -77,8 +77,9 @@ fn decide(
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum Notice {
     #[error(
-        "{node} founded a new store without {}, which did not answer. If they have data of an \
-         earlier store, those are not used. To use them, stop the other nodes and remove the files \
+        "{node} bootstrapped a new store without {}, which did not respond. If they have data of \
+         an \
+         earlier store, it is not used. To use it, stop the other nodes and remove the files \
          of the new store there",
         names(.without)
     )]
@@ -87,10 +88,10 @@ enum Notice {
         without: BTreeSet<u32>,
     },
     #[error(
-        "{node} has no data of the store{}: it takes part when a leader, elected without it, has \
+        "{node} has no data of the store{}: it rejoins once a leader elected without it has \
          sent it a snapshot. If too many voters lost their data for that, stop all nodes, copy the \
          files of one with data to the others, and start all nodes; writes that this one had not \
-         received are lost. If the data are of a wrong cluster, start that node on its own \
+         received are lost. If the data belongs to another cluster, start that node on its own \
          directory, and remove the files of the store at {node}",
         has_data(.other)
     )]
@@ -114,7 +115,7 @@ enum Notice {
 fn has_data(other: &Option<(NodeId, ClusterId)>) -> String {
     match other {
         Some((node, id)) => format!(", but {node} has data of cluster {id}"),
-        None => ", but knows that there are some".to_owned(),
+        None => ", but a cluster is known to exist".to_owned(),
     }
 }
 

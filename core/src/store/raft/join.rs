@@ -57,8 +57,9 @@ impl Joining {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum JoinProblem {
     #[error(
-        "{node} has no data, and waits for a cluster to join: {}. Start a node that has data. If \
-         there is no cluster yet, found it: call `bootstrap` once, on one node",
+        "{node} has no data and is waiting for a cluster to join: {}. Start a node that has \
+         data. If \
+         there is no cluster yet, call `bootstrap` once, on one node",
         absent(.silent, .empty)
     )]
     NoCluster {
@@ -78,7 +79,8 @@ pub(super) enum JoinProblem {
         cluster: ClusterId,
     },
     #[error(
-        "{node} was removed from cluster {cluster}: it can read and write, but its watches have ended. \
+        "{node} was removed from cluster {cluster}: it can read and write, but its watches have \
+         failed. \
          Stop it. To let it join again, start it on an empty directory"
     )]
     Removed { node: NodeId, cluster: ClusterId },
@@ -86,11 +88,11 @@ pub(super) enum JoinProblem {
 
 fn absent(silent: &BTreeSet<u32>, empty: &BTreeSet<u32>) -> String {
     match (silent.is_empty(), empty.is_empty()) {
-        (true, true) => "it knows no other node".to_owned(),
-        (false, true) => format!("no answer from {}", names(silent)),
+        (true, true) => "no other node is configured".to_owned(),
+        (false, true) => format!("no response from {}", names(silent)),
         (true, false) => format!("no data at {}", names(empty)),
         (false, false) => format!(
-            "no answer from {}, no data at {}",
+            "no response from {}, no data at {}",
             names(silent),
             names(empty)
         ),

@@ -47,8 +47,8 @@ pub enum ChangeMembersError {
     ///
     /// [`RaftStatus::changing_to`]: super::RaftStatus::changing_to
     #[error(
-        "the change of voters to {} has begun, but was not complete within {limit:?}: the leader \
-         completes it once majorities of the old and of the new voters answer",
+        "the change of voters to {} has begun, but did not complete within {limit:?}: the leader \
+         completes it once majorities of the old and the new voters respond",
         list(.voters)
     )]
     Unfinished {
@@ -59,7 +59,7 @@ pub enum ChangeMembersError {
     },
     /// The change was rejected: another one is in progress, no voter would be left, a new
     /// voter is not yet a learner, or no majority of the new voters responds. No effect.
-    #[error("the change of members is refused: {reason}")]
+    #[error("membership change rejected: {reason}")]
     Refused {
         /// The reason for the rejection.
         reason: String,
@@ -124,7 +124,8 @@ pub(super) async fn change(
     {
         let (voters, absent) = (list(&named(voters)), list(&named(absent)));
         let reason = format!(
-            "{absent} of the new voters {voters} do not answer, and without a majority the store could \
+            "{absent} of the new voters {voters} do not respond, and without a quorum the store \
+             could \
              not write: start them first"
         );
         return Err(ChangeMembersError::Refused { reason });
@@ -274,10 +275,10 @@ fn under_way(running: &Running) -> String {
     match changing_to(latest.membership()) {
         Some(voters) => format!(
             "a change of voters to {} is in progress, which the leader completes once majorities \
-             of the old and of the new voters answer: try again then",
+             of the old and the new voters respond: try again then",
             list(&named(voters))
         ),
-        None => "another change is not committed yet: try again once a majority answers".to_owned(),
+        None => "another change is not committed yet: retry once a quorum responds".to_owned(),
     }
 }
 

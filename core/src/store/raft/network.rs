@@ -61,12 +61,12 @@ impl RaftNetworkFactory<Types> for Peers {
 
 /// The response does not match the request type.
 #[derive(Debug, thiserror::Error)]
-#[error("the response of {0} belongs to another kind of request")]
+#[error("the response from {0} does not match the request type")]
 struct Stray(NodeId);
 
 /// The request was suppressed so that another node can be elected.
 #[derive(Debug, thiserror::Error)]
-#[error("this leader has no majority, so it sends nothing for a while")]
+#[error("request suppressed: this leader has lost its quorum")]
 struct Silent;
 
 impl Peer {

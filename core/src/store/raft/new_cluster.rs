@@ -28,7 +28,8 @@ pub(super) const REVISIONS_SKIPPED: u64 = 1_000_000_000_000;
 pub enum FoundError {
     /// The node already has data of a cluster. The data was not modified.
     #[error(
-        "the directory has data of cluster {cluster}: start the node on it, or found a new cluster on \
+        "the directory has data of cluster {cluster}: start the node on it, or bootstrap a new \
+         cluster on \
          an empty directory"
     )]
     Exists {

@@ -205,7 +205,7 @@ impl WatchSource for RaftWatch {
             Err(error) => return Poll::Ready(Err(error.into())),
         };
         if state.removed {
-            let reason = "this node was removed from the cluster, so it hears of no changes";
+            let reason = "this node was removed from the cluster and receives no changes";
             let reason = reason.to_owned();
             return Poll::Ready(Err(Unavailable::Failed { reason }.into()));
         }

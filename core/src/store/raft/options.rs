@@ -125,27 +125,27 @@ impl RaftOptions {
             (
                 self.port.0 < u16::MAX,
                 "port",
-                "must have a port after it, which answers come to",
+                "must be below 65535, because the next port is used for responses",
             ),
             (
                 snapshot.is_ok(),
                 "files",
-                "must be the beginning of file names: letters, digits, '.', '_' and '-'",
+                "must be a valid file name prefix: letters, digits, '.', '_' and '-'",
             ),
             (
                 heartbeat >= Duration::from_millis(1),
                 "heartbeat",
-                "must be a millisecond at least",
+                "must be at least 1 ms",
             ),
             (
                 election >= heartbeat + ELECTION_MARGIN,
                 "election",
-                "must be longer than `heartbeat`, by 3 milliseconds at least",
+                "must be at least 3 ms longer than `heartbeat`",
             ),
             (
                 self.in_flight_max > 0,
                 "in_flight_max",
-                "must let one request wait at least",
+                "must be at least 1",
             ),
         ];
         match rules.into_iter().find(|(holds, ..)| !holds) {

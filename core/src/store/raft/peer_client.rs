@@ -24,7 +24,7 @@ const MARKER: u8 = 0x7f;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum PeerMismatch {
     #[error(
-        "{node} has data of cluster {theirs}, but this node of cluster {ours}, so they do not \
+        "{node} has data of cluster {theirs}, but this node belongs to {ours}, so they do not \
          exchange data. Start each node on the directory of its own cluster; to move a node to \
          another cluster, start it on an empty directory"
     )]
@@ -34,7 +34,8 @@ pub(super) enum PeerMismatch {
         ours: ClusterId,
     },
     #[error(
-        "{node} runs an older release whose clusters have no identity, so it does not exchange data \
+        "{node} runs an older release whose clusters have no identity, so it does not exchange \
+         data \
          with this node: upgrade it to the same release"
     )]
     OtherRelease { node: NodeId },
@@ -78,7 +79,7 @@ impl PeerClient {
     /// Prepends the header to a message.
     pub(super) fn wrap(&self, message: &[u8]) -> Vec<u8> {
         let bytes = postcard::to_extend(&self.identity.get(), vec![MARKER]);
-        let mut bytes = bytes.expect("it has an encoding");
+        let mut bytes = bytes.expect("encoding an affiliation cannot fail");
         bytes.extend(message);
         bytes
     }

@@ -36,8 +36,8 @@ impl Record {
     pub(super) fn encode(&self, bytes: &mut Vec<u8>) {
         let header = bytes.len();
         bytes.resize(header + HEADER_LEN, 0);
-        let mut whole =
-            postcard::to_extend(self, std::mem::take(bytes)).expect("every record has an encoding");
+        let mut whole = postcard::to_extend(self, std::mem::take(bytes))
+            .expect("encoding a record cannot fail");
         let (before, payload) = whole.split_at_mut(header + HEADER_LEN);
         let header = &mut before[header..];
         header[..4].copy_from_slice(&MARKER);
@@ -99,7 +99,8 @@ impl Content {
 /// not retryable.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the log is damaged from byte {at} to {again}: restore the file, or remove all files of the store \
+    "the log is damaged from byte {at} to {again}: restore the file, or remove all files of the \
+     store \
      at this node, which then gets a snapshot from the others"
 )]
 pub(super) struct Damaged {

@@ -123,7 +123,7 @@ pub(super) enum RpcError {
 
 /// Encodes a message.
 pub(super) fn encode(message: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(message).expect("every message has an encoding")
+    postcard::to_allocvec(message).expect("encoding a message cannot fail")
 }
 
 /// Decodes a message. Returns `None` if it is malformed.

@@ -14,7 +14,8 @@ pub(super) enum SnapshotFileError {
     Storage(#[from] StorageError),
     /// Synced data was lost.
     #[error(
-        "the snapshot {file} is damaged: restore it, or remove all files of the store at this node, \
+        "the snapshot {file} is damaged: restore it, or remove all files of the store at this \
+         node, \
          which then gets a snapshot from the others"
     )]
     Damaged {
@@ -126,7 +127,7 @@ impl<S: Storage> SnapshotFiles<S> {
 }
 
 fn encode(saved: &Saved) -> Vec<u8> {
-    let content = postcard::to_allocvec(saved).expect("a snapshot has an encoding");
+    let content = postcard::to_allocvec(saved).expect("encoding a snapshot cannot fail");
     let mut bytes = xxh3_64(&content).to_le_bytes().to_vec();
     bytes.extend(content);
     bytes

@@ -169,7 +169,7 @@ fn snapshot(saved: Saved) -> Snapshot<Types> {
 
 /// The store stopped while a snapshot was being encoded or decoded.
 #[derive(Debug, thiserror::Error)]
-#[error("the store ended while a snapshot was made or read")]
+#[error("the store stopped while a snapshot was being encoded or decoded")]
 pub(super) struct Interrupted;
 
 /// The state at one position of the log.

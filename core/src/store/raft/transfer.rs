@@ -36,7 +36,7 @@ pub enum TransferError {
         node: NodeId,
     },
     /// Another transfer is in progress. Retry later.
-    #[error("leadership is being transferred to {heir} already: try again later")]
+    #[error("a leadership transfer to {heir} is already in progress: try again later")]
     UnderWay {
         /// The target of the transfer in progress.
         heir: NodeId,

@@ -11,7 +11,7 @@ use crate::process::{ExitReason, ProcessId, SpawnError, ends_a_process};
 pub enum StartTaskError {
     /// The task supervisor has reached its maximum number of tasks. Retry after a task has
     /// exited.
-    #[error("the task supervisor has its maximum of {limit} tasks")]
+    #[error("the task supervisor has reached its limit of {limit} tasks")]
     MaxChildren {
         /// The maximum number of tasks.
         limit: usize,
@@ -24,7 +24,7 @@ pub enum StartTaskError {
     #[error("the task supervisor is not running")]
     NotRunning,
     /// The node could not spawn the task's process.
-    #[error("the node refused the task")]
+    #[error("failed to spawn the task's process")]
     Refused(#[from] SpawnError),
 }
 
@@ -44,7 +44,7 @@ pub enum TaskError {
         reason: ExitReason,
     },
     /// The task did not finish in time. It is being stopped, and a late value is discarded.
-    #[error("task {name} {process} did not answer within {limit:?}")]
+    #[error("task {name} {process} timed out after {limit:?}")]
     TimedOut {
         /// The task's name.
         name: Label,
@@ -54,7 +54,7 @@ pub enum TaskError {
         limit: Duration,
     },
     /// The task supervisor was killed, and the task with it.
-    #[error("task {name} {process} ended with its supervisor")]
+    #[error("task {name} {process} was terminated with its supervisor")]
     SupervisorEnded {
         /// The task's name.
         name: Label,
@@ -62,7 +62,7 @@ pub enum TaskError {
         process: ProcessId,
     },
     /// The result was returned by an earlier [`poll_for`](super::Task::poll_for).
-    #[error("the answer of task {name} {process} was taken already")]
+    #[error("the result of task {name} {process} was already taken")]
     AnswerTaken {
         /// The task's name.
         name: Label,
@@ -86,7 +86,7 @@ pub enum StreamOptionsError {
     #[error("a stream needs a timeout above zero")]
     NoTime,
     /// `waiting_max` is 0, so an ordered stream could not buffer an out-of-order result.
-    #[error("a stream needs room for at least 1 waiting result")]
+    #[error("a stream needs a waiting_max of at least 1")]
     NoRoom,
 }
 

@@ -232,7 +232,7 @@ impl SharedState {
     fn abandon(record: TaskRecord) {
         if let Some(answer) = record.answer {
             let unsettled = answer(End::SupervisorEnded);
-            debug_assert!(unsettled.is_none(), "no failure was given to the answer");
+            debug_assert!(unsettled.is_none(), "no failure was passed to the callback");
         }
     }
 

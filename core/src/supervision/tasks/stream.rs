@@ -63,7 +63,7 @@ enum Limit {
 /// Tasks start only while [`next`](Self::next) is awaited, but keep running between calls.
 /// At most `max_concurrency` exist at any time, including those being killed. Dropping the
 /// stream stops its tasks.
-#[must_use = "a stream does nothing until its items are asked for"]
+#[must_use = "a stream does nothing unless `next` is awaited"]
 pub struct TaskStream<'a, R: Runtime, Inputs: Iterator, W, T> {
     tasks: TaskSupervisorRef<R>,
     caller: &'a Context<R>,

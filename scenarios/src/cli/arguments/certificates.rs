@@ -28,5 +28,5 @@ fn parse_cluster(text: &str) -> Result<String, String> {
     if text.split('.').all(is_label) {
         return Ok(text.to_owned());
     }
-    Err("certificates need a name of letters, digits, `-` and `.`".to_owned())
+    Err("the cluster name may contain only letters, digits, `-` and `.`".to_owned())
 }

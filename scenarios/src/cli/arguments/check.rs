@@ -8,53 +8,53 @@ use super::Format;
 
 /// Long help text that describes the history formats and models.
 pub(super) const HELP: &str = "\
-A history is a list of events in the order of real time. Its formats:
+A history is a list of events in real-time order. Supported formats:
 
-  jepsen   lines of Jepsen's log, with or without what comes before the process; other
-           loggers and further lines of messages are passed over:
+  jepsen   Jepsen log lines, with or without the prefix before the process; other
+           loggers and continuation lines are ignored:
              INFO  jepsen.util - 0  :invoke  :cas  [1 4]
              INFO  jepsen.util - 0  :info    :cas  :timed-out
-  edn      maps, one a line or over several, by themselves or in a vector or a list:
+  edn      maps on one or more lines each, at the top level or in a vector or list:
              {:process 0, :type :invoke, :f :append, :key \"k\", :value \"x\"}
              {:process 0, :type :ok, :f :append, :key \"k\", :value \"x\"}
-  json     objects, in the same ways; an optional first line is {\"history_version\":1}:
+  json     objects, laid out like edn; an optional first line is {\"history_version\":1}:
              {\"process\":0,\"type\":\"invoke\",\"op\":\"write\",\"key\":\"k\",\"value\":3,\"time\":120}
              {\"process\":0,\"type\":\"ok\",\"time\":340}
-           With Jepsen's f in place of op, the rest is taken in Jepsen's way, too.
+           If Jepsen's f field replaces op, Jepsen's conventions apply.
 
-The file may be packed by gzip, be in UTF-8 or UTF-16, and have the line ends of any
-system. Other fields, and the nemesis, are passed over.
+The file may be gzip-compressed, be encoded as UTF-8 or UTF-16, and use any line
+endings. Other fields and nemesis events are ignored.
 
-Types: invoke; ok (it took effect, with the value as its answer); fail (it certainly
-did not and never will); info (nobody knows: it may take effect at any later time, or
-never). What has not ended when the history does is unknown, too. A process has one
-operation at a time. Keys are objects of their own. Times are nanoseconds and only
-shown; the order of the lines counts.
+Event types: invoke; ok (the operation took effect, and value is its result); fail (it
+did not and never will); info (indeterminate: it may take effect at any later time, or
+never). Operations still pending at the end are also indeterminate. A process runs one
+operation at a time. Each key is an independent object. Times are in nanoseconds and
+for display only; the order of the lines determines the order of events.
 
-Models and their operations, with the value of the invocation and that of ok:
+Models and their operations, as (value of invoke; value of ok):
 
-  register   read (null; what was read), write (value; null), cas ([old,new]; true,
-             or false: it was not old); begins as null, or as --initial says
+  register   read (null; the value read), write (value; null), cas ([old,new]; true,
+             or false if the value was not old); starts as null or --initial
   counter    read (null; the number), add (number; null, or the sum), write (number;
-             null), cas ([old,new]; true or false); begins as 0, or as --initial says;
-             64 bits, and an add that would go beyond them never takes effect
-  kv         get (null; the text, null for missing), put, append (text; null),
-             delete (null; null), cas; every operation names a key
-  lock       acquire (null; true, or a fencing token that must rise, or false: held),
-             release (null; true, or false: not held by this process)
+             null), cas ([old,new]; true or false); starts as 0 or --initial;
+             64-bit, and an add that would overflow never takes effect
+  kv         get (null; the string, or null if missing), put, append (string; null),
+             delete (null; null), cas; every operation requires a key
+  lock       acquire (null; true, an increasing fencing token, or false if held),
+             release (null; true, or false if not held by this process)
 
-In Jepsen's way, an ok that repeats the value of its invocation has no other answer.
+By Jepsen's convention, an ok that repeats its invocation's value carries no result.
 
-The verdict is one of three: linearizable (exit code 0), not linearizable (10, with
-a witness), unknown (14: a bound was hit, which says nothing about the history). A
-file that cannot be read ends with 2, and with the line and the reason.
+The verdict is linearizable (exit code 0), not linearizable (10, with a witness) or
+unknown (14: a search limit was reached, so the check is inconclusive). If the file
+cannot be read, the command prints the line and the reason and exits with 2.
 
 Exit codes:
   0   linearizable
   10  not linearizable
   14  unknown
-  2   wrong usage, or a file that cannot be read
-  1   the harness itself failed";
+  2   usage error or unreadable file
+  1   internal error";
 
 #[derive(Debug, Args)]
 pub(crate) struct CheckArguments {

@@ -27,7 +27,7 @@ impl Date {
         let range = seeds.range();
         if range.end > Self::SEEDS {
             return Err(format!(
-                "a date has the seeds 0..{}, and {seeds} goes beyond them",
+                "with --date, seeds must be within 0..{}, but got {seeds}",
                 Self::SEEDS
             ));
         }
@@ -43,7 +43,7 @@ impl FromStr for Date {
     fn from_str(text: &str) -> Result<Self, String> {
         let refused = || {
             format!(
-                "{text:?} is no date: write YYYY-MM-DD, up to the year {}",
+                "invalid date {text:?}: expected YYYY-MM-DD, up to the year {}",
                 Self::YEAR_MAX
             )
         };

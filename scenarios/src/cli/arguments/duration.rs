@@ -8,7 +8,7 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
         return Ok(Duration::ZERO);
     }
     humantime::parse_duration(text)
-        .map_err(|error| format!("{error}; write it like 10s, 10m or 1h 30m"))
+        .map_err(|error| format!("{error}; expected a duration such as 10s, 10m or 1h 30m"))
 }
 
 /// Parses a trace timestamp, such as `+1.250000000s`, or a duration.

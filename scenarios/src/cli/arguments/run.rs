@@ -16,8 +16,8 @@ const OUT: &str = "capsules";
 const SHRINK: Duration = Duration::from_secs(10);
 
 /// Section headings in the help text.
-pub(super) const RUNS: &str = "Which runs";
-const RESULTS: &str = "Where results go";
+pub(super) const RUNS: &str = "Run selection";
+const RESULTS: &str = "Output";
 
 #[derive(Debug, Clone, Args)]
 pub(crate) struct RunArguments {
@@ -120,12 +120,12 @@ impl RunArguments {
     pub(crate) fn range(&self, count: u64) -> Result<Seeds, CommandError> {
         // A time-limited sweep defaults to as many seeds as a date has.
         let count = self.time.map_or(count, |_| Date::SEEDS);
-        let seeds = self.seeds.unwrap_or_else(|| {
-            Seeds::new(0..count).expect("a default range begins at 0 and is not empty")
-        });
+        let seeds = self
+            .seeds
+            .unwrap_or_else(|| Seeds::new(0..count).expect("the default seed range is not empty"));
         self.date.map_or(Ok(seeds), |date| {
             let seeds = date.seeds(&seeds);
-            seeds.map_err(|error| CommandError::usage(error, "leave out --date, or name others"))
+            seeds.map_err(|error| CommandError::usage(error, "omit --date, or choose other seeds"))
         })
     }
 
@@ -148,14 +148,17 @@ impl RunArguments {
 pub(crate) fn parse_jobs(text: &str) -> Result<usize, String> {
     match text.parse() {
         Ok(jobs) if (1..=Sweep::WORKERS_MAX).contains(&jobs) => Ok(jobs),
-        Ok(_) | Err(_) => Err(format!("write a number from 1 to {}", Sweep::WORKERS_MAX)),
+        Ok(_) | Err(_) => Err(format!(
+            "expected a number from 1 to {}",
+            Sweep::WORKERS_MAX
+        )),
     }
 }
 
 fn parse_time(text: &str) -> Result<Duration, String> {
     let time = parse_duration(text)?;
     if time.is_zero() {
-        return Err("write a time above 0, such as 10m".to_owned());
+        return Err("expected a nonzero duration, such as 10m".to_owned());
     }
     Ok(time)
 }

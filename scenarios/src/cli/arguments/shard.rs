@@ -52,7 +52,7 @@ impl FromStr for Shard {
                 Ok(Self { count, number })
             }
             _ => Err(format!(
-                "{text:?} is no shard: write I/N, from 1/N to N/N, with N up to {}",
+                "invalid shard {text:?}: expected I/N, from 1/N to N/N, with N up to {}",
                 Self::COUNT_MAX
             )),
         }

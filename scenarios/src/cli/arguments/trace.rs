@@ -141,24 +141,24 @@ fn node(text: &str) -> Result<Place, String> {
         .strip_prefix('n')
         .and_then(|number| number.parse().ok());
     let node = number.map(|number| Place(Some(NodeId(number))));
-    node.ok_or_else(|| "a node is called n1, n2 and so on, and all else is the world".to_owned())
+    node.ok_or_else(|| "expected a node name such as n1, or `world`".to_owned())
 }
 
 fn domain(text: &str) -> Result<Domain, String> {
     Domain::from_word(text).ok_or_else(|| {
         let words = Domain::ALL.map(Domain::word).join(", ");
-        format!("the domains are {words}")
+        format!("valid domains are {words}")
     })
 }
 
 fn time(text: &str) -> Result<(Duration, Duration), String> {
     let Some((from, to)) = text.split_once("..") else {
-        return Err("write it as 1.2s..3s; either side can be left out".to_owned());
+        return Err("expected a range such as 1.2s..3s; either side can be omitted".to_owned());
     };
     let from = duration(from, Duration::ZERO)?;
     let to = duration(to, Duration::MAX)?;
     if from > to {
-        return Err("it ends before it begins".to_owned());
+        return Err("the range ends before it starts".to_owned());
     }
     Ok((from, to))
 }
@@ -181,7 +181,7 @@ fn duration(text: &str, none: Duration) -> Result<Duration, String> {
     };
     let number: f64 = number
         .parse()
-        .map_err(|_| format!("{text:?} is no duration"))?;
+        .map_err(|_| format!("invalid duration {text:?}"))?;
     Duration::try_from_secs_f64(number * seconds).map_err(|error| format!("{text:?}: {error}"))
 }
 
@@ -201,7 +201,7 @@ mod tests {
         for (wrong, why) in [
             ("3s", "either side"),
             ("3..4", "needs a unit"),
-            ("1.2.3s..", "no duration"),
+            ("1.2.3s..", "invalid duration"),
             ("3s..1s", "ends before"),
         ] {
             assert!(time(wrong).unwrap_err().contains(why), "{wrong}");

@@ -51,7 +51,8 @@ fn of_conflicts() -> Vec<Specimen> {
             broken(
                 split,
                 "polite_resolver",
-                "of two claims each node prefers the other one's; after a split all of them lose",
+                "each node resolves a name conflict in favour of the other, so both holders lose \
+                 the name",
                 |node, setup| {
                     let me = node.runtime().node();
                     let polite = move |claim: &Claim| u64::from(claim.process.node != me);
@@ -64,7 +65,8 @@ fn of_conflicts() -> Vec<Specimen> {
             broken(
                 split,
                 "selfish_resolver",
-                "of two claims each node prefers its own; after a split a name has two holders",
+                "each node resolves a name conflict in its own favour, so the name keeps two \
+                 holders",
                 |node, setup| {
                     let me = node.runtime().node();
                     let selfish = move |claim: &Claim| u64::from(claim.process.node == me);
@@ -77,7 +79,7 @@ fn of_conflicts() -> Vec<Specimen> {
             broken(
                 split,
                 "resurrected_loser",
-                "who lost a name after a split gets it back once the winner lets go, unasked",
+                "the loser of a name conflict is re-registered when the winner releases the name",
                 |node, setup| shared::open(node, setup, RegistryBug::Resurrection),
             ),
             CaughtBy::Invariant {
@@ -89,7 +91,8 @@ fn of_conflicts() -> Vec<Specimen> {
             broken(
                 split,
                 "zombie_row",
-                "a third node never hears that the loser of a conflict has let go",
+                "a third node misses the removal of the loser of a name conflict and keeps a \
+                 stale entry",
                 |node, setup| shared::open(node, setup, RegistryBug::ZombieRow),
             ),
             CaughtBy::OneOf(SEEN_BY),
@@ -98,7 +101,7 @@ fn of_conflicts() -> Vec<Specimen> {
             broken(
                 registry_cluster::SCENARIO,
                 "lost_delete",
-                "removals that find no room in a queue are lost, and no snapshot makes up for it",
+                "removals are dropped when a queue overflows, and no snapshot repairs the replica",
                 |node, setup| shared::open(node, setup, RegistryBug::LostDelete),
             ),
             CaughtBy::OneOf(SEEN_BY),
@@ -115,7 +118,7 @@ fn of_names() -> Vec<Specimen> {
             broken(
                 race,
                 "check_then_insert",
-                "a registry looks whether a name is free, waits, and inserts; two racers win",
+                "check-then-act race: two processes find a name free and both register it",
                 |node, setup| open(node, setup, RegistryBug::CheckThenInsert),
             ),
             CaughtBy::Checker("registry_holders"),
@@ -124,7 +127,8 @@ fn of_names() -> Vec<Specimen> {
             broken(
                 handover,
                 "table_of_first_caller",
-                "the table belongs to the first process that registered; its end takes everything",
+                "the table is owned by the first process that registers, and is lost when that \
+                 process exits",
                 |node, setup| open(node, setup, RegistryBug::TableOfFirstCaller),
             ),
             CaughtBy::Checker("registry_endings"),
@@ -133,7 +137,7 @@ fn of_names() -> Vec<Specimen> {
             broken(
                 handover,
                 "lazy_clean_up",
-                "names of the dead go when somebody comes across them",
+                "names of dead processes are removed only when a lookup finds them",
                 |node, setup| open(node, setup, RegistryBug::LazyCleanUp),
             ),
             CaughtBy::Checker("registry_endings"),
@@ -142,7 +146,7 @@ fn of_names() -> Vec<Specimen> {
             broken(
                 race,
                 "kept_metadata",
-                "whoever registers again keeps the metadata of the first time",
+                "re-registration keeps the metadata of the first registration",
                 |node, setup| open(node, setup, RegistryBug::KeptMetadata),
             ),
             claims,
@@ -159,7 +163,7 @@ fn of_promises() -> Vec<Specimen> {
             broken(
                 race,
                 "half_bulk",
-                "a bulk registration that fails leaves the names before the failure behind",
+                "a failed batch registration is not rolled back",
                 |node, setup| open(node, setup, RegistryBug::HalfBulk),
             ),
             claims,
@@ -168,7 +172,7 @@ fn of_promises() -> Vec<Specimen> {
             broken(
                 race,
                 "wide_clear",
-                "clearing a scope clears every scope whose name begins alike",
+                "clearing a scope also clears every scope that has its name as a prefix",
                 |node, setup| open(node, setup, RegistryBug::WideClear),
             ),
             claims,
@@ -177,7 +181,7 @@ fn of_promises() -> Vec<Specimen> {
             broken(
                 race,
                 "owner_ignored",
-                "anybody may take a name away, whatever the mode",
+                "any process can unregister a name, regardless of the ownership mode",
                 |node, setup| open(node, setup, RegistryBug::OwnerIgnored),
             ),
             claims,
@@ -186,7 +190,7 @@ fn of_promises() -> Vec<Specimen> {
             broken(
                 groups,
                 "lost_joins",
-                "leaving a group once ends all joins of the process",
+                "leaving a group once removes all joins of the process",
                 |node, setup| open(node, setup, RegistryBug::LostJoins),
             ),
             claims,
@@ -195,7 +199,7 @@ fn of_promises() -> Vec<Specimen> {
             broken(
                 race,
                 "blind_swap",
-                "a compare-and-set that does not compare",
+                "compare-and-set skips the comparison",
                 |node, setup| open(node, setup, RegistryBug::BlindSwap),
             ),
             claims,
@@ -210,7 +214,7 @@ fn of_answers() -> Vec<Specimen> {
             broken(
                 race,
                 "stale_index",
-                "an index learns of registrations, and not of updates and removals",
+                "an index reflects registrations but not updates or removals",
                 |node, setup| open(node, setup, RegistryBug::StaleIndex),
             ),
             CaughtBy::Checker("registry_answers"),
@@ -219,7 +223,7 @@ fn of_answers() -> Vec<Specimen> {
             broken(
                 race,
                 "stale_cache",
-                "a cache answers with whom it found once, as long as that process lives",
+                "a lookup cache is not invalidated until the cached process exits",
                 |node, setup| open(node, setup, RegistryBug::StaleCache),
             ),
             CaughtBy::Checker("registry_answers"),
@@ -228,7 +232,8 @@ fn of_answers() -> Vec<Specimen> {
             broken(
                 race,
                 "hybrid",
-                "two tables for the same names; a look-up asks the first one, a query the second",
+                "two tables of the same names diverge; lookups read the first and queries read \
+                 the second",
                 |node, setup| open(node, setup, RegistryBug::TwoTables),
             ),
             CaughtBy::Checker("registry_answers"),
@@ -237,7 +242,7 @@ fn of_answers() -> Vec<Specimen> {
             broken(
                 race,
                 "stale_reverse_table",
-                "the table by process does not learn of names that are let go of",
+                "the reverse index from process to names is not updated on unregistration",
                 |node, setup| open(node, setup, RegistryBug::StaleReverse),
             ),
             CaughtBy::Checker("registry_answers"),
@@ -246,7 +251,7 @@ fn of_answers() -> Vec<Specimen> {
             broken(
                 race,
                 "watch_gap",
-                "now and then a change is not told to those who watch",
+                "some changes are not delivered to watchers",
                 |node, setup| open(node, setup, RegistryBug::WatchGap),
             ),
             CaughtBy::Checker("registry_watchers"),
@@ -255,7 +260,7 @@ fn of_answers() -> Vec<Specimen> {
             broken(
                 registry_migration::SCENARIO,
                 "lost_in_migration",
-                "a switch of the backend leaves a registration behind",
+                "switching the backend loses a registration",
                 |node, setup| open(node, setup, RegistryBug::LostInMigration),
             ),
             CaughtBy::Checker("registry_reports"),
@@ -264,7 +269,8 @@ fn of_answers() -> Vec<Specimen> {
             broken(
                 race,
                 "old_holder",
-                "a refusal names whoever held the name first",
+                "a rejected registration reports the first holder of the name instead of the \
+                 current one",
                 |node, setup| open(node, setup, RegistryBug::OldHolder),
             ),
             CaughtBy::Checker("registry_refusals"),

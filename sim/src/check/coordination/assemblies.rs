@@ -320,7 +320,7 @@ fn judge(
     if counted + silent < generation.expected {
         let expected = generation.expected;
         let detail = format!(
-            "{barrier} was passed in {name} by {counted} and perhaps {silent} more, not {expected}"
+            "{barrier} passed in {name} with {counted} (+{silent} possible) of {expected} arrivals"
         );
         findings.violated("nobody_passes_before_all_are_there", detail);
     }

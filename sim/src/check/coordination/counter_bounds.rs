@@ -115,11 +115,13 @@ impl CounterBounds {
                 let shown = i128::from(value);
                 let who = &entry.process;
                 if shown < low {
-                    let detail = format!("{who} reads {value} of {counter}, not {low} or more");
+                    let detail =
+                        format!("{who} read {value} from {counter}, expected at least {low}");
                     findings.violated("what_was_confirmed_is_there", detail);
                 }
                 if shown > high {
-                    let detail = format!("{who} reads {value} of {counter}, not {high} or less");
+                    let detail =
+                        format!("{who} read {value} from {counter}, expected at most {high}");
                     findings.violated("nothing_is_counted_twice", detail);
                 }
             }

@@ -118,7 +118,10 @@ impl CounterFacts {
         let last = self.last.get(&(node, name));
         if !fits(last, &call, &entry) {
             let (op, asked) = (call.op.as_deref().unwrap_or(""), &call.value);
-            let detail = format!("{op} {asked} is told {}, after {last:?}", entry.value);
+            let detail = format!(
+                "{op} {asked} returned {}, but the last event is {last:?}",
+                entry.value
+            );
             findings.violated("an_answer_is_announced", detail);
         }
     }

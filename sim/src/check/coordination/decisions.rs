@@ -89,7 +89,7 @@ impl Decisions {
     fn answered(&self, node: NodeId, answer: ProposalAnswer<'_>, findings: &mut Findings) {
         let last = self.last.get(&(node, Label::from(answer.instance)));
         if last != Some(&answer.decided) {
-            let detail = format!("{answer} on {node}, which announced otherwise");
+            let detail = format!("{answer} on {node} does not match its last event");
             findings.violated("answers_are_announced", detail);
         }
     }
@@ -102,11 +102,11 @@ impl Decisions {
         findings: &mut Findings,
     ) {
         let instance = self.instances.entry(name.clone()).or_default();
-        let who = format!("{node} learns {value} by {index} in {name}");
+        let who = format!("{node} learned {value} at {index} in {name}");
         if let Some(decided) = &instance.decision {
             if (&decided.value, decided.index) != (value, index) {
                 let Decision { value, index, node } = decided;
-                let detail = format!("{who}, and {node} learned {value} by {index}");
+                let detail = format!("{who}, but {node} learned {value} at {index}");
                 findings.violated("one_value_is_decided", detail);
             }
             return;
@@ -130,7 +130,7 @@ impl Decisions {
         *left = left.saturating_sub(1);
         let decided = instance.decision.as_ref();
         if *left == 0 && decided.is_some_and(|decided| decided.value == *value) {
-            let detail = format!("{value} is decided in {name}, and no proposal of it is left");
+            let detail = format!("{value} is decided in {name}, but all its proposals failed");
             findings.violated("what_came_to_nothing_is_not_decided", detail);
         }
     }

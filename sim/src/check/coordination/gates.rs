@@ -56,10 +56,10 @@ impl Gates {
             session,
             generation,
         } = hold;
-        let who = format!("{session} on {node} holds {name} by {generation}");
+        let who = format!("{session} on {node} holds {name} in generation {generation}");
         if let Some(other) = gate.held {
             let (session, generation) = (other.session, other.generation);
-            let detail = format!("{who}, and so does {session} by {generation}");
+            let detail = format!("{who}, and so does {session} in generation {generation}");
             findings.violated("one_holds_a_barrier", detail);
         }
         if let Some(before) = gate.highest.filter(|before| *before >= generation) {
@@ -107,8 +107,9 @@ impl Gates {
             } => {
                 let held = self.gates.get(barrier).and_then(|gate| gate.held);
                 if held.is_some_and(|hold| hold.generation == *generation) {
-                    let detail =
-                        format!("{session} on {node} passes {barrier}, held by {generation}");
+                    let detail = format!(
+                        "{session} on {node} passes {barrier}, held in generation {generation}"
+                    );
                     findings.violated("nobody_passes_a_held_barrier", detail);
                 }
             }

@@ -68,7 +68,7 @@ impl Leaderships {
             session,
             term,
         } = lead;
-        let who = format!("{session} on {node} leads {name} by {term}");
+        let who = format!("{session} on {node} leads {name} with {term}");
         // Within a node, leadership moves between sessions atomically.
         let passed = |other: &Lead| resumed && other.term == term && other.node == node;
         if let Some(other) = election.leader.filter(|other| !passed(other)) {
@@ -77,7 +77,7 @@ impl Leaderships {
                 session,
                 term,
             } = other;
-            let detail = format!("{who}, and so does {session} on {node} by {term}");
+            let detail = format!("{who}, and so does {session} on {node} with {term}");
             if self.late.is_allowed() {
                 self.late
                     .expect((name.clone(), session), node, time, detail);

@@ -53,7 +53,7 @@ impl Lock {
             let holders = self.holders.iter();
             let holders = holders.map(|(token, hold)| {
                 format!(
-                    "{} of {} on {} by {token}",
+                    "{} of {} on {} with {token}",
                     hold.kind, hold.session, hold.node
                 )
             });
@@ -118,9 +118,9 @@ impl LockHolders {
         let alone = matches!(kind, LockKind::Mutex | LockKind::Write);
         let lock = self.locks.entry((family(kind), name.clone())).or_default();
         let late = &mut self.late;
-        let who = format!("{kind} {name} was granted to {session} on {node} by {token}");
+        let who = format!("{kind} {name} was granted to {session} on {node} with {token}");
         if let Some(others) = lock.conflict(kind) {
-            let detail = format!("{who}, beside {others}");
+            let detail = format!("{who}, in conflict with {others}");
             if late.is_allowed() {
                 for (token, hold) in std::mem::take(&mut lock.holders) {
                     let place = (family(kind), name.clone(), token);
@@ -221,7 +221,8 @@ impl LockHolders {
             for (token, hold) in &lock.holders {
                 if hold.session == *session {
                     let kind = hold.kind;
-                    let detail = format!("{session} {end} while it held {kind} {name} by {token}");
+                    let detail =
+                        format!("{session} {end} while it held {kind} {name} with {token}");
                     findings.violated("an_ended_session_holds_nothing", detail);
                 }
             }

@@ -39,7 +39,7 @@ pub struct Observers {
 }
 
 fn leader(term: Option<FencingToken>) -> String {
-    term.map_or_else(|| "nobody".to_owned(), |term| term.to_string())
+    term.map_or_else(|| "no leader".to_owned(), |term| term.to_string())
 }
 
 impl Observers {

@@ -170,7 +170,7 @@ impl Places {
         let since = |then: u64| Duration::from_nanos(now.saturating_sub(then));
         let place = |token: &FencingToken| (name.clone(), session, *token);
         let mut strange = |what: &str, token: FencingToken, was: Option<Place>| {
-            let detail = format!("{name} of {session} by {token} {what}, after {was:?}");
+            let detail = format!("{name} of {session} with {token} {what}, after {was:?}");
             findings.violated("a_place_has_one_story", detail);
         };
         let (word, times) = match fact {
@@ -200,7 +200,7 @@ impl Places {
             Fact::Holding(token) => {
                 let was = self.places.get(&place(token)).copied();
                 if !matches!(was, Some(Place::Held(_))) {
-                    strange("is said to be held", *token, was);
+                    strange("is reported as held", *token, was);
                 }
                 ("held", None)
             }
@@ -251,14 +251,14 @@ impl Places {
             Fact::Asked | Fact::Queued(_) | Fact::Granted(..) | Fact::Resumed(_)
         );
         if begins && !self.is(session, Life::Open) {
-            let detail = format!("{session} asks for {name} or gets it, and is not open");
+            let detail = format!("{session} requests or acquires {name}, but is not open");
             findings.violated("a_session_has_one_life", detail);
         }
         let times = self.follow((name, session), fact, now, findings);
         let is_real = self.is_real;
         let wrong = times.filter(|(passed, said)| differ(*passed, *said, is_real));
         if let Some((passed, said)) = wrong {
-            let detail = format!("{name} of {session} is told after {said:?}, not {passed:?}");
+            let detail = format!("{name} of {session} reports {said:?}, but {passed:?} elapsed");
             findings.violated("times_are_right", detail);
         }
     }

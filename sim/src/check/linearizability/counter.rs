@@ -73,7 +73,7 @@ fn number(value: &Value) -> Result<i64, String> {
     match value {
         Value::Int(number) => Ok(*number),
         Value::Null | Value::Bool(_) | Value::Text(_) | Value::List(_) => {
-            Err(format!("a counter is a whole number, not {value}"))
+            Err(format!("a counter value must be an integer, not {value}"))
         }
     }
 }
@@ -105,7 +105,7 @@ impl Vocabulary for Counter {
                 None => Err(format!("a cas takes [old new], not {}", said.value)),
             },
             op => Err(format!(
-                "a counter knows read, add, write and cas, and no {op:?}"
+                "unknown counter operation {op:?}: expected read, add, write or cas"
             )),
         }
     }
@@ -130,7 +130,7 @@ impl Vocabulary for Counter {
         if confirmed {
             Ok(CounterAnswer::Done)
         } else {
-            Err(format!("{value} is no answer to {call}"))
+            Err(format!("{value} is not a valid result of {call}"))
         }
     }
 

@@ -125,12 +125,12 @@ fn text(value: &Value) -> Result<Option<Label>, String> {
     match value.name() {
         None if value.is_null() => Ok(None),
         Some(text) => Ok(Some(text)),
-        None => Err(format!("a value is a text, not {value}")),
+        None => Err(format!("a value must be a string, not {value}")),
     }
 }
 
 fn some_text(op: &str, value: &Value) -> Result<Label, String> {
-    text(value)?.ok_or_else(|| format!("{op} takes a text, not null"))
+    text(value)?.ok_or_else(|| format!("{op} takes a string, not null"))
 }
 
 impl Vocabulary for Kv {
@@ -166,13 +166,13 @@ impl Vocabulary for Kv {
             },
             _ => {
                 return Err(format!(
-                    "a store knows get, put, append, delete and cas, and no {op:?}"
+                    "unknown operation {op:?}: expected get, put, append, delete or cas"
                 ));
             }
         };
         match said.key {
             Some(_) => Ok(call),
-            None => Err(format!("{op} names no key")),
+            None => Err(format!("{op} requires a key")),
         }
     }
 
@@ -194,7 +194,7 @@ impl Vocabulary for Kv {
         if confirmed {
             Ok(KvAnswer::Done)
         } else {
-            Err(format!("{value} is no answer to {call}"))
+            Err(format!("{value} is not a valid result of {call}"))
         }
     }
 }

@@ -101,7 +101,7 @@ where
         }
         if self.history.operations().is_empty() {
             let name = Label::from(self.name);
-            findings.violated("recorded", format!("no operation of the history {name}"));
+            findings.violated("recorded", format!("history {name} has no operations"));
             return;
         }
         match check(&self.model, &self.history, self.bounds).verdict {

@@ -100,7 +100,9 @@ impl Vocabulary for Lock {
             }
             "acquire" => Ok(LockCall::Acquire(process)),
             "release" => Ok(LockCall::Release(process)),
-            op => Err(format!("a lock knows acquire and release, and no {op:?}")),
+            op => Err(format!(
+                "unknown operation {op:?}: expected acquire or release"
+            )),
         }
     }
 
@@ -110,7 +112,7 @@ impl Vocabulary for Lock {
             (_, Value::Bool(false)) => Ok(LockAnswer::Refused),
             (LockCall::Acquire(_), Value::Int(token)) => Ok(LockAnswer::Token(*token)),
             (LockCall::Acquire(_) | LockCall::Release(_), _) => {
-                Err(format!("{value} is no answer to {call}"))
+                Err(format!("{value} is not a valid result of {call}"))
             }
         }
     }

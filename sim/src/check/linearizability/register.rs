@@ -87,7 +87,7 @@ impl Vocabulary for Register {
                 None => Err(format!("a cas takes [old new], not {}", said.value)),
             },
             op => Err(format!(
-                "a register knows read, write and cas, and no {op:?}"
+                "unknown register operation {op:?}: expected read, write or cas"
             )),
         }
     }
@@ -106,7 +106,7 @@ impl Vocabulary for Register {
         if confirmed {
             Ok(RegisterAnswer::Done)
         } else {
-            Err(format!("{value} is no answer to {call}"))
+            Err(format!("{value} is not a valid result of {call}"))
         }
     }
 }

@@ -157,18 +157,15 @@ impl Witness {
         more(text, folded, "earlier ones")?;
         self.write_possible(text)?;
         if !alone && !self.minimal {
-            writeln!(
-                text,
-                "perhaps not all of these are needed for the contradiction"
-            )?;
+            writeln!(text, "this set of operations may not be minimal")?;
         }
         if !self.earliest {
-            writeln!(text, "something before may be wrong, too")?;
+            writeln!(text, "there may be an earlier violation")?;
         }
         if !self.order.is_empty() {
             writeln!(
                 text,
-                "an order that explains what had ended before, with the states:"
+                "a linearization of the earlier operations, with the states:"
             )?;
             let shown = &self.order[self.order.len().saturating_sub(ORDER_MAX)..];
             more(text, self.order_count - shown.len(), "before these")?;
@@ -179,7 +176,7 @@ impl Witness {
         if !self.others.is_empty() {
             writeln!(
                 text,
-                "others with an effect, open at some time between {place} {start} and {end}:"
+                "other operations with an effect, pending between {place} {start} and {end}:"
             )?;
             more(text, self.others_count - self.others.len(), "before these")?;
             for fact in &self.others {
@@ -193,7 +190,7 @@ impl Witness {
         text.write_str("while the first was open, ")?;
         let all = self.possible_count == Some(self.possible.len());
         if self.possible.is_empty() {
-            return writeln!(text, "what was possible is not known");
+            return writeln!(text, "the possible states are unknown");
         }
         write!(text, "the object could be: {}", self.possible.join(", "))?;
         match self.possible_count {

@@ -72,10 +72,7 @@ impl Log {
             let (content, follows) = *self.written.entry(entry.at).or_insert(first);
             let differs = before.zip(follows).is_some_and(|(one, other)| one != other);
             if content != entry.content || differs {
-                let detail = format!(
-                    "{node} has at {} what differs from another log",
-                    at(entry.at)
-                );
+                let detail = format!("{node} differs from another log at {}", at(entry.at));
                 findings.violated("logs_match", detail);
             }
             disk.store(entry);
@@ -96,7 +93,7 @@ impl Log {
     /// Reports a node that continues without a committed entry that it truncated.
     fn went_on(&mut self, node: NodeId, findings: &mut Findings) {
         if let Some(entry) = self.cut.remove(&node) {
-            let detail = format!("{node} cuts off {}, which was committed", at(entry.at));
+            let detail = format!("{node} truncates {}, which was committed", at(entry.at));
             findings.violated("committed_stays", detail);
         }
     }
@@ -169,7 +166,7 @@ impl Log {
             .find_map(|entry| Some((entry, entry.voters.as_ref()?)));
         if let Some((change, _)) = change.filter(|(change, voters)| !self.is_held(change, voters)) {
             let detail = format!(
-                "{node} changes who decides by {}, while {} does so",
+                "{node} changes the voters in {} while {} is uncommitted",
                 at(entry.at),
                 at(change.at)
             );
@@ -190,7 +187,7 @@ impl Log {
             let holders = self.disks.iter().filter(|(_, disk)| disk.holds(&entry));
             let holders: Vec<String> = holders.map(|(node, _)| node.to_string()).collect();
             let detail = format!(
-                "{node} takes {} to be committed, which is on disk at {} only",
+                "{node} treats {} as committed, but it is on disk only at {}",
                 at(entry.at),
                 if holders.is_empty() {
                     "no node".to_owned()
@@ -214,7 +211,7 @@ impl Log {
         let disk = self.disks.entry(node).or_default();
         if let Some(lost) = disk.open(snapshot, entries) {
             let detail = format!(
-                "{node} starts again without {}, which it had on disk",
+                "{node} restarts without {}, which it had on disk",
                 at(lost.at)
             );
             findings.violated("synced_survives", detail);

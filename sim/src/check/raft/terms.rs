@@ -62,7 +62,7 @@ impl RaftTerms {
 impl Votes {
     fn led(&mut self, node: NodeId, term: u64, findings: &mut Findings) {
         if self.led.insert(node, term) == Some(term) {
-            let detail = format!("{node} begins to lead in term {term}, which it leads in");
+            let detail = format!("{node} becomes leader twice in term {term}");
             findings.violated("a_lead_begins_once", detail);
         }
         let nobody = BTreeSet::new();
@@ -71,7 +71,7 @@ impl Votes {
         if sets.any(|set| set.intersection(voted).count() * 2 <= set.len()) {
             let voted: Vec<String> = voted.iter().map(ToString::to_string).collect();
             let detail = format!(
-                "{node} leads in term {term} by the votes of [{}]",
+                "{node} leads in term {term} with the votes of [{}]",
                 voted.join(" ")
             );
             findings.violated("elected_by_a_quorum", detail);
@@ -97,8 +97,7 @@ impl Votes {
     fn opened(&mut self, node: NodeId, term: u64, findings: &mut Findings) {
         self.led.remove(&node);
         if let Some((before, _)) = self.last.get(&node).filter(|(before, _)| *before > term) {
-            let detail =
-                format!("{node} starts again in term {term}, after a vote in term {before}");
+            let detail = format!("{node} restarts in term {term}, after a vote in term {before}");
             findings.violated("votes_survive", detail);
         }
     }

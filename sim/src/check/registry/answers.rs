@@ -54,7 +54,7 @@ impl Answers {
                 let expected = scan(view(registry), scope, asked);
                 if *rows != expected {
                     let (rows, expected) = (list(rows), list(&expected));
-                    let detail = format!("{scope} {asked:?} answers {rows}, not {expected}");
+                    let detail = format!("{scope} {asked:?} returns {rows}, not {expected}");
                     findings.violated("an_answer_is_what_a_scan_finds", detail);
                 }
             }

@@ -79,7 +79,7 @@ impl Conflicts {
             } if node == Some(process.node) => {
                 let name = (registry.clone(), key.clone());
                 if self.lost.remove(&(*process, name.clone())) {
-                    let detail = format!("{process} has lost {key}, and has it again unasked");
+                    let detail = format!("{process} lost {key} and regained it without a request");
                     findings.violated("a_loser_stays_away", detail);
                 }
                 // A loss that is reverted before its notification does not count.
@@ -170,7 +170,8 @@ impl Conflicts {
 
     fn judge(&self, findings: &mut Findings) {
         if let Some((loser, (registry, key))) = self.untold.first() {
-            let detail = format!("the loss of {key} in {registry} by {loser} was told by half");
+            let detail =
+                format!("only one of two events reports that {loser} lost {key} in {registry}");
             findings.violated("a_loser_is_told", detail);
         }
         for ((registry, key), claims) in &self.claims {
@@ -184,7 +185,7 @@ impl Conflicts {
             if let Some(losers) = losers {
                 let losers: Vec<_> = losers.iter().map(ProcessId::to_string).collect();
                 let losers = losers.join(" to ");
-                let detail = format!("nobody holds {key} in {registry}: lost by {losers}");
+                let detail = format!("{key} in {registry} has no holder: lost by {losers}");
                 findings.violated("a_conflict_has_a_survivor", detail);
             }
         }

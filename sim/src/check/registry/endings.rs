@@ -75,7 +75,7 @@ impl Endings {
                 )
         };
         if let Some(process) = before.filter(|process| !exits(*process)) {
-            let detail = format!("{process} is said to have exited, and lives");
+            let detail = format!("{process} was unregistered as exited, but is alive");
             findings.violated("only_the_dead_have_exited", detail);
         }
     }

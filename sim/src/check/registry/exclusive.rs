@@ -99,7 +99,7 @@ impl Exclusive {
             !self.leaving.contains(&leaves)
         });
         if let Some(holder) = holders.next() {
-            let detail = format!("{process} has {key}, and so has {holder}");
+            let detail = format!("{key} is held by both {process} and {holder}");
             findings.violated("a_name_has_one_holder_everywhere", detail);
         }
     }

@@ -55,7 +55,7 @@ impl Refusals {
         if !comes && held.iter().all(|held| held.process != *holder) {
             let seen: Vec<_> = held.iter().map(|held| held.process.to_string()).collect();
             let seen = match seen.as_slice() {
-                [] => "nobody does".to_owned(),
+                [] => "it has no holder".to_owned(),
                 seen => format!("it is held by {}", seen.join(", ")),
             };
             let detail = format!("{process} was refused {key}, held by {holder}, but {seen}");

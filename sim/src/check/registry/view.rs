@@ -240,13 +240,13 @@ impl View {
             Some((exact.is_some(), held.remove(exact.or_else(other)?)))
         });
         let Some((exact, was)) = taken else {
-            let detail = format!("{key} of {process} went ({cause}), which it does not hold");
+            let detail = format!("{key} of {process} was removed ({cause}), but was not held");
             misfits.push(misfit("only_what_is_held_changes", detail));
             return;
         };
         if !exact {
             let known = was.revision.unwrap_or(0);
-            let detail = format!("{key} went with revision {revision}, but had {known}");
+            let detail = format!("{key} was removed with revision {revision}, but had {known}");
             misfits.push(misfit("a_registration_keeps_its_revision", detail));
         }
         if self.names.get(key).is_some_and(Vec::is_empty) {

@@ -114,14 +114,14 @@ impl Watchers {
                 if owed.as_ref() != Some(&change) {
                     let owed = owed.as_ref().map_or_else(|| "nothing".to_owned(), describe);
                     let detail =
-                        format!("watch {watch} was told {}, not {owed}", describe(&change));
+                        format!("watch {watch} reported {}, not {owed}", describe(&change));
                     findings.violated("a_watcher_sees_every_change_once", detail);
                 }
             }
             Reading::Quiet { watch } => {
                 let known = self.watches.get(&(node, watch));
                 if let Some(owed) = known.and_then(|watch| watch.owed.front()) {
-                    let detail = format!("watch {watch} was not told {}", describe(owed));
+                    let detail = format!("watch {watch} did not report {}", describe(owed));
                     findings.violated("a_watcher_misses_nothing", detail);
                 }
             }

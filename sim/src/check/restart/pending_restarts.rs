@@ -147,7 +147,7 @@ impl PendingRestarts {
             }
             supervisor.pending.remove(&child);
             let late = Duration::from_nanos(now.saturating_sub(since));
-            let detail = format!("{id} owes the restart of {child} for {late:?}");
+            let detail = format!("{id} has not restarted {child} after {late:?}");
             findings.violated("no_restart_is_lost", detail);
         }
     }

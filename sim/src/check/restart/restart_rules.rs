@@ -99,7 +99,7 @@ impl Child {
                 } else if is_needed(self.restart, reason) {
                     None
                 } else {
-                    Some("ended in a way that asks for none")
+                    Some("exited in a way that requires no restart")
                 };
             }
             E::ChildLimitExceeded { .. } => self.given_up = true,

@@ -52,7 +52,7 @@ impl Dialogue<'_> {
             }),
             Answer::Child(info) => {
                 let Call::WhichChild(id) = self.asked else {
-                    return Err("a child was not asked for".to_owned());
+                    return Err("the call did not request a child".to_owned());
                 };
                 self.at_some_time(|view| view.child(id).is_some_and(|child| self.fits(child, info)))
             }

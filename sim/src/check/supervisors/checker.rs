@@ -313,7 +313,7 @@ impl Supervisor {
         };
         if let Err(why) = dialogue.judge(answer) {
             let (path, asked) = (&self.path, &call.asked);
-            let detail = format!("{path}: {asked:?} is answered by {answer:?}, but {why}");
+            let detail = format!("{path}: {asked:?} returned {answer:?}, but {why}");
             findings.violated("an_answer_is_right", detail);
         }
         if let SupervisorAnswer::Refused(
@@ -457,7 +457,7 @@ impl Supervisor {
             .iter()
             .find(|(_, since)| record.time > clocks.latest(id.node, **since, record.time, WITHIN));
         if let Some((process, _)) = late {
-            let detail = format!("{}: {process} goes on without its peer", self.path);
+            let detail = format!("{}: {process} keeps running without its peer", self.path);
             findings.violated("peers_end_together", detail);
         }
         let SupervisionEvent::ChildExited {
@@ -529,7 +529,7 @@ impl Supervisor {
             | E::ChildLimitExceeded { .. }
             | E::SupervisorStopped { .. } => {
                 if let Some(last) = self.last_ended.take() {
-                    let detail = format!("{path} goes on after the end of {last}: {event:?}");
+                    let detail = format!("{path} keeps running after {last} exited: {event:?}");
                     findings.violated("it_stops_when_all_have_ended", detail);
                 }
             }

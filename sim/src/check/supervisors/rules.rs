@@ -105,7 +105,7 @@ impl Conduct {
                     && along(view, view.strategy, moment.rules, other).contains(id)
             })
         {
-            let detail = format!("{id} starts before {needed}, whose restart is to come");
+            let detail = format!("{id} starts before {needed}, whose restart is pending");
             findings.violated("a_child_waits_for_what_it_needs", detail);
         }
         let past = self.children.entry(id.clone()).or_default();
@@ -205,7 +205,7 @@ impl Conduct {
             let since = self.children.get(id).map_or(0, |past| past.spawned);
             let node = moment.supervisor.node;
             if !self.ready.contains(&process) {
-                let detail = format!("{id} counts as started and has not said that it is ready");
+                let detail = format!("{id} counts as started without an acknowledgement");
                 findings.violated("a_child_starts_when_it_says_so", detail);
             } else if moment.time > moment.clocks.latest(node, since, moment.time, limit) {
                 let detail = format!("{id} had {limit:?} to start and took longer");
@@ -222,7 +222,7 @@ impl Conduct {
             };
             let group = along(view, view.strategy, moment.rules, id);
             if let Some(left) = group.iter().find(ran_on) {
-                let detail = format!("{id} was restarted while {left}, which needs it, ran on");
+                let detail = format!("{id} was restarted while its dependent {left} kept running");
                 findings.violated("dependents_are_restarted", detail);
             }
         }
@@ -312,7 +312,7 @@ impl Conduct {
             && !along(view, view.strategy, moment.rules, &decision.failed).contains(id)
         {
             let detail = format!(
-                "{id} is stopped for {}, which it needs not",
+                "{id} is stopped for {}, which it does not depend on",
                 decision.failed
             );
             findings.violated("only_dependents_are_restarted", detail);

@@ -89,7 +89,7 @@ impl Supervisor {
                 findings.violated("only_significant_children_end_their_supervisor", detail);
             }
         } else if let Some((ended, true)) = verdict {
-            let detail = format!("{id} goes on after the end of {ended}: {event:?}");
+            let detail = format!("{id} keeps running after {ended} exited: {event:?}");
             findings.violated("significant_children_end_their_supervisor", detail);
         }
     }

@@ -333,12 +333,12 @@ fn only_what_a_disk_can_do_is_put_on_it() {
     };
     assert_eq!(
         refused(Fault::Pause, Target::disk(NodeId(1))),
-        "episode 0: the fault on a disk is pause, but must be Hold or Delay; others are put on \
-         the node"
+        "episode 0: the fault on a disk is pause, but must be Hold or Delay; other faults must \
+         target the node"
     );
     assert_eq!(
         refused(Fault::Hold, Target::disk(NodeId(4))),
-        "episode 0 names n4, but the plan has n1 to n3"
+        "episode 0 refers to n4, but the plan has n1 to n3"
     );
     let disks = Target::Between {
         left: vec![NodeId(1)],
@@ -346,7 +346,7 @@ fn only_what_a_disk_can_do_is_put_on_it() {
     };
     assert_eq!(
         refused(Fault::Hold, disks),
-        "episode 0 names n0, but the plan has n1 to n3"
+        "episode 0 refers to n0, but the plan has n1 to n3"
     );
 }
 

@@ -110,28 +110,28 @@ fn a_bad_line_of_jepsens_log_is_told_with_its_reason() {
         ("INFO  jepsen.core - hello\n", "no operations in 1 lines"),
         (
             "hello\n",
-            "line 1: neither a line of Jepsen's log, nor of EDN, nor of JSON",
+            "line 1: unknown format: expected a Jepsen log, EDN or JSON",
         ),
         (
             "0 :invoke :dance nil",
-            "line 1: a register knows read, write and cas, and no \"dance\"",
+            "line 1: unknown register operation \"dance\": expected read, write or cas",
         ),
         ("0 :invoke :cas 4", "line 1: a cas takes [old new], not 4"),
         (
             "x :invoke :read nil",
-            "line 1: column 1: a process is a whole number, not \"x\"",
+            "line 1: column 1: a process must be an integer, not \"x\"",
         ),
         (
             "0 :invoke :write 99999999999999999999",
-            "line 1: column 18: \"99999999999999999999\" is no value of an operation",
+            "line 1: column 18: \"99999999999999999999\" is not a valid operation value",
         ),
         (
             &format!("{invoke}0 :invoke :read nil"),
-            "line 2: process 0 asks again, but its operation of 1 is still open",
+            "line 2: process 0 invokes again, but its operation at 1 is still pending",
         ),
         (
             &format!("{invoke}1 :ok :read nil"),
-            "line 2: process 1 has no open operation that could end here",
+            "line 2: process 1 has no pending operation to complete",
         ),
         (
             &format!("{invoke}0 :done :read nil"),
@@ -143,19 +143,19 @@ fn a_bad_line_of_jepsens_log_is_told_with_its_reason() {
         ),
         (
             &format!("{invoke}0 :ok :read [1"),
-            "line 2: column 15: the text ends where a value must be",
+            "line 2: column 15: expected a value, found end of input",
         ),
         (
             &format!("{invoke}0 :ok :read ]"),
-            "line 2: column 13: ']' stands where a value must be",
+            "line 2: column 13: expected a value, found ']'",
         ),
         (
             &format!("{invoke}0 :ok :write 3"),
-            "line 2: process 0 ends operation \"write\", but asked for \"read\"",
+            "line 2: process 0 completes operation \"write\", but invoked \"read\"",
         ),
         (
             "0 :invoke :write 3\n0 :ok :write 4",
-            "line 2: 4 is no answer to write 3",
+            "line 2: 4 is not a valid result of write 3",
         ),
     ]);
 }
@@ -165,20 +165,17 @@ fn a_bad_map_of_edn_is_told_with_its_reason() {
     refused(&[
         (
             "{:process 0, :type :invoke, :f :read",
-            "line 1: column 37: the text ends where a value must be",
+            "line 1: column 37: expected a value, found end of input",
         ),
         ("{:process 0, :type :invoke}", "line 1: :f is missing"),
         (
             "{:process 0, :type :jump, :f :read}",
             "line 1: :type is :invoke, :ok, :fail or :info, not \"jump\"",
         ),
-        (
-            "{:process 0, :process 1}",
-            "line 1: :process stands there twice",
-        ),
+        ("{:process 0, :process 1}", "line 1: :process appears twice"),
         (
             "{:process [1], :type :ok}",
-            "line 1: :process is a text or a whole number, not [1]",
+            "line 1: :process must be a string or an integer, not [1]",
         ),
         (
             "{:process 0, :type :invoke, :f :read} x",
@@ -208,19 +205,19 @@ fn a_bad_line_of_json_is_told_with_its_reason() {
         ("{\"history_version\":1}", "no operations in 1 lines"),
         (
             "{\"history_version\":1}\n{\"history_version\":1}",
-            "line 2: history_version stands only on the first line",
+            "line 2: history_version must be on the first line",
         ),
         (
             "{\"process\":0,\"type\":\"invoke\",\"op\":\"write\",\"vaule\":5}",
-            "line 1: vaule is no field of an event; write value if it is that",
+            "line 1: unknown field vaule; did you mean value?",
         ),
         (
             "{\"process\":0.5,\"type\":\"ok\"}",
-            "line 1: process is a text or a whole number, not a fraction or a map",
+            "line 1: process must be a string or an integer, not a fraction or a map",
         ),
         (
             "{\"process\":0,\"type\":\"invoke\",\"op\":\"read\",\"key\":\"a\"}\n{\"process\":0,\"type\":\"ok\",\"key\":\"b\"}",
-            "line 2: process 0 ends key \"b\", but asked for \"a\"",
+            "line 2: process 0 completes key \"b\", but invoked \"a\"",
         ),
     ]);
     // What the JSON parser says is its own; the place is ours.
@@ -237,7 +234,7 @@ fn a_store_wants_a_key() {
     let error = read(text.as_bytes(), None, &Kv, HistoryLimits::default());
     assert_eq!(
         error.map(|_| ()).unwrap_err().to_string(),
-        "line 1: get names no key"
+        "line 1: get requires a key"
     );
 }
 
@@ -268,11 +265,11 @@ fn what_is_too_large_is_refused_at_its_line() {
     let long = format!("0 :invoke :read nil{}\n", " ".repeat(7));
     assert_eq!(
         complaint(&long),
-        "line 1: longer than 25 bytes, the most of a line"
+        "line 1: longer than the line limit of 25 bytes"
     );
     assert_eq!(
         complaint(&"\n".repeat(61)),
-        "line 61: the file is larger than 60 bytes, the most of a history"
+        "line 61: the file is larger than the limit of 60 bytes"
     );
     let three = line(0) + &line(1) + &line(2);
     assert_eq!(complaint(&three), "line 3: more than 2 operations");

@@ -127,7 +127,8 @@ lein run test --time-limit 180
     );
     let (history, _) = registers(text).unwrap();
     assert_eq!(history.operations()[0].invoked.time, Some(1_350));
-    let nemesis = ":nemesis\t:info\t:kill\t(\"n5\" \"n4\")\n0 :invoke :write 3\n1 :invoke :read nil\n0 :ok :write 3\n1 :ok :read 3";
+    let nemesis = ":nemesis\t:info\t:kill\t(\"n5\" \"n4\")\n0 :invoke :write 3\n1 :invoke :read \
+        nil\n0 :ok :write 3\n1 :ok :read 3";
     assert_eq!(said(nemesis).0, OPERATIONS);
     // An operation that was cut short is no further text.
     let cut = text.replace("1\t:ok\t:read\t3", "1\t:o");
@@ -194,7 +195,7 @@ fn a_read_may_be_invoked_with_what_it_will_answer_and_with_nothing_else() {
     assert_eq!(said(&read("4")).0, ["4 : read 4"]);
     assert_eq!(
         complaint(&read("5")),
-        "line 2: a read takes no value, not 4, and the answer is 5"
+        "line 2: a read takes no value, not 4, and the result is 5"
     );
 }
 
@@ -206,7 +207,7 @@ fn what_was_cut_off_is_told_at_its_beginning() {
     let cut = CLEAN.replacen(", :value 3}", "", 1);
     assert_eq!(
         complaint(&cut),
-        "line 1: column 38: the text ends where a value must be"
+        "line 1: column 38: expected a value, found end of input"
     );
     let cut = json("op").replacen(",\"index\":0}", "", 1);
     let told = complaint(&cut);
@@ -276,7 +277,7 @@ fn an_unpacked_size_is_bounded_like_any_other() {
         .unwrap_err();
     assert!(
         told.to_string()
-            .ends_with("larger than 10000 bytes, the most of a history"),
+            .ends_with("larger than the limit of 10000 bytes"),
         "{told}"
     );
 }
@@ -284,7 +285,8 @@ fn an_unpacked_size_is_bounded_like_any_other() {
 #[test]
 fn an_empty_text_stands_for_a_missing_one_only_in_a_store_without_another_word() {
     use crate::check::linearizability::ExactKv;
-    let text = "0 :invoke :put [k a]|0 :ok :put [k a]|0 :invoke :delete [k nil]|0 :ok :delete [k nil]|0 :invoke :get [k nil]|0 :ok :get [k \"\"]";
+    let text = "0 :invoke :put [k a]|0 :ok :put [k a]|0 :invoke :delete [k nil]|0 :ok :delete [k \
+        nil]|0 :invoke :get [k nil]|0 :ok :get [k \"\"]";
     let history = |text: &str| {
         let text = text.replace('|', "\n");
         read(text.as_bytes(), None, &Kv, HistoryLimits::default())

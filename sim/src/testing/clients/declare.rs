@@ -68,7 +68,7 @@ pub(super) type Means = dyn Fn(&str, Option<&Label>, &Value) -> Result<(), Strin
 ///   connect.
 ///
 /// A client reconnects after its node crashes.
-#[must_use = "clients are given to `Test::run_clients` or `Test::clients`"]
+#[must_use = "pass the clients to `Test::run_clients` or `Test::clients`"]
 pub struct Clients<S> {
     means: Arc<Means>,
     check: Check,
@@ -133,7 +133,7 @@ impl<S: Send + Sync + 'static> Clients<S> {
     {
         let key = Label::from("x");
         if let Err(error) = argument(&*self.means, name, Some(&key), 1, &Value::Null) {
-            panic!("operation {name:?} of the clients: {error}");
+            panic!("invalid client operation {name:?}: {error}");
         }
         let perform = move |session, call| -> BoxFuture<'static, _> {
             let answer = perform(session, call);
@@ -174,7 +174,7 @@ impl<S: Send + Sync + 'static> Clients<S> {
     pub(in crate::testing) fn declared(self, nodes: u32) -> Declared {
         assert!(
             !self.operations.is_empty(),
-            "the clients have nothing to do: say what by `.operation(…)`"
+            "the clients have no operations: add one with `.operation(…)`"
         );
         let needs_key = |name: &&str| argument(&*self.means, name, None, 1, &Value::Null).is_err();
         let keys = self.keys.unwrap_or_else(|| {

@@ -135,7 +135,7 @@ impl<S: Send + Sync + 'static> Session<S> {
             }
             Some(Err(error)) => self.unknown(recorded, &error.to_string()),
             Some(Ok(_)) => self.unknown(recorded, &format!("{} has crashed", operation.node)),
-            None => self.unknown(recorded, &format!("no answer within {limit:?}")),
+            None => self.unknown(recorded, &format!("no response within {limit:?}")),
         }
     }
 

@@ -191,11 +191,11 @@ fn clients_connect_again_after_a_crash_of_their_node() {
 fn an_operation_that_the_model_does_not_know_is_refused_at_once() {
     let text = failure(|| drop(of_a_map().operation("gte", get)));
     assert!(
-        text.contains(r#"a store knows get, put, append, delete and cas, and no "gte""#),
+        text.contains(r#"unknown operation "gte": expected get, put, append, delete or cas"#),
         "{text}"
     );
     let text = failure(|| test("idle").run_clients(of_a_map()));
-    assert!(text.contains("nothing to do"), "{text}");
+    assert!(text.contains("have no operations"), "{text}");
 }
 
 #[test]

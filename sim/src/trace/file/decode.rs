@@ -80,7 +80,8 @@ impl<'a> DecodedText<'a> {
     fn with_limit(mut input: impl Read + 'a, unpacked_max: u64) -> io::Result<Self> {
         let start = first_bytes(&mut input)?;
         if let Some((_, name)) = PACKED.iter().find(|(magic, _)| start.starts_with(magic)) {
-            let text = format!("the file is packed by {name}: unpack it first, or pack it by gzip");
+            let text =
+                format!("{name} compression is not supported: decompress the file, or use gzip");
             return Err(io::Error::new(io::ErrorKind::InvalidData, text));
         }
         let packed = start.starts_with(b"\x1f\x8b");
@@ -137,7 +138,7 @@ impl<'a> DecodedText<'a> {
         self.ended = read == 0;
         self.unpacked += read as u64;
         if let Some(max) = self.unpacked_max.filter(|max| self.unpacked > *max) {
-            let text = format!("the file unpacks to more than {max} bytes");
+            let text = format!("the decompressed file exceeds {max} bytes");
             return Err(io::Error::new(io::ErrorKind::InvalidData, text));
         }
         let raw = std::mem::take(&mut self.raw);
@@ -196,7 +197,7 @@ impl<'a> DecodedText<'a> {
 /// Adds context to a read error if the input is compressed.
 fn told(error: io::Error, packed: bool) -> io::Error {
     if packed {
-        let text = format!("the gzip file is damaged or cut off: {error}");
+        let text = format!("the gzip file is corrupt or truncated: {error}");
         io::Error::new(error.kind(), text)
     } else {
         error
@@ -328,17 +329,21 @@ mod tests {
         let error = text.read_to_end(&mut Vec::new()).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "the file unpacks to more than 1048576 bytes"
+            "the decompressed file exceeds 1048576 bytes"
         );
     }
 
     #[test]
     fn what_is_packed_otherwise_or_damaged_is_told() {
         let zip = DecodedText::new(&b"PK\x03\x04rest"[..]).map(|_| ());
-        assert!(zip.unwrap_err().to_string().contains("by zip: unpack it"));
+        assert!(
+            zip.unwrap_err()
+                .to_string()
+                .contains("zip compression is not")
+        );
         let whole = packed(TEXT.as_bytes());
         let mut cut = DecodedText::new(&whole[..whole.len() - 9]).unwrap();
         let error = cut.read_to_end(&mut Vec::new()).unwrap_err();
-        assert!(error.to_string().contains("cut off"), "{error}");
+        assert!(error.to_string().contains("truncated"), "{error}");
     }
 }

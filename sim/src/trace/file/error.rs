@@ -11,7 +11,7 @@ use crate::trace::Digest;
 #[non_exhaustive]
 pub enum TraceFileError {
     /// An I/O error occurred. A retry may help.
-    #[error("line {line}: cannot be read: {source}")]
+    #[error("line {line}: read failed: {source}")]
     Read {
         /// The line number, starting at 1.
         line: u64,
@@ -55,7 +55,7 @@ pub enum TraceFileError {
         found: &'static str,
     },
     /// The file ends prematurely. A retry helps if it is still being written.
-    #[error("line {line}: the file ends where {expected} must stand")]
+    #[error("line {line}: unexpected end of file, expected {expected}")]
     Truncated {
         /// The number of the first missing line, starting at 1.
         line: u64,
@@ -63,7 +63,7 @@ pub enum TraceFileError {
         expected: &'static str,
     },
     /// A record is missing, duplicated or out of order. Not retryable.
-    #[error("line {line}: record {found} stands where record {expected} must")]
+    #[error("line {line}: expected record {expected}, found record {found}")]
     Sequence {
         /// The line number, starting at 1.
         line: u64,
@@ -73,7 +73,7 @@ pub enum TraceFileError {
         found: u64,
     },
     /// A record has an earlier time than its predecessor. Not retryable.
-    #[error("line {line}: time goes back from {before} to {found} nanoseconds")]
+    #[error("line {line}: time decreases from {before} to {found} nanoseconds")]
     TimeWentBack {
         /// The line number, starting at 1.
         line: u64,
@@ -83,13 +83,13 @@ pub enum TraceFileError {
         found: u64,
     },
     /// A vector clock is inconsistent with the records. Not retryable.
-    #[error("line {line}: the vector clock does not follow from the records before")]
+    #[error("line {line}: the vector clock is inconsistent with the preceding records")]
     Clock {
         /// The line number, starting at 1.
         line: u64,
     },
     /// The footer's record count does not match the records. Not retryable.
-    #[error("line {line}: the footer counts {stated} records, but the last one is number {found}")]
+    #[error("line {line}: the footer specifies {stated} records, but the trace has {found}")]
     Count {
         /// The line number, starting at 1.
         line: u64,
@@ -99,7 +99,7 @@ pub enum TraceFileError {
         found: u64,
     },
     /// The footer's digest does not match the records. Not retryable.
-    #[error("line {line}: the footer says digest {stated}, but the records come to {computed}")]
+    #[error("line {line}: the footer has digest {stated}, but the records hash to {computed}")]
     DigestMismatch {
         /// The line number, starting at 1.
         line: u64,
@@ -135,20 +135,18 @@ impl TraceFileError {
         match self {
             Self::Read { .. } => "Check that the file can be read, then try again.",
             Self::LineTooLong { .. } | Self::Malformed { .. } | Self::Misplaced { .. } => {
-                "Check that this is a trace file; if it is, it was changed after it was written."
+                "Check that this is a trace file; if it is, it was modified after it was written."
             }
             Self::Version { .. } => {
-                "Read it with the build that wrote it, or write it anew by replaying the run."
+                "Read it with the build that wrote it, or regenerate it by replaying the run."
             }
-            Self::Truncated { .. } => {
-                "Write it anew by replaying the run; writing was cut off before the end."
-            }
+            Self::Truncated { .. } => "Regenerate it by replaying the run; the file is truncated.",
             Self::Sequence { .. }
             | Self::TimeWentBack { .. }
             | Self::Clock { .. }
             | Self::Count { .. }
             | Self::DigestMismatch { .. } => {
-                "Write it anew by replaying the run; the file was changed after it was written."
+                "Regenerate it by replaying the run; the file was modified after it was written."
             }
         }
     }

@@ -49,8 +49,8 @@ impl Failure {
             }
             Outcome::Stalled { bound, live } => {
                 let live = match live.as_slice() {
-                    [] => "nothing was alive any more".to_owned(),
-                    live => format!("what was still alive:\n{}", live.join("\n")),
+                    [] => "no live tasks".to_owned(),
+                    live => format!("live tasks:\n{}", live.join("\n")),
                 };
                 (last, bound.clone(), live)
             }
@@ -65,7 +65,7 @@ impl Failure {
                 (at, "two runs of this plan differ".to_owned(), detail)
             }
             Outcome::Panicked { text, place } => {
-                let place = place.as_deref().unwrap_or("an unknown place");
+                let place = place.as_deref().unwrap_or("an unknown location");
                 (last, format!("panicked at {place}"), text.clone())
             }
         };

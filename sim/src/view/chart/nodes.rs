@@ -58,7 +58,7 @@ pub(super) fn draw(plan: &Plan, records: &[Record], rows: &mut Rows) {
                 ended("stopped", Style::Usual, &mut open, rows);
             }
             NodeEvent::Stopped { orderly: false, .. } => {
-                ended("stopped, something was killed", Style::Bad, &mut open, rows);
+                ended("stopped forcibly", Style::Bad, &mut open, rows);
             }
         }
     }

@@ -30,7 +30,7 @@ fn a_sequence_diagram_is_short_and_says_what_it_leaves_out() {
         .unwrap();
     let text = String::from_utf8(text).unwrap();
     assert!(text.lines().count() < 50, "{text}");
-    assert!(text.contains("960 events are left out"), "{text}");
+    assert!(text.contains("960 events omitted"), "{text}");
 }
 
 /// The events of a file, by what they are.

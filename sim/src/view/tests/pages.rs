@@ -119,7 +119,7 @@ fn a_failed_run_opens_at_its_failure_and_can_be_searched() {
     assert_eq!(seen.about, 3);
     assert_eq!(seen.none, 0);
     assert!(seen.help);
-    assert!(seen.other_end.contains("its sending"), "{seen:?}");
+    assert!(seen.other_end.contains("send event"), "{seen:?}");
 }
 
 #[test]

@@ -76,7 +76,7 @@ impl Metadata {
             Known::Real(metadata) => metadata.modified(),
             Known::Simulated(_) => Err(io::Error::new(
                 io::ErrorKind::Unsupported,
-                "Metadata::modified: the disk of a simulated node keeps no times",
+                "Metadata::modified: simulated disks do not store timestamps",
             )),
         }
     }

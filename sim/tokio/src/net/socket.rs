@@ -160,7 +160,7 @@ impl TcpSocket {
 macro_rules! settings {
     ($($name:ident, $set:ident: $type:ty, $what:literal;)+) => {
         impl TcpSocket {$(
-            #[doc = concat!("Says ", $what, ". The simulator only remembers it.")]
+            #[doc = concat!("Sets ", $what, ". The simulator only stores the value.")]
             ///
             /// # Errors
             ///
@@ -177,7 +177,7 @@ macro_rules! settings {
                 }
             }
 
-            #[doc = concat!("Answers ", $what, ".")]
+            #[doc = concat!("Returns ", $what, ".")]
             ///
             /// # Errors
             ///
@@ -195,11 +195,11 @@ macro_rules! settings {
 }
 
 settings! {
-    nodelay, set_nodelay: bool, "whether small writes are sent at once";
-    keepalive, set_keepalive: bool, "whether idle connections are tried";
-    reuseaddr, set_reuseaddr: bool, "whether the address of closed connections can be used";
-    send_buffer_size, set_send_buffer_size: u32, "how many bytes wait to be sent";
-    recv_buffer_size, set_recv_buffer_size: u32, "how many bytes wait to be read";
+    nodelay, set_nodelay: bool, "the `TCP_NODELAY` option";
+    keepalive, set_keepalive: bool, "the `SO_KEEPALIVE` option";
+    reuseaddr, set_reuseaddr: bool, "the `SO_REUSEADDR` option";
+    send_buffer_size, set_send_buffer_size: u32, "the size of the send buffer, in bytes";
+    recv_buffer_size, set_recv_buffer_size: u32, "the size of the receive buffer, in bytes";
 }
 
 impl TcpSocket {

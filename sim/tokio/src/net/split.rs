@@ -60,7 +60,7 @@ fn reunite(read: OwnedReadHalf, write: OwnedWriteHalf) -> Result<TcpStream, Reun
     }
     write.forget();
     // Only the two halves hold references, and the write half was just dropped.
-    Ok(Arc::into_inner(read.0).expect("the halves were the last two that had the stream"))
+    Ok(Arc::into_inner(read.0).expect("only the two halves hold a reference to the stream"))
 }
 
 impl OwnedReadHalf {

@@ -88,9 +88,9 @@ impl Builder {
         if SimRuntime::current().is_some() {
             return Err(io::Error::new(
                 io::ErrorKind::Unsupported,
-                "a simulated node runs its tasks itself, and no runtime can be built on it (by \
+                "cannot build a runtime on a simulated node, which already has one (with \
                  `Builder::build`, `Runtime::new` or `#[tokio::main]`): call the async function \
-                 that the runtime was to run",
+                 directly instead",
             ));
         }
         self.0.build().map(Runtime::of)

@@ -136,7 +136,7 @@ fn block_on_node<F: Future>(future: F) -> F::Output {
         }
     }
     panic!(
-        "`block_on` would have to wait on a simulated node, which has one thread: make the caller \
-         async and `.await` the future, or start it by `tokio::spawn`"
+        "`block_on` cannot wait on a simulated node, which has a single thread: make the caller \
+         async and `.await` the future, or spawn it with `tokio::spawn`"
     );
 }

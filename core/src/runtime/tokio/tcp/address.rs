@@ -16,7 +16,7 @@ pub(super) const ADDRESS_LEN_MAX: usize = 259;
 
 /// An error parsing a `host:port` address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{text:?} is no address: write `host:port`, or `[::1]:7100` for IPv6")]
+#[error("{text:?} is not a valid address: use `host:port`, or `[::1]:7100` for IPv6")]
 pub struct AddressError {
     text: String,
 }
@@ -126,7 +126,7 @@ impl Resolver {
         match found {
             Ok(found) if !found.is_empty() => self.known = found,
             Ok(_) if self.known.is_empty() => {
-                let nothing = "the name has no address";
+                let nothing = "the host name resolved to no addresses";
                 return Err(io::Error::new(io::ErrorKind::NotFound, nothing));
             }
             Err(error) if self.known.is_empty() => return Err(error),

@@ -160,7 +160,7 @@ impl Dialer {
                     found.extend(new);
                 }
                 Err(error) => {
-                    self.tell(format!("the address {address} leads nowhere: {error}"));
+                    self.tell(format!("cannot resolve {address}: {error}"));
                     problem = Some(error);
                 }
             }

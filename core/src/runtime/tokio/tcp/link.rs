@@ -238,7 +238,7 @@ async fn reload(tls: Arc<Tls>, peers: Peers, clock: TokioClock, handle: Handle) 
             Err(error) => Some(error.to_string()),
         };
         if let Some(reason) = problem.as_ref().filter(|_| problem != told) {
-            tracing::error!(target: "steadfast::tokio", event = "link.certificates_unusable", %reason, "the certificates cannot be used: the present ones stay in use");
+            tracing::error!(target: "steadfast::tokio", event = "link.certificates_unusable", %reason, "cannot reload the certificates: the current ones stay in use");
         }
         told = problem;
     }

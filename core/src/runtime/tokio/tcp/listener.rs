@@ -281,7 +281,10 @@ impl Listener {
                     let now = self.clock.now();
                     let renew = self.generation() != opened.generation;
                     if renew && now.since(*renewing.get_or_insert(now)) > self.own.silence_limit {
-                        return Err(io::Error::other("its certificate is to be shown again").into());
+                        return Err(io::Error::other(
+                            "the peer did not reconnect after a certificate change",
+                        )
+                        .into());
                     }
                     let answer = if renew {
                         answers::RENEW

@@ -153,7 +153,9 @@ impl TcpNetwork {
         let outside = !self.address.ip().is_loopback()
             || self.peers.values().any(|address| !address.is_loopback());
         if outside && matches!(self.security, Security::Unset) {
-            tracing::warn!(target: "steadfast::tokio", event = "link.unprotected", "messages between nodes are not encrypted, and whoever connects is believed: set `tls` to the files of certificates, or to \"off\"");
+            tracing::warn!(target: "steadfast::tokio", event = "link.unprotected", "connections \
+                between nodes are not encrypted or authenticated: set `tls` to the certificate \
+                files, or to \"off\"");
         }
     }
 }

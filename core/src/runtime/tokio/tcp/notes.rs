@@ -53,7 +53,7 @@ impl Note {
             Self::Introduction(it) => postcard::to_allocvec(&(INTRODUCTION, VERSIONS, it)),
             Self::Addresses(known) => postcard::to_allocvec(&(ADDRESSES, known)),
         };
-        encoded.expect("memory takes any note")
+        encoded.expect("encoding a note into memory cannot fail")
     }
 
     /// Decodes the bytes after the heartbeat prefix. Returns `None` if there is no note or

@@ -16,18 +16,20 @@ use crate::runtime::{NodeId, Timestamp};
     expect(dead_code, reason = "some are about certificates")
 )]
 pub(super) enum Refusal {
-    #[error("nothing was said on the connection")]
+    #[error("no data was received on the connection")]
     Silent,
-    #[error("the first bytes of the connection were not complete in time")]
+    #[error("the handshake timed out")]
     Incomplete,
     #[error("this port is for nodes of the cluster, and the connection speaks {0}")]
     OtherProtocol(&'static str),
     #[error(
-        "the connecting node speaks versions {0} to {1} of the protocol, the listening one {min} to {max}: \
-         upgrade the older one, if need be by a release between", min = VERSIONS.0, max = VERSIONS.1
+        "the connecting node speaks versions {0} to {1} of the protocol, the listening one {min} \
+         to {max}: \
+         upgrade the older one, through an intermediate release if \
+         necessary", min = VERSIONS.0, max = VERSIONS.1
     )]
     OtherVersion(u16, u16),
-    #[error("what the connecting node says of itself cannot be read")]
+    #[error("the connecting node sent a malformed control message")]
     Garbled,
     #[error("the listening node uses TLS, the connecting one does not: set `tls` there, too")]
     TlsMissing,
@@ -35,13 +37,16 @@ pub(super) enum Refusal {
     TlsUnexpected,
     #[error("the TLS handshake failed: {0}")]
     Handshake(String),
-    #[error("{node} connects with a certificate that is not for it: {why}")]
+    #[error("the certificate presented by {node} is not valid for that node: {why}")]
     CertificateOfAnother { node: NodeId, why: String },
     #[error("the connecting node belongs to the cluster `{theirs}`, the listening one to `{ours}`")]
     OtherCluster { ours: String, theirs: String },
-    #[error("the address of {wanted} leads to {here}: correct it where {wanted} is wanted")]
+    #[error(
+        "the address of {wanted} points to {here}: correct the address of {wanted} on the \
+         connecting node"
+    )]
     OtherNode { wanted: NodeId, here: NodeId },
-    #[error("the address of {0} leads back to the node that connects: correct it there")]
+    #[error("the address of {0} points to the connecting node itself: correct it there")]
     Itself(NodeId),
     #[error("{0} is the listening node itself: give one of the two another id")]
     SameId(NodeId),
@@ -50,7 +55,7 @@ pub(super) enum Refusal {
          stop one of the two, or give it another id"
     )]
     IdInUse { node: NodeId, holder: IpAddr },
-    #[error("a message of {len} bytes is announced, and the limit is {max}")]
+    #[error("a message of {len} bytes exceeds the limit of {max}")]
     TooLong { len: usize, max: usize },
     #[error("a message of {0} bytes did not arrive in time")]
     Stalled(usize),

@@ -160,7 +160,10 @@ fn name(node: NodeId, cluster: &Label) -> Result<ServerName<'static>, FileError>
     let name = format!("{node}.{cluster}");
     ServerName::try_from(name.clone()).map_err(|_| FileError {
         file: PathBuf::new(),
-        problem: format!("{name:?}, made of the name of the cluster, can be in no certificate: use letters, digits, `-` and `.`"),
+        problem: format!(
+            "{name:?}, derived from the cluster name, is not a valid DNS name: use \
+            letters, digits, `-` and `.`"
+        ),
     })
 }
 
@@ -190,7 +193,7 @@ fn certificates(file: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>,
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     match certificates {
         Ok(certificates) if certificates.is_empty() => {
-            Err(unusable(file, "there is no certificate in it"))
+            Err(unusable(file, "the file contains no certificate"))
         }
         Ok(certificates) => Ok(certificates),
         Err(error) => Err(unusable(file, error.to_string())),
@@ -272,7 +275,7 @@ fn describe(error: &Error) -> String {
     let text = match error {
         Error::NoCertificatesPresented => "there is no certificate",
         Error::InconsistentKeys(_) => "the key does not belong to the certificate",
-        Error::InvalidMessage(_) => "the other end does not use TLS",
+        Error::InvalidMessage(_) => "the peer does not use TLS",
         Error::InvalidCertificate(error) => match error {
             CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
                 "the certificate has expired"
@@ -281,7 +284,7 @@ fn describe(error: &Error) -> String {
                 "the certificate is not valid yet: compare the clocks"
             }
             CertificateError::UnknownIssuer => {
-                "the certificate is from an authority that is not known here"
+                "the certificate was issued by an unknown certificate authority"
             }
             CertificateError::BadSignature => {
                 "the certificate is not signed by the authority that it names"
@@ -290,14 +293,14 @@ fn describe(error: &Error) -> String {
         },
         Error::AlertReceived(alert) => match *alert {
             AlertDescription::UnknownCA => {
-                "the other end does not know the authority of this node's certificate"
+                "the peer does not trust the certificate authority of this node's certificate"
             }
             AlertDescription::CertificateExpired => {
-                "this node's certificate has expired, says the other end"
+                "the peer reports that this node's certificate has expired"
             }
-            AlertDescription::CertificateRequired => "the other end asks for a certificate",
+            AlertDescription::CertificateRequired => "the peer requires a certificate",
             AlertDescription::BadCertificate | AlertDescription::DecryptError => {
-                "the other end refuses this node's certificate"
+                "the peer rejected this node's certificate"
             }
             _ => return error.to_string(),
         },

@@ -21,7 +21,7 @@ fn unsigned(number: i64) -> u64 {
 }
 
 pub(super) fn revision(header: Option<&ResponseHeader>) -> Result<Revision, WireError> {
-    let header = header.ok_or_else(|| stray("an answer without a header"))?;
+    let header = header.ok_or_else(|| stray("missing header"))?;
     Ok(Revision(unsigned(header.revision())))
 }
 
@@ -64,7 +64,7 @@ pub(super) fn transacted(answer: &TxnResponse) -> Result<Transacted, WireError> 
         TxnOpResponse::Delete(deleted) => Ok(Done::Deleted {
             count: unsigned(deleted.deleted()) as usize,
         }),
-        TxnOpResponse::Txn(_) => Err(stray("a transaction within a transaction")),
+        TxnOpResponse::Txn(_) => Err(stray("nested transaction")),
     });
     Ok(Transacted {
         succeeded: answer.succeeded(),
@@ -87,7 +87,9 @@ pub(super) fn info(answer: &LeaseTimeToLiveResponse) -> Option<LeaseInfo> {
 pub(super) fn changes(events: &[Event]) -> Result<Vec<Changes>, WireError> {
     let mut told: Vec<Changes> = Vec::new();
     for event in events {
-        let found = event.kv().ok_or_else(|| stray("an event without a key"))?;
+        let found = event
+            .kv()
+            .ok_or_else(|| stray("watch event without a key"))?;
         let revision = Revision(unsigned(found.mod_revision()));
         let previous = event.prev_kv().map(entry);
         let change = match event.event_type() {

@@ -39,7 +39,10 @@ impl EtcdCluster {
     /// Panics if `endpoints` is empty.
     pub fn new<E: Into<String>>(endpoints: impl IntoIterator<Item = E>) -> Self {
         let endpoints: Vec<_> = endpoints.into_iter().map(Into::into).collect();
-        assert!(!endpoints.is_empty(), "a cluster has an endpoint");
+        assert!(
+            !endpoints.is_empty(),
+            "an etcd cluster needs at least one endpoint"
+        );
         Self {
             endpoints,
             user: None,

@@ -122,7 +122,7 @@ impl Meaning {
             // A new token is accepted unless users are modified concurrently.
             Self::OldToken => Failure::Token(not_taken()),
             Self::NoToken => {
-                let reason = format!("{text}: name one with `EtcdCluster::user`");
+                let reason = format!("{text}: set a user with `EtcdCluster::user`");
                 Failure::Token(WireRefusal::Other { reason }.into())
             }
         }
@@ -140,7 +140,7 @@ fn lost(reason: String) -> Failure {
 
 /// Returns the error for a response that does not match the request.
 pub(super) fn stray(what: &str) -> WireError {
-    let reason = format!("the cluster answered with {what}");
+    let reason = format!("unexpected response from etcd: {what}");
     WireError::Lost { reason }
 }
 
@@ -186,7 +186,7 @@ pub(super) fn knows_no_users(error: &Error) -> bool {
 pub(super) fn ended(reason: &str) -> Failure {
     match meaning(reason) {
         Some(meaning) => meaning.of(reason),
-        None if reason.is_empty() => lost("the member ended the watch".to_owned()),
+        None if reason.is_empty() => lost("the member canceled the watch".to_owned()),
         None => refused(reason),
     }
 }

@@ -29,12 +29,13 @@ pub(super) async fn begin(
     let stream = watches.watch(key, Some(options)).await;
     let mut stream = stream.map_err(|error| failed(&error))?;
     let answer = stream.message().await.map_err(|error| failed(&error))?;
-    let answer = answer.ok_or_else(|| Failure::Error(stray("no watch")))?;
+    let answer = answer
+        .ok_or_else(|| Failure::Error(stray("stream closed before the watch was created")))?;
     let mut told = VecDeque::new();
     if answer.canceled() {
         told.push_back(over(&answer).map_err(|failure| refused(&answer, failure))?);
     } else if !answer.created() {
-        return Err(Failure::Error(stray("something else than a watch")));
+        return Err(Failure::Error(stray("expected a watch creation response")));
     }
     Ok(Box::new(ClientWatch { stream, told }))
 }
@@ -73,7 +74,7 @@ impl WireWatch for ClientWatch {
         let answer = match ready!(next.poll(context)) {
             Ok(Some(answer)) => answer,
             Ok(None) => {
-                let reason = "the member ended the stream".to_owned();
+                let reason = "the member closed the stream".to_owned();
                 return Poll::Ready(Err(WireError::Lost { reason }));
             }
             Err(error) => return Poll::Ready(Err(failed(&error).into())),

@@ -219,7 +219,7 @@ impl Wire for ClientWire {
             |ttl| match ttl {
                 Some(ttl) if ttl > 0 => Ok(answer::seconds(ttl)),
                 Some(_) => Err(WireRefusal::LeaseNotFound.into()),
-                None => Err(stray("no renewal")),
+                None => Err(stray("stream closed before the lease was renewed")),
             },
         )
     }

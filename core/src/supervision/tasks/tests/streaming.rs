@@ -172,7 +172,7 @@ fn a_timeout_under_exit_ends_the_caller_and_all_tasks() {
             let ExitReason::Error(cause) = reason else {
                 panic!("{reason}");
             };
-            assert!(cause.message.contains("did not answer within"), "{cause}");
+            assert!(cause.message.contains("timed out after"), "{cause}");
             assert_eq!(settlements(events), [Settlement::Escalated]);
         },
     );

@@ -81,8 +81,8 @@ fn wrong_bytes() -> Vec<(Vec<u8>, &'static str)> {
     frame::write(&mut own_id, PORT, b"from another n1");
     let versions = (VERSIONS.1 + 1, VERSIONS.1 + 2);
     vec![
-        (Vec::new(), "nothing was said"),
-        (b"stdfs".to_vec(), "were not complete"),
+        (Vec::new(), "no data was received"),
+        (b"stdfs".to_vec(), "the handshake timed out"),
         (b"GET / HTTP/1.1\r\n\r\n".to_vec(), "speaks HTTP"),
         (vec![0, 1, 2, 3], "speaks something else"),
         (b"stdfst\x00\x09".to_vec(), "speaks versions 9 to 9"),
@@ -90,7 +90,7 @@ fn wrong_bytes() -> Vec<(Vec<u8>, &'static str)> {
             note(&postcard::to_allocvec(&(1_u8, versions)).unwrap()),
             "speaks versions 3 to 4",
         ),
-        (note(&[1, 1, 2, 0xff]), "cannot be read"),
+        (note(&[1, 1, 2, 0xff]), "malformed control message"),
         (after_hello(&[0xff; 6]), "a message of 4294967295 bytes"),
         (
             b"\x16\x03\x01\x02\x00".to_vec(),
@@ -174,13 +174,13 @@ fn nodes_that_are_wrong_here_are_told_why() {
                 5,
                 7,
                 bind().await.peer(NodeId(7), address),
-                "the address of n7 leads to n1",
+                "the address of n7 points to n1",
             ),
             (
                 5,
                 8,
                 own.peer(NodeId(8), itself),
-                "the address of n8 leads back",
+                "the address of n8 points to the connecting node",
             ),
             (
                 2,

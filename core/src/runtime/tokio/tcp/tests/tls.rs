@@ -65,7 +65,7 @@ fn whoever_cannot_prove_who_he_is_is_refused_with_a_reason() {
             (None, "there is no certificate"),
             (
                 Some(other.issue("n9.shop", YEAR)),
-                "is from an authority that is not known",
+                "was issued by an unknown certificate authority",
             ),
             (
                 Some(authority.issue("n9.shop", 2000)),
@@ -73,7 +73,7 @@ fn whoever_cannot_prove_who_he_is_is_refused_with_a_reason() {
             ),
             (
                 Some(authority.issue("n8.shop", YEAR)),
-                "with a certificate that is not for it",
+                "is not valid for that node",
             ),
             (
                 Some(authority.issue("n9.cafe", YEAR)),
@@ -120,11 +120,17 @@ fn nodes_that_use_tls_in_another_way_are_told_why() {
 
         let unknown = stranger(&files, &other, &authority).await;
         let unknown = build(NodeId(5), unknown.peer(ONE, address));
-        send_until_told(&mut cluster, log, &unknown, "does not know the authority").await;
+        send_until_told(
+            &mut cluster,
+            log,
+            &unknown,
+            "does not trust the certificate authority",
+        )
+        .await;
         cluster
             .until(
                 log,
-                &["link.peer_refused", "an authority that is not known"],
+                &["link.peer_refused", "an unknown certificate authority"],
             )
             .await;
         cluster.check().await;
@@ -149,7 +155,7 @@ fn files_that_do_not_go_together_are_refused_at_the_start() {
         let cases = [
             (
                 [&other.certificate, &certificate, &key],
-                "an authority that is not known",
+                "an unknown certificate authority",
             ),
             (
                 [&authority.certificate, &expired, &its_key],
@@ -161,7 +167,7 @@ fn files_that_do_not_go_together_are_refused_at_the_start() {
             ),
             (
                 [&authority.certificate, &key, &key],
-                "there is no certificate in it",
+                "the file contains no certificate",
             ),
         ];
         let start = async |files: TlsFiles, node| {
@@ -199,7 +205,7 @@ fn certificates_are_replaced_while_the_nodes_run() {
                 log,
                 &[
                     "link.certificates_unusable",
-                    "there is no certificate in it",
+                    "the file contains no certificate",
                 ],
             )
             .await;
