@@ -28,14 +28,14 @@ impl<T: Clone + Send + 'static> Handles<T> {
     /// Publishes the handle of a node.
     pub(crate) fn offer(runtime: &SimRuntime, handle: T) {
         runtime
-            .board::<Self>()
+            .shared_state::<Self>()
             .lock()
             .insert(runtime.node(), (runtime.incarnation(), handle));
     }
 
     /// Returns the handles of the running nodes, in ascending node order.
     pub(crate) fn present(world: &World) -> Vec<(NodeId, T)> {
-        let handles = world.board::<Self>();
+        let handles = world.shared_state::<Self>();
         let known = handles.lock().clone();
         let present = known.into_iter().filter(|(node, (incarnation, _))| {
             world.is_up(*node) && world.incarnation(*node) == Some(*incarnation)
@@ -53,7 +53,7 @@ impl<T: Clone + Send + 'static> Handles<T> {
     where
         F: Future<Output = bool> + Send,
     {
-        let handles = world.board::<Self>();
+        let handles = world.shared_state::<Self>();
         while !lacks_voters(world) {
             for node in world.core() {
                 let handle = handles.lock().get(&node).cloned();
@@ -74,7 +74,7 @@ impl<T: Clone + Send + 'static> Handles<T> {
 /// leader sends it some. The same holds for a node that crashed just after receiving its
 /// first snapshot. The quorum is a bare majority, so it needs every vote.
 fn lacks_voters(world: &World) -> bool {
-    let stores = world.board::<Handles<RaftStore<SimRuntime>>>();
+    let stores = world.shared_state::<Handles<RaftStore<SimRuntime>>>();
     let stores = stores.lock();
     let core = world.core();
     let status = || core.iter().filter_map(|node| stores.get(node)?.1.status());

@@ -43,7 +43,7 @@ pub(crate) async fn group(
     node: NodeId,
     group: &str,
 ) -> Option<SupervisorRef<SimRuntime>> {
-    let leader = world.board::<Workers>().supervisor(node)?;
+    let leader = world.shared_state::<Workers>().supervisor(node)?;
     leader.child_supervisor(group).await.ok()
 }
 

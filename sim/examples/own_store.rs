@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use steadfast::prelude::*;
 use steadfast::runtime::{Port, RequestLimits, Requester, Responder};
-use steadfast_sim::check::linearizability::{Beginning, Register};
+use steadfast_sim::check::linearizability::{Register, WithInitialState};
 use steadfast_sim::fault::{FaultKind, Swarm};
 use steadfast_sim::{Client, Clients, TestError, test};
 
@@ -87,7 +87,7 @@ impl Store {
 
 fn main() {
     let flawed = std::env::args().any(|argument| argument == "--flawed");
-    let number = Beginning::new(Register, 0.into());
+    let number = WithInitialState::new(Register, 0.into());
     let clients = Clients::new(number, |client| async move { Store::connect(&client) })
         .operation("write", |store, call| async move {
             store.write(call.number()).await

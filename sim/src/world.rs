@@ -32,10 +32,17 @@ impl World {
     }
 
     /// Returns the run's value of type `T`, which is shared by the workload and all nodes.
-    /// See [`SimRuntime::board`].
+    /// See [`SimRuntime::shared_state`].
+    #[must_use]
+    pub fn shared_state<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
+        self.0.board.get()
+    }
+
+    /// Renamed to [`shared_state`](Self::shared_state).
+    #[deprecated(note = "renamed to `shared_state`")]
     #[must_use]
     pub fn board<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
-        self.0.board.get()
+        self.shared_state()
     }
 
     /// Returns the plan of the run.

@@ -15,7 +15,7 @@ use std::time::Duration;
 use steadfast::membership::Member;
 use steadfast::process::{Node, ProcessSpec};
 use steadfast::registry::replicated::{
-    ManualFeed, MemberNews, OnConflict, Replicated, ReplicatedConfig,
+    ManualFeed, MemberUpdate, OnConflict, Replicated, ReplicatedConfig,
 };
 use steadfast::registry::{Backend as _, Keys, Registration, Registry};
 use steadfast::runtime::{Identity as _, Incarnation, NodeId};
@@ -114,7 +114,7 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), String> {
         backend,
         feed,
     };
-    let offices = runtime.board::<Offices>();
+    let offices = runtime.shared_state::<Offices>();
     let mut offices = offices.0.lock().unwrap_or_else(PoisonError::into_inner);
     offices.insert(runtime.node(), office);
     Ok(())
@@ -128,7 +128,7 @@ fn tell(offices: &[Office], members: impl Iterator<Item = u32>) {
     };
     let members: Vec<_> = members.map(member).collect();
     for office in offices {
-        office.feed.tell(MemberNews::All(members.clone()));
+        office.feed.tell(MemberUpdate::All(members.clone()));
     }
 }
 
@@ -168,7 +168,7 @@ fn agree(offices: &[Office]) -> bool {
 
 async fn measure(world: World, nodes: u32, traffic: Arc<Traffic>) -> Result<Figures, String> {
     let offices: Vec<Office> = {
-        let board = world.board::<Offices>();
+        let board = world.shared_state::<Offices>();
         let offices = board.0.lock().unwrap_or_else(PoisonError::into_inner);
         offices.values().cloned().collect()
     };

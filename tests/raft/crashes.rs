@@ -74,7 +74,7 @@ async fn increment(store: &Store) -> Result<bool, TransactError> {
 }
 
 async fn client(world: World, node: NodeId) -> Book {
-    let parts = world.board::<SimParts>();
+    let parts = world.shared_state::<SimParts>();
     let mut book = Book::default();
     let mut number = 0_u64;
     while world.time() < STORY {

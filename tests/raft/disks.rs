@@ -24,7 +24,7 @@ fn cut(node: NodeId, begin: Duration, end: Duration) -> Episode {
 
 /// Waits until every node belongs to one cluster; answers which.
 async fn cluster(world: &World) -> Result<ClusterId, TestError> {
-    let parts = world.board::<SimParts>();
+    let parts = world.shared_state::<SimParts>();
     let common = || {
         let known = parts.statuses();
         let first = known.first()?.1.cluster;
@@ -62,7 +62,10 @@ async fn lose_one_while_another_is_behind(world: World) -> Result<(), TestError>
     }
     world.sleep_until(SECOND * 7).await;
     for node in [NODES[1], NODES[2]] {
-        let part = world.board::<SimParts>().of(node).ok_or("it is up")?;
+        let part = world
+            .shared_state::<SimParts>()
+            .of(node)
+            .ok_or("it is up")?;
         let store = part.raft.store().within(SECOND * 2);
         if let Ok(revision) = store.put("forgotten", "1").await {
             return Err(format!("{node} confirmed {revision} after {last}").into());
@@ -75,7 +78,7 @@ async fn lose_one_while_another_is_behind(world: World) -> Result<(), TestError>
             return Err(format!("{next} at {node} after {last}").into());
         }
         let store = world
-            .board::<SimParts>()
+            .shared_state::<SimParts>()
             .of(node)
             .ok_or("it is up")?
             .raft

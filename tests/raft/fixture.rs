@@ -110,7 +110,7 @@ pub(crate) fn options() -> RaftOptions {
 
 /// What every simulated node does at each start.
 pub(crate) async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
-    let parts = node.runtime().board::<SimParts>();
+    let parts = node.runtime().shared_state::<SimParts>();
     let part = Part::start(node, options()).await?;
     parts.add(part);
     Ok(())
@@ -140,7 +140,7 @@ impl<R: Runtime> Cluster<R> {
 impl Cluster<SimRuntime> {
     /// The store of a simulated world, once its first node has booted.
     pub(crate) async fn of(world: &World) -> Self {
-        let parts = world.board::<SimParts>();
+        let parts = world.shared_state::<SimParts>();
         let clock = loop {
             if let Some(part) = parts.of(NODES[0]) {
                 break part.node.runtime().clone();
@@ -196,7 +196,7 @@ impl<R: Runtime> Harness for Cluster<R> {
 
 /// The part of whoever leads, once somebody does.
 pub(crate) async fn leader(world: &World) -> Result<Part<SimRuntime>, TestError> {
-    let parts = world.board::<SimParts>();
+    let parts = world.shared_state::<SimParts>();
     let led = || {
         let leader = parts.leader()?;
         let part = parts.of(leader)?;
@@ -214,6 +214,9 @@ pub(crate) async fn leader(world: &World) -> Result<Part<SimRuntime>, TestError>
 
 /// Puts a key at one node.
 pub(crate) async fn put(world: &World, node: NodeId, key: &str) -> Result<Revision, TestError> {
-    let part = world.board::<SimParts>().of(node).ok_or("it is down")?;
+    let part = world
+        .shared_state::<SimParts>()
+        .of(node)
+        .ok_or("it is down")?;
     Ok(part.raft.store().put(key, "1").await?)
 }

@@ -36,8 +36,8 @@ struct Outside {
 /// Founds a cluster on the first node if there is none, or a backup is to be restored, and lets
 /// every node join.
 async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
-    let (runtime, parts) = (node.runtime(), node.runtime().board::<SimParts>());
-    let outside = runtime.board::<Outside>();
+    let (runtime, parts) = (node.runtime(), node.runtime().shared_state::<SimParts>());
+    let outside = runtime.shared_state::<Outside>();
     let mut options = RaftOptions::join((1..=5).map(NodeId))
         .limits(Limits::default().history_len_max(150))
         .snapshot_after(60, 20);
@@ -87,7 +87,7 @@ async fn until(
     what: &str,
     holds: impl Fn(&RaftStatus) -> bool,
 ) -> Result<(), TestError> {
-    let parts = world.board::<SimParts>();
+    let parts = world.shared_state::<SimParts>();
     let status = || parts.of(NodeId(node))?.raft.status();
     let found = world.until(LIMIT, || status().is_some_and(|status| holds(&status)));
     let found = found.await;
@@ -114,7 +114,7 @@ fn replaced(target: Target, note: &'static str) -> Episode {
 }
 
 async fn come_and_go(world: World) -> Result<(), TestError> {
-    let parts = world.board::<SimParts>();
+    let parts = world.shared_state::<SimParts>();
     let all = nodes(1..=5);
     until(&world, 5, "five voters", votes(&all)).await?;
     put(&world, NodeId(5), "a").await?;
@@ -128,7 +128,7 @@ async fn come_and_go(world: World) -> Result<(), TestError> {
     expect(world.until(LIMIT, || !down()).await, || {
         "n2 never came back".to_owned()
     })?;
-    let founded = lock(&world.board::<Outside>().clusters).clone();
+    let founded = lock(&world.shared_state::<Outside>().clusters).clone();
     until(&world, 2, "a copy", |status| {
         status.cluster == founded.first().copied() && status.voters == all
     })
@@ -187,10 +187,13 @@ fn nodes_join_by_themselves_are_replaced_and_removed_also_the_leader() {
 }
 
 async fn lose_everything(world: World) -> Result<(), TestError> {
-    let outside = world.board::<Outside>();
+    let outside = world.shared_state::<Outside>();
     until(&world, 3, "three voters", votes(&nodes(1..=3))).await?;
     put(&world, NodeId(1), "kept").await?;
-    let part = world.board::<SimParts>().of(NodeId(3)).ok_or("it is up")?;
+    let part = world
+        .shared_state::<SimParts>()
+        .of(NodeId(3))
+        .ok_or("it is up")?;
     let backup = part.raft.backup(LIMIT).await?;
     let last = put(&world, NodeId(2), "lost").await?;
     expect(backup.revision() < last, || format!("{backup:?}, {last}"))?;
@@ -212,7 +215,10 @@ async fn lose_everything(world: World) -> Result<(), TestError> {
         status.cluster == Some(clusters[1]) && votes(&restored)(status)
     })
     .await?;
-    let part = world.board::<SimParts>().of(NodeId(2)).ok_or("it is up")?;
+    let part = world
+        .shared_state::<SimParts>()
+        .of(NodeId(2))
+        .ok_or("it is up")?;
     let store = part.raft.store();
     let (kept, lost) = (store.get("kept").await?, store.get("lost").await?);
     expect(kept.is_some() && lost.is_none(), || {

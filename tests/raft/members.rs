@@ -17,7 +17,7 @@ const LIMIT: Duration = Duration::from_secs(3);
 const NEW: NodeId = NodeId(4);
 
 async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
-    let parts = node.runtime().board::<SimParts>();
+    let parts = node.runtime().shared_state::<SimParts>();
     let mut options = options();
     if node.runtime().node() >= NEW {
         options.voters.clear();
@@ -27,13 +27,13 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
 }
 
 fn status(world: &World, node: NodeId) -> Result<RaftStatus, TestError> {
-    let part = world.board::<SimParts>().of(node);
+    let part = world.shared_state::<SimParts>().of(node);
     let status = part.and_then(|part| part.raft.status());
     status.ok_or_else(|| format!("{node} does not run").into())
 }
 
 async fn come_and_go(world: World) -> Result<(), TestError> {
-    let parts = world.board::<SimParts>();
+    let parts = world.shared_state::<SimParts>();
     let first = leader(&world).await?;
     put(&world, first.node(), "a").await?;
     // A node that follows no log yet is not made a voter.
@@ -141,7 +141,7 @@ fn expect(holds: bool, what: impl FnOnce() -> String) -> Result<(), TestError> {
 
 /// The voters of whoever leads now, if no change of them is under way.
 fn settled(world: &World) -> Option<Vec<NodeId>> {
-    let parts = world.board::<SimParts>();
+    let parts = world.shared_state::<SimParts>();
     let status = parts.of(parts.leader()?)?.raft.status()?;
     let is_settled = status.changing_to.is_none();
     is_settled.then(|| status.voters.into_iter().collect())
@@ -213,7 +213,7 @@ async fn leave_unfinished(world: World, then: Then) -> Result<(), TestError> {
     expect(world.until(limit, done).await, || {
         format!(
             "nobody completed it: {:?}",
-            world.board::<SimParts>().statuses()
+            world.shared_state::<SimParts>().statuses()
         )
     })?;
     put(&world, NEW, "b").await?;
@@ -299,13 +299,16 @@ async fn use_from_outside(world: World) -> Result<(), TestError> {
 }
 
 fn leads(world: &World, nodes: &[NodeId]) -> bool {
-    let leader = world.board::<SimParts>().leader();
+    let leader = world.shared_state::<SimParts>().leader();
     leader.is_some_and(|leader| nodes.contains(&leader))
 }
 
 /// Writes, reads and keeps a lease, all at one node.
 async fn ask_from(world: &World, node: NodeId) -> Result<(), TestError> {
-    let part = world.board::<SimParts>().of(node).ok_or("it is down")?;
+    let part = world
+        .shared_state::<SimParts>()
+        .of(node)
+        .ok_or("it is down")?;
     let store = part.raft.store().within(LIMIT);
     let put = store.put("outside", node.to_string()).await?;
     let found = store.get("outside").await?;

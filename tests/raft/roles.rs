@@ -31,7 +31,10 @@ fn in_turn(fault: &Fault) -> Vec<Episode> {
 }
 
 fn term(world: &World, node: NodeId) -> Result<u64, TestError> {
-    let part = world.board::<SimParts>().of(node).ok_or("it is up")?;
+    let part = world
+        .shared_state::<SimParts>()
+        .of(node)
+        .ok_or("it is up")?;
     Ok(part.raft.status().ok_or("it runs")?.term)
 }
 
@@ -49,7 +52,10 @@ async fn isolate_each(world: World) -> Result<(), TestError> {
         world.sleep_until(end - SECOND).await;
         // The others go on, with another leader if they must.
         put(&world, another(node), "meanwhile").await?;
-        let alone = world.board::<SimParts>().of(node).ok_or("it is up")?;
+        let alone = world
+            .shared_state::<SimParts>()
+            .of(node)
+            .ok_or("it is up")?;
         let alone = alone.raft.store().within(SECOND / 2);
         if let Ok(found) = alone.get("meanwhile").await {
             return Err(format!("{node} answered alone: {found:?}").into());
@@ -120,7 +126,10 @@ async fn ask_everybody(world: World) -> Result<(), TestError> {
     }
     // Who reaches no leader says so.
     world.sleep_until(turn(0).0 + SECOND).await;
-    let alone = world.board::<SimParts>().of(NODES[0]).ok_or("it is up")?;
+    let alone = world
+        .shared_state::<SimParts>()
+        .of(NODES[0])
+        .ok_or("it is up")?;
     let refused = alone.raft.store().within(SECOND / 2).put("a", "1").await;
     match refused {
         Err(
@@ -211,7 +220,7 @@ async fn recover(world: World) -> Result<(), TestError> {
         }
         world.sleep(SECOND / 100).await;
     };
-    let parts = world.board::<SimParts>();
+    let parts = world.shared_state::<SimParts>();
     for node in NODES {
         let store = parts.of(node).ok_or("it is up")?.raft.store();
         let found = store.get("fresh").await?.map(|entry| entry.mod_revision);
@@ -245,7 +254,7 @@ fn i20_once_all_faults_are_over_one_leads_and_all_have_the_same_log() {
 
 /// Reads more in one transaction than a message takes.
 async fn read_much(world: World) -> Result<(), TestError> {
-    let parts = world.board::<SimParts>();
+    let parts = world.shared_state::<SimParts>();
     let store = leader(&world).await?.raft.store();
     let (many, value) = (20, vec![0_u8; store.limits().value_len_max]);
     let key = |number: usize| format!("l{number:02}");

@@ -27,8 +27,8 @@ async fn boot(node: Node<SimRuntime>, nodes: u32) -> Result<(), TestError> {
     let (store, options) = (part.raft.store(), CoordinatorOptions::default());
     let coordinator = Coordinator::start(&node, "coordination", store, options).await?;
     let runtime = node.runtime();
-    runtime.board::<SimParts>().add(part);
-    let coordinators = runtime.board::<Coordinators>();
+    runtime.shared_state::<SimParts>().add(part);
+    let coordinators = runtime.shared_state::<Coordinators>();
     coordinators
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
@@ -65,7 +65,10 @@ where
 /// not notice that it is stalled.
 fn writers(world: &World) -> Result<(), TestError> {
     for node in world.plan().topology.ids() {
-        let part = world.board::<SimParts>().of(node).ok_or("it is down")?;
+        let part = world
+            .shared_state::<SimParts>()
+            .of(node)
+            .ok_or("it is down")?;
         let store = part.raft.store().within(Duration::from_millis(500));
         part.node
             .start(ProcessSpec::new("writer"), move |context| async move {
@@ -85,7 +88,7 @@ async fn keep_sessions(world: World, ttl: Duration, stall: Duration) -> Result<(
     let nodes: Vec<NodeId> = world.plan().topology.ids().collect();
     let mut sessions: Vec<(NodeId, Session<SimRuntime>)> = Vec::new();
     for node in nodes.iter().cycle().take(9) {
-        let coordinators = world.board::<Coordinators>();
+        let coordinators = world.shared_state::<Coordinators>();
         let coordinator = coordinators
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
@@ -142,7 +145,7 @@ fn sessions_outlive_a_stalled_disk_of_the_only_node() {
 
 /// What every node says of who leads.
 fn leaders(world: &World) -> Vec<Option<NodeId>> {
-    let statuses = world.board::<SimParts>().statuses().into_iter();
+    let statuses = world.shared_state::<SimParts>().statuses().into_iter();
     statuses.map(|(_, status)| status.leader).collect()
 }
 
@@ -165,7 +168,10 @@ async fn go_on(world: World) -> Result<(), TestError> {
     }
     for turn in 0..20 {
         for node in world.plan().topology.ids() {
-            let part = world.board::<SimParts>().of(node).ok_or("it is down")?;
+            let part = world
+                .shared_state::<SimParts>()
+                .of(node)
+                .ok_or("it is down")?;
             let (store, key) = (part.raft.store().within(ELECTIONS), format!("{node}"));
             store.put(key.as_str(), turn.to_string()).await?;
             let found = store.get(key.as_str()).await?;

@@ -25,7 +25,7 @@ fn expect<T: std::fmt::Debug>(found: T, what: &str, fits: bool) -> Result<(), Te
 }
 
 async fn hand_around(world: World) -> Result<(), TestError> {
-    let parts = world.board::<SimParts>();
+    let parts = world.shared_state::<SimParts>();
     let first = leader(&world).await?;
     let before = put(&world, first.node(), "a").await?;
     let heir = another(&[first.node()]);
@@ -73,7 +73,7 @@ fn i09_the_lead_is_handed_to_a_voter_that_has_everything_and_to_nobody_else() {
 
 async fn hand_in_vain(world: World) -> Result<(), TestError> {
     world.sleep_until(Duration::from_secs(3)).await;
-    let parts = world.board::<SimParts>();
+    let parts = world.shared_state::<SimParts>();
     let first = leader(&world).await?;
     expect(first.node(), "who leads", first.node() != NODES[2])?;
     put(&world, first.node(), "a").await?;

@@ -119,7 +119,7 @@ fn the_node_of_a_leader_crashes_and_the_next_one_leads() {
             }]
         })
         .boot(|node| play(node, stand_or_watch))
-        .story(1);
+        .event_log(1);
     assert_trace_snapshot!("election__the_next_one_leads", trace);
 }
 
@@ -141,7 +141,7 @@ async fn write(part: Part) -> Result<Part, TestError> {
 fn a_lock_is_handed_over_with_a_higher_token() {
     let trace = story("lock", SECOND * 2)
         .boot(|node| play(node, write))
-        .story(1);
+        .event_log(1);
     assert_trace_snapshot!("lock__handed_over_with_a_higher_token", trace);
 }
 
@@ -167,7 +167,7 @@ async fn gather(part: Part) -> Result<Part, TestError> {
 fn a_barrier_is_entered_left_and_reset() {
     let trace = story("barrier", SECOND * 2)
         .boot(|node| play(node, gather))
-        .story(1);
+        .event_log(1);
     assert_trace_snapshot!("barrier__entered_left_and_reset", trace);
 }
 
@@ -191,7 +191,7 @@ async fn hold_or_wait(part: Part) -> Result<Part, TestError> {
 fn those_who_wait_at_a_barrier_pass_when_it_is_lifted() {
     let trace = story("migration", SECOND * 2)
         .boot(|node| play(node, hold_or_wait))
-        .story(1);
+        .event_log(1);
     assert_trace_snapshot!("barrier__passed_when_it_is_lifted", trace);
 }
 
@@ -215,6 +215,6 @@ async fn propose_or_learn(part: Part) -> Result<Part, TestError> {
 fn of_two_who_propose_at_once_all_learn_one_value() {
     let trace = story("agreement", SECOND * 2)
         .boot(|node| play(node, propose_or_learn))
-        .story(1);
+        .event_log(1);
     assert_trace_snapshot!("consensus__all_learn_one_value", trace);
 }

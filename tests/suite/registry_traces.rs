@@ -67,7 +67,7 @@ fn three_race_for_one_name() {
             });
             start(node, spec).await
         })
-        .story(1);
+        .event_log(1);
     assert_trace_snapshot!("race__three_race_for_one_name", trace);
 }
 
@@ -98,7 +98,7 @@ fn a_successor_finds_its_name_free() {
             let body = move |context| mortal(context, registry.clone());
             start(node, spec().child(ChildSpec::worker("planner", body))).await
         })
-        .story(1);
+        .event_log(1);
     assert_trace_snapshot!("handover__a_successor_finds_its_name_free", trace);
 }
 
@@ -110,14 +110,14 @@ fn a_backend_changes_and_nobody_notices() {
         .shows([Domain::Registry, Domain::Run])
         .boot(|node| async move {
             let registry = local(&node).await?;
-            let made = node.runtime().board::<Made>();
+            let made = node.runtime().shared_state::<Made>();
             *made.lock().expect("nobody panicked") = Some(registry.clone());
             let body = move |context| ask(context, registry.clone(), SECOND / 4);
             start(node, spec().child(ChildSpec::worker("planner", body))).await
         })
         .trace(1, |world| async move {
             world.sleep(SECOND / 2).await;
-            let made = world.board::<Made>();
+            let made = world.shared_state::<Made>();
             let registry = made.lock().expect("nobody panicked").clone();
             let registry = registry.ok_or("the node has started")?;
             let partitioned = BackendSpec::new(|node: &Node<SimRuntime>, host| {
@@ -178,6 +178,6 @@ fn a_split_heals_and_one_holder_is_left() {
             }]
         })
         .boot(shared)
-        .story(1);
+        .event_log(1);
     assert_trace_snapshot!("split__a_split_heals_and_one_holder_is_left", trace);
 }

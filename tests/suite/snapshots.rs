@@ -40,7 +40,7 @@ fn a_restart_limit_that_is_used_up() {
                 .child(ChildSpec::worker("third", idle));
             start(node, spec)
         })
-        .story(1);
+        .event_log(1);
     assert_trace_snapshot!("supervision__a_restart_limit_that_is_used_up", trace);
 }
 
@@ -79,7 +79,7 @@ fn a_send_to_a_crashed_node_is_reported_by_name() {
                 },
             )
         })
-        .story(1);
+        .event_log(1);
     assert_trace_snapshot!(
         "failures__a_send_to_a_crashed_node_is_reported_by_name",
         trace

@@ -165,7 +165,7 @@ fn the_longest_times_there_are_end_no_connection() {
         let options = EtcdOptions::default()
             .attempt(Duration::MAX)
             .pause(Duration::MAX)
-            .watch_patience(Duration::MAX);
+            .watch_timeout(Duration::MAX);
         let store = EtcdStore::connect(node.runtime().clone(), cluster, options);
         let store = store.within(Duration::MAX);
         // The store itself has no limit now.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use steadfast_sim::Scenario;
-use steadfast_sim::check::{Assemblies, Gates};
+use steadfast_sim::check::{Barriers, DoubleBarriers};
 
 use crate::coordination::{self, LAST, barriers_work, use_barriers};
 use crate::fault_profiles;
@@ -18,7 +18,7 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
         use_barriers,
         |coordinator| barriers_work(coordinator, LAST),
     )
-    .checker(Gates::new)
-    .checker(Assemblies::new)
+    .checker(Barriers::new)
+    .checker(DoubleBarriers::new)
     .build()
 }

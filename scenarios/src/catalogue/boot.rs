@@ -86,7 +86,7 @@ impl Settings {
 }
 
 async fn serve(context: Context<SimRuntime>, service: Label) -> ExitReason {
-    let settings = context.runtime().board::<Settings>();
+    let settings = context.runtime().shared_state::<Settings>();
     if settings.refuses(context.id().node, &service) {
         return ExitReason::failed("told not to start");
     }
@@ -115,7 +115,7 @@ async fn examine(
     process: ProcessId,
     service: Label,
 ) -> Result<Health, ExitReason> {
-    let settings = context.runtime().board::<Settings>();
+    let settings = context.runtime().shared_state::<Settings>();
     let here = (context.id().node, service.clone());
     let condition = settings.with(|state| state.conditions.get(&here).copied());
     let condition = condition.unwrap_or_default();
@@ -290,7 +290,7 @@ fn plan(plan: &mut Plan) {
 
 async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> {
     let runtime = node.runtime();
-    let settings = runtime.board::<Settings>();
+    let settings = runtime.shared_state::<Settings>();
     let id = runtime.node();
     let (nested, mut draw) = first_boot(plan.seed);
     let path = if nested {
@@ -420,8 +420,8 @@ async fn restart(boot: &BootRef<SimRuntime>, name: &str) -> Result<(), TestError
 }
 
 async fn drive(world: World) -> Result<(), TestError> {
-    let settings = world.board::<Settings>();
-    let workers = world.board::<Workers>();
+    let settings = world.shared_state::<Settings>();
+    let workers = world.shared_state::<Workers>();
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
         let (name, ..) = SERVICES[operation.value as usize % SERVICES.len()];
@@ -473,7 +473,7 @@ async fn drive(world: World) -> Result<(), TestError> {
 }
 
 async fn settle(world: World) -> Result<(), TestError> {
-    let settings = world.board::<Settings>();
+    let settings = world.shared_state::<Settings>();
     settings.with(|state| {
         state.conditions.clear();
         state.refusals.clear();

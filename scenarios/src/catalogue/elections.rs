@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use steadfast::coordination::{Coordinator, Election, SessionOptions};
-use steadfast_sim::check::{Leaderships, Observers, Places};
+use steadfast_sim::check::{Leaderships, Observers, RequestLifecycle};
 use steadfast_sim::fault::Episode;
 use steadfast_sim::{Plan, Scenario, SimRuntime};
 
@@ -22,7 +22,7 @@ pub(crate) fn scenario(
         .checker(Leaderships::new)
         .checker(Observers::new);
     match implementation {
-        ElectionImpl::Library => scenario.checker(Places::new).build(),
+        ElectionImpl::Library => scenario.checker(RequestLifecycle::new).build(),
         ElectionImpl::Broken(_) => scenario.build(),
     }
 }

@@ -88,7 +88,7 @@ async fn boot(node: Node<SimRuntime>, limits: Limits) -> Result<(), TestError> {
 }
 
 async fn drive(world: World) -> Result<(), TestError> {
-    let workers = world.board::<Workers>();
+    let workers = world.shared_state::<Workers>();
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
         if let Some(command) = Command::parse(&operation.action, 0) {

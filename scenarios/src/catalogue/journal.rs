@@ -101,7 +101,7 @@ async fn write(
 ) -> Result<(), Failure<StorageError>> {
     let disk = context.runtime();
     let node = context.id().node;
-    let ledger = disk.board::<Ledger>();
+    let ledger = disk.shared_state::<Ledger>();
     let file = context.track_failure(FileName::new("journal/entries"))?;
     let content = match disk.read(&file).await {
         Err(StorageError::NotFound { .. }) => Vec::new(),
@@ -170,7 +170,7 @@ async fn boot(node: Node<SimRuntime>, acknowledge: Acknowledge) -> Result<(), Te
 }
 
 async fn drive(world: World) -> Result<(), TestError> {
-    let ledger = world.board::<Ledger>();
+    let ledger = world.shared_state::<Ledger>();
     while world.time() < world.plan().limits.safety {
         world.sleep(Duration::from_millis(50)).await;
         ledger.judge(&world);
@@ -179,7 +179,7 @@ async fn drive(world: World) -> Result<(), TestError> {
 }
 
 async fn settle(world: World) -> Result<(), TestError> {
-    let ledger = world.board::<Ledger>();
+    let ledger = world.shared_state::<Ledger>();
     for node in world.core() {
         let enough = ledger.acknowledged(node) + 6;
         while ledger.acknowledged(node) < enough {

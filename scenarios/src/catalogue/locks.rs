@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use steadfast::coordination::{Coordinator, Session, SessionOptions};
-use steadfast_sim::check::{Fencing, LockHolders, Places};
+use steadfast_sim::check::{Fencing, LockHolders, RequestLifecycle};
 use steadfast_sim::fault::Episode;
 use steadfast_sim::{Plan, Scenario, SimRuntime};
 
@@ -21,7 +21,7 @@ pub(crate) fn scenario(
     let scenario = coordination::scenario(name, story, faults, body, works).checker(Fencing::new);
     if client.strict && client.implementation == LockImpl::Library {
         let scenario = scenario.checker(LockHolders::new);
-        scenario.checker(Places::new).build()
+        scenario.checker(RequestLifecycle::new).build()
     } else if client.strict {
         scenario.checker(LockHolders::new).build()
     } else {

@@ -203,7 +203,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
         supervisor,
         followers,
     };
-    let views = node.runtime().board::<Views>();
+    let views = node.runtime().shared_state::<Views>();
     views.with(|views| views.insert(node.runtime().node(), view));
     Ok(())
 }
@@ -211,7 +211,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
 async fn drive(world: World) -> Result<(), TestError> {
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
-        let Some(view) = world.board::<Views>().of(operation.node) else {
+        let Some(view) = world.shared_state::<Views>().of(operation.node) else {
             continue;
         };
         let here = operation.node;
@@ -233,14 +233,14 @@ async fn drive(world: World) -> Result<(), TestError> {
 async fn settle(world: World) -> Result<(), TestError> {
     let core = world.core();
     for node in &core {
-        while world.board::<Views>().of(*node).is_none() {
+        while world.shared_state::<Views>().of(*node).is_none() {
             world.sleep(PACE).await;
         }
     }
     while !core.iter().all(|node| sees(&world, *node, &core)) {
         for view in core
             .iter()
-            .filter_map(|node| world.board::<Views>().of(*node))
+            .filter_map(|node| world.shared_state::<Views>().of(*node))
         {
             view.check()?;
             // Nodes that have left rejoin at the end.
@@ -252,7 +252,7 @@ async fn settle(world: World) -> Result<(), TestError> {
     }
     let strangers = core
         .iter()
-        .filter_map(|node| world.board::<Views>().of(*node));
+        .filter_map(|node| world.shared_state::<Views>().of(*node));
     for stranger in strangers.filter_map(|view| view.stranger) {
         while core.len() > 1 && stranger.counts().foreign == 0 {
             world.sleep(PACE).await;
@@ -316,7 +316,7 @@ async fn crash_driver(world: &World, view: &View) {
 
 /// Returns whether `observer` sees the latest incarnation of every node in `core` as alive.
 fn sees(world: &World, observer: NodeId, core: &[NodeId]) -> bool {
-    let Some(view) = world.board::<Views>().of(observer) else {
+    let Some(view) = world.shared_state::<Views>().of(observer) else {
         return false;
     };
     let members = view.membership.members();

@@ -46,7 +46,7 @@ async fn serve(context: Context<SimRuntime>) -> Result<(), Failure<BindError>> {
 /// Sends requests to random peers at random intervals, forever.
 async fn ask(context: Context<SimRuntime>, nodes: u32) -> Result<ExitReason, Failure<BindError>> {
     let runtime = context.runtime();
-    let answered = runtime.board::<Answered>();
+    let answered = runtime.shared_state::<Answered>();
     let here = context.id().node;
     let requester =
         context.track_failure(Requester::open(runtime, ANSWERS, RequestLimits::default()))?;
@@ -108,7 +108,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
 }
 
 async fn settle(world: World) -> Result<(), TestError> {
-    let answered = world.board::<Answered>();
+    let answered = world.shared_state::<Answered>();
     answered.with(BTreeSet::clear);
     let core = world.core();
     let pairs: Vec<_> = core

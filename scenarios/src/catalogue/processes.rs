@@ -108,7 +108,7 @@ async fn act(context: Context<SimRuntime>, index: u64) -> ExitReason {
     let traps = draw.chance(0.6);
     context.trap_exit(traps);
     note(&context, &SignalNote::Begins { process, traps });
-    let actors = runtime.board::<Actors>();
+    let actors = runtime.shared_state::<Actors>();
     let (address, mailbox) = {
         let durable = lock(&actors.durable);
         let lent = durable.as_ref();
@@ -426,7 +426,7 @@ async fn boot(node: Node<SimRuntime>, seed: u64) -> Result<(), TestError> {
     let mut draw = Draw::new(seed, "durable");
     let capacity = draw.between(1, 5) as usize;
     let durable = CheckedDurableMailbox::new(runtime, capacity, draw.one_of(&POLICIES));
-    *lock(&runtime.board::<Actors>().durable) = Some(durable);
+    *lock(&runtime.shared_state::<Actors>().durable) = Some(durable);
     let mut group =
         SupervisorSpec::new(Strategy::OneForOne).intensity(1_000, Duration::from_secs(1));
     for index in 0..ACTORS {
@@ -438,7 +438,7 @@ async fn boot(node: Node<SimRuntime>, seed: u64) -> Result<(), TestError> {
 }
 
 async fn drive(world: World) -> Result<(), TestError> {
-    let actors = world.board::<Actors>();
+    let actors = world.shared_state::<Actors>();
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
         let (Some(node), value) = (world.node(operation.node), operation.value) else {
@@ -493,9 +493,9 @@ async fn settle(world: World) -> Result<(), TestError> {
     // Longer than any signal can take to be delivered.
     world.sleep(Duration::from_secs(3)).await;
     // Undelivered messages are passed to the hook of the durable mailbox.
-    drop(lock(&world.board::<Actors>().durable).take());
+    drop(lock(&world.shared_state::<Actors>().durable).take());
     for node in world.core() {
-        if let Some(top) = world.board::<Workers>().supervisor(node) {
+        if let Some(top) = world.shared_state::<Workers>().supervisor(node) {
             // Without this call, the trace has no event after the mailbox was dropped.
             top.count_children().await?;
         }

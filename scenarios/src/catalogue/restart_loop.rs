@@ -30,7 +30,7 @@ impl Stubbornness {
 async fn stubborn(context: Context<SimRuntime>) -> ExitReason {
     let left = context
         .runtime()
-        .board::<Stubbornness>()
+        .shared_state::<Stubbornness>()
         .of(context.id().node);
     let refusals = left.load(Ordering::Relaxed);
     if refusals > 0 {
@@ -91,7 +91,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
     // Injected start failures do not survive a node crash.
     let runtime = node.runtime();
     runtime
-        .board::<Stubbornness>()
+        .shared_state::<Stubbornness>()
         .of(runtime.node())
         .store(0, Ordering::Relaxed);
     let stubborn = ChildSpec::worker("stubborn", stubborn)
@@ -124,10 +124,10 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
 }
 
 async fn drive(world: World) -> Result<(), TestError> {
-    let workers = world.board::<Workers>();
+    let workers = world.shared_state::<Workers>();
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
-        let refusals = world.board::<Stubbornness>().of(operation.node);
+        let refusals = world.shared_state::<Stubbornness>().of(operation.node);
         refusals.store(operation.value, Ordering::Relaxed);
         workers.send(operation.node, "stubborn", Command::Panic);
         // Management calls must complete during the restart loop.

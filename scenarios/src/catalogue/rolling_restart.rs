@@ -10,7 +10,7 @@ use steadfast::runtime::NodeId;
 use steadfast::store::RaftStore;
 use steadfast::supervision::ChildSpec;
 use steadfast_sim::check::linearizability::{Linearizable, Register};
-use steadfast_sim::check::{Fencing, Leaderships, LockHolders, Observers, Places};
+use steadfast_sim::check::{Fencing, Leaderships, LockHolders, Observers, RequestLifecycle};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
@@ -140,7 +140,7 @@ pub(crate) fn scenario(
         .checker(LockHolders::new)
         .checker(Leaderships::new)
         .checker(Observers::new)
-        .checker(Places::new)
+        .checker(RequestLifecycle::new)
         .build()
 }
 

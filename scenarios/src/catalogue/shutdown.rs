@@ -100,7 +100,7 @@ async fn boot(node: Node<SimRuntime>, plan: Arc<Plan>) -> Result<(), TestError> 
 }
 
 async fn drive(world: World) -> Result<(), TestError> {
-    let workers = world.board::<Workers>();
+    let workers = world.shared_state::<Workers>();
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
         let group = GROUPS[(operation.value / ACTORS) as usize % GROUPS.len()];
@@ -120,7 +120,7 @@ async fn settle(world: World) -> Result<(), TestError> {
     // The workload may have been cancelled between stopping a group and restarting it.
     // Restarting a running group returns a harmless error.
     for node in world.core() {
-        let Some(leader) = world.board::<Workers>().supervisor(node) else {
+        let Some(leader) = world.shared_state::<Workers>().supervisor(node) else {
             continue;
         };
         for group in GROUPS {

@@ -111,7 +111,7 @@ async fn start(node: &Node<SimRuntime>, plan: &Plan) -> Result<(), TestError> {
     let runtime = node.runtime();
     let top = Supervisor::start(node, "top", spec).await?;
     runtime
-        .board::<Workers>()
+        .shared_state::<Workers>()
         .set_supervisor(top.id().node, top);
     Handles::offer(runtime, (runtime.clone(), store));
     Ok(())
@@ -131,7 +131,7 @@ async fn drive(world: World) -> Result<(), TestError> {
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
         let node = operation.node;
-        let Some(top) = world.board::<Workers>().supervisor(node) else {
+        let Some(top) = world.shared_state::<Workers>().supervisor(node) else {
             continue;
         };
         world.note(RESTARTS);

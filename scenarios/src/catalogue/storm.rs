@@ -136,7 +136,7 @@ async fn boot(
 }
 
 async fn drive(world: World) -> Result<(), TestError> {
-    let workers = world.board::<Workers>();
+    let workers = world.shared_state::<Workers>();
     for operation in &world.plan().operations {
         world.sleep_until(operation.at).await;
         let name = actor(operation.value);

@@ -256,7 +256,7 @@ async fn begin(
     acknowledges: bool,
 ) -> ExitReason {
     let runtime = context.runtime();
-    if acknowledges && !runtime.board::<Calm>().0.load(Ordering::Relaxed) {
+    if acknowledges && !runtime.shared_state::<Calm>().0.load(Ordering::Relaxed) {
         let mut draw = runtime.stream(&format!("start of {}", context.id()));
         match draw.below(20) {
             0 => return ExitReason::failed("told not to start"),
@@ -413,7 +413,7 @@ async fn drive(world: World) -> Result<(), TestError> {
 }
 
 async fn perform(world: &World, group: &Group, operation: &Operation) {
-    let workers = world.board::<Workers>();
+    let workers = world.shared_state::<Workers>();
     let value = operation.value;
     let child = &group.children[value as usize % CHILDREN.len()];
     if let Some(command) = Command::parse(&operation.action, value % 400) {
@@ -586,12 +586,15 @@ async fn work(context: Context<SimRuntime>, fate: u64) -> ExitReason {
 }
 
 async fn settle(world: World) -> Result<(), TestError> {
-    world.board::<Calm>().0.store(true, Ordering::Relaxed);
+    world
+        .shared_state::<Calm>()
+        .0
+        .store(true, Ordering::Relaxed);
     let client = SupervisorClient::new(&world, PATIENCE);
     // Long enough for all delayed restarts.
     world.sleep(Duration::from_secs(2)).await;
     for node in world.core() {
-        let Some(top) = world.board::<Workers>().supervisor(node) else {
+        let Some(top) = world.shared_state::<Workers>().supervisor(node) else {
             continue;
         };
         while !is_shown(client, &top).await? {

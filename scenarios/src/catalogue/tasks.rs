@@ -40,7 +40,7 @@ struct Place(Arc<Running>, u64);
 
 impl Place {
     fn take(context: &Context<SimRuntime>, stream: u64, most: usize) -> Self {
-        let running = context.runtime().board::<Running>();
+        let running = context.runtime().shared_state::<Running>();
         let count = {
             let mut streams = running.0.lock().unwrap_or_else(PoisonError::into_inner);
             let count = streams.entry(stream).or_default();
@@ -383,7 +383,7 @@ async fn run_tasks(
     tasks: TaskSupervisorRef<SimRuntime>,
 ) -> Result<ExitReason, ExitReason> {
     let runtime = context.runtime().clone();
-    let rounds = runtime.board::<Rounds>();
+    let rounds = runtime.shared_state::<Rounds>();
     let draw = runtime.stream(&format!("work of {}", context.id()));
     let mut employer = Employer {
         context,
@@ -466,7 +466,7 @@ async fn drive(world: World) -> Result<(), TestError> {
             .sleep(draw.time(Duration::from_millis(300), Duration::from_secs(3)))
             .await;
         for id in world.plan().topology.ids() {
-            let Some(leader) = world.board::<Workers>().supervisor(id) else {
+            let Some(leader) = world.shared_state::<Workers>().supervisor(id) else {
                 continue;
             };
             let Ok(info) = leader.which_child("tasks").await else {
@@ -481,7 +481,7 @@ async fn drive(world: World) -> Result<(), TestError> {
 }
 
 async fn settle(world: World) -> Result<(), TestError> {
-    let rounds = world.board::<Rounds>();
+    let rounds = world.shared_state::<Rounds>();
     let enough = rounds.0.load(Ordering::Relaxed) + 5;
     while rounds.0.load(Ordering::Relaxed) < enough {
         world.sleep(Duration::from_millis(50)).await;

@@ -7,8 +7,8 @@ use std::path::Path;
 use serde::Serialize;
 use steadfast::Label;
 use steadfast_sim::check::linearizability::{
-    Beginning, Bound, Bounds, Counter, CounterAnswer, CounterCall, EveryKey, ExactKv, Judgement,
-    Kv, KvState, Lock, Register, RegisterAnswer, RegisterCall, Verdict, Witness,
+    Bound, Bounds, CheckResult, Counter, CounterAnswer, CounterCall, EveryKey, ExactKv, Kv,
+    KvState, Lock, Register, RegisterAnswer, RegisterCall, Verdict, WithInitialState, Witness,
     check as check_once, check_every_key,
 };
 use steadfast_sim::history::{
@@ -75,7 +75,7 @@ fn register(arguments: &CheckArguments) -> Result<Judged, CommandError> {
     let file = read(arguments, &Register)?;
     let initial = initial(arguments)?.unwrap_or_default();
     let bounds = bounds(arguments);
-    let model = Beginning::new(Register, initial);
+    let model = WithInitialState::new(Register, initial);
     let keys = check_every_key(&model, &file.history, bounds);
     let mut judged = Judged::new("register", &file, keys);
     let culprit = judged.culprit().and_then(|invoked| {
@@ -89,7 +89,7 @@ fn register(arguments: &CheckArguments) -> Result<Judged, CommandError> {
         _ => None,
     });
     if let Some(seen) = seen {
-        let model = Beginning::new(Register, seen.clone());
+        let model = WithInitialState::new(Register, seen.clone());
         if check_once(&model, &file.history, bounds).verdict == Verdict::Linearizable {
             judged.hint = Some(format!(
                 "the history is linearizable if the registers start as {seen}: pass --initial {}",
@@ -107,7 +107,7 @@ fn counter(arguments: &CheckArguments) -> Result<Judged, CommandError> {
         Some(Value::Int(number)) => number,
         Some(other) => return Err(bad_initial("a counter requires an integer", &other)),
     };
-    let model = Beginning::new(Counter, initial);
+    let model = WithInitialState::new(Counter, initial);
     let keys = check_every_key(&model, &file.history, bounds(arguments));
     let mut judged = Judged::new("counter", &file, keys);
     if judged.culprit().is_some() && repeats_additions(&file.history) {
@@ -142,10 +142,10 @@ fn kv(arguments: &CheckArguments) -> Result<Judged, CommandError> {
         },
     };
     let bounds = bounds(arguments);
-    let lenient = Beginning::new(Kv, initial.clone());
+    let lenient = WithInitialState::new(Kv, initial.clone());
     let exact = !arguments.empty_is_missing && ExactKv::is_meant(&file.history);
     let keys = if exact {
-        let model = Beginning::new(ExactKv, initial);
+        let model = WithInitialState::new(ExactKv, initial);
         check_every_key(&model, &file.history, bounds)
     } else {
         check_every_key(&lenient, &file.history, bounds)
@@ -343,7 +343,7 @@ impl Judged {
     }
 }
 
-fn counts(judgement: &Judgement) -> String {
+fn counts(judgement: &CheckResult) -> String {
     let count = |count: usize| grouped(count as u64);
     format!(
         "{} operations ({} failed, {} indeterminate), {} keys, {} steps, {} KiB",

@@ -9,7 +9,7 @@ use steadfast_sim::sweep::{Keep, PlannedRun, Watchdog, run_isolated};
 use steadfast_sim::trace::file::{self, Footer, Header, TraceFile};
 use steadfast_sim::trace::render::{Options, Renderer};
 use steadfast_sim::trace::{SHIVIZ_EXPRESSION, shiviz_of};
-use steadfast_sim::view::Picture;
+use steadfast_sim::view::Diagram;
 
 use super::failures::current_build;
 use super::target::{Target, source};
@@ -141,7 +141,7 @@ impl<'a> Shown<'a> {
             records,
             footer,
         } = &self.trace;
-        let mut picture = Picture::new(&header.plan, records, &footer.outcome);
+        let mut picture = Diagram::new(&header.plan, records, &footer.outcome);
         if let Some(places) = &self.places {
             picture = picture.only(places.clone());
         }

@@ -41,7 +41,7 @@ pub(crate) async fn use_barriers(
 ) {
     let runtime = context.runtime();
     let mut draw = runtime.stream(name);
-    let guards = runtime.board::<FencedResources>();
+    let guards = runtime.shared_state::<FencedResources>();
     while !guards.is_closing() {
         runtime.sleep(millis(&mut draw, 150)).await;
         let Ok(session) = coordinator.session(SessionOptions::ttl(TTL)).await else {

@@ -40,7 +40,7 @@ pub(crate) async fn use_broken_barrier(
 ) {
     let runtime = context.runtime();
     let mut draw = runtime.stream("guarding");
-    let guards = runtime.board::<FencedResources>();
+    let guards = runtime.shared_state::<FencedResources>();
     while !guards.is_closing() {
         runtime.sleep(millis(&mut draw, 50)).await;
         if let Ok(session) = coordinator.session(SessionOptions::ttl(TTL)).await {

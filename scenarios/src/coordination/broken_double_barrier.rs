@@ -45,7 +45,7 @@ pub(crate) async fn use_broken_double_barrier(
 ) {
     let runtime = context.runtime();
     let mut draw = runtime.stream("mustering");
-    let guards = runtime.board::<FencedResources>();
+    let guards = runtime.shared_state::<FencedResources>();
     while !guards.is_closing() {
         runtime.sleep(millis(&mut draw, 150)).await;
         if let Ok(session) = coordinator.session(SessionOptions::ttl(TTL)).await {

@@ -42,7 +42,7 @@ pub(crate) async fn candidate(
     let runtime = context.runtime();
     let mut draw = runtime.stream(name);
     let mut rare = runtime.stream(&format!("{name}, seldom"));
-    let guards = runtime.board::<FencedResources>();
+    let guards = runtime.shared_state::<FencedResources>();
     let ttl = match implementation {
         ElectionImpl::Library => TTL,
         ElectionImpl::Broken(_) => LONG,

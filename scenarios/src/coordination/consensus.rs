@@ -46,7 +46,7 @@ struct Decided(Mutex<BTreeMap<String, Decision>>);
 impl Decided {
     /// Returns the decision that is known before a call starts.
     fn of(coordinator: &Coordinator<SimRuntime>, instance: &str) -> Option<Decision> {
-        let board = coordinator.node().runtime().board::<Self>();
+        let board = coordinator.node().runtime().shared_state::<Self>();
         let known = board.0.lock().unwrap_or_else(PoisonError::into_inner);
         known.get(instance).cloned()
     }
@@ -68,7 +68,7 @@ impl Decided {
             ));
         }
         if let Some(told) = told {
-            let board = runtime.board::<Self>();
+            let board = runtime.shared_state::<Self>();
             let mut known = board.0.lock().unwrap_or_else(PoisonError::into_inner);
             known.insert(instance.to_owned(), told.clone());
         }

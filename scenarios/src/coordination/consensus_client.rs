@@ -46,8 +46,8 @@ pub(crate) async fn use_consensus(
 ) {
     let runtime = context.runtime();
     let mut draw = runtime.stream(name);
-    let guards = runtime.board::<FencedResources>();
-    let calls = runtime.board::<Calls>();
+    let guards = runtime.shared_state::<FencedResources>();
+    let calls = runtime.shared_state::<Calls>();
     let node = context.id().node;
     while !guards.is_closing() {
         runtime.sleep(millis(&mut draw, 150)).await;
@@ -91,7 +91,7 @@ pub(crate) async fn all_can_be_learned(
     implementation: ConsensusImpl,
     within: Duration,
 ) -> bool {
-    let calls = coordinator.node().runtime().board::<Calls>();
+    let calls = coordinator.node().runtime().shared_state::<Calls>();
     for number in 0..=calls.next() {
         if !implementation
             .learn(&coordinator, &round(number), within)

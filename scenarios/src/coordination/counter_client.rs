@@ -85,12 +85,12 @@ pub(crate) async fn use_counters(
         recorder: HistoryRecorder::of_node(runtime, COUNTERS),
         process: format!("{}/{name}", context.id().node),
     };
-    let guards = runtime.board::<FencedResources>();
+    let guards = runtime.shared_state::<FencedResources>();
     let mut seen = 0;
     while !guards.is_closing() {
         runtime.sleep(millis(&mut draw, 120)).await;
         if implementation == CounterImpl::Library {
-            runtime.board::<Copies>().turn(runtime, &mut draw);
+            runtime.shared_state::<Copies>().turn(runtime, &mut draw);
         }
         let (counter, ask) = drawn(&mut draw, seen);
         let within = millis(&mut draw, 1_500);

@@ -100,7 +100,7 @@ impl Fixture {
     where
         F: Future<Output = bool> + Send,
     {
-        world.board::<FencedResources>().close();
+        world.shared_state::<FencedResources>().close();
         Handles::works_somewhere(world, |_, coordinator| works(coordinator)).await;
         Ok(())
     }

@@ -58,7 +58,7 @@ impl LockClient {
     ) {
         let runtime = context.runtime();
         let mut draw = runtime.stream(name);
-        let guards = runtime.board::<FencedResources>();
+        let guards = runtime.shared_state::<FencedResources>();
         while !guards.is_closing() {
             runtime.sleep(millis(&mut draw, 200)).await;
             let options = SessionOptions::ttl(self.ttl);
@@ -152,7 +152,7 @@ impl LockClient {
         if matches!(held, Held::Broken(_)) {
             return;
         }
-        let guards = runtime.board::<FencedResources>();
+        let guards = runtime.shared_state::<FencedResources>();
         for name in wanted.guarded() {
             // Non-strict clients skip this check and rely on fencing.
             if self.strict && !held.is_held() {

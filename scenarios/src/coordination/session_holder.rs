@@ -26,7 +26,7 @@ pub(crate) async fn hold_session(
 ) {
     let runtime = context.runtime();
     let mut draw = runtime.stream("keeper");
-    let guards = runtime.board::<FencedResources>();
+    let guards = runtime.shared_state::<FencedResources>();
     // The lock name is unique, even across restarts of this process.
     let post = format!("post/{}/{}", context.id().node, draw.next_u64());
     let session = loop {

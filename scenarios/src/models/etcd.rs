@@ -265,7 +265,7 @@ async fn run(world: World, context: Context) -> Checked {
     let mut options = EtcdOptions::default()
         .attempt(ATTEMPT)
         .pause(PAUSE)
-        .watch_patience(WATCH_PATIENCE);
+        .watch_timeout(WATCH_PATIENCE);
     (options.in_flight_max, options.watches_max) = (2, 2);
     let store = EtcdStore::over(client.node.runtime().clone(), Arc::new(wire), options);
     // Connect to the first member.

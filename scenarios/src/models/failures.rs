@@ -5,7 +5,7 @@ use std::sync::Arc;
 use steadfast::failure::Severity;
 use steadfast::process::{Context, ExitReason, ProcessSpec};
 use steadfast::runtime::BindError;
-use steadfast_sim::check::{Books, Checker as _};
+use steadfast_sim::check::{Checker as _, ErrorAccounting};
 use steadfast_sim::{Scenario, World};
 
 use super::expected_events::expect_announced;
@@ -28,7 +28,7 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
         Box::pin(run(world, context))
     })
     // This scenario drops failures deliberately.
-    .checkers(|| standard_except(&[Books::new().name()]))
+    .checkers(|| standard_except(&[ErrorAccounting::new().name()]))
     .build()
 }
 

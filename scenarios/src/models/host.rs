@@ -27,7 +27,7 @@ struct Hosts {
 }
 
 fn with_hosts<T>(world: &World, change: impl FnOnce(&mut Hosts) -> T) -> T {
-    let hosts = world.board::<Mutex<Hosts>>();
+    let hosts = world.shared_state::<Mutex<Hosts>>();
     change(&mut hosts.lock().unwrap_or_else(PoisonError::into_inner))
 }
 

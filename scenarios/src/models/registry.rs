@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use steadfast::membership::Member;
 use steadfast::process::{Context, Node, ProcessId, ProcessSpec};
 use steadfast::registry::consistent::ConsistentConfig;
-use steadfast::registry::replicated::{ManualFeed, MemberNews, Replicated, ReplicatedConfig};
+use steadfast::registry::replicated::{ManualFeed, MemberUpdate, Replicated, ReplicatedConfig};
 use steadfast::registry::{
     BackendConfig, BackendSpec, Condition, Keys, Metadata, Query, Registration, Registry,
     RegistryConfig, RegistryEntry, RegistryError, RegistryKey, Removal, SwitchOptions, Update,
@@ -340,9 +340,9 @@ impl Model {
     fn connect(&mut self, is_connected: bool) {
         self.is_connected = is_connected;
         let news = if is_connected {
-            MemberNews::Up
+            MemberUpdate::Up
         } else {
-            MemberNews::Down
+            MemberUpdate::Down
         };
         self.feeds[0].tell(news(member(self.replica.node())));
         self.feeds[1].tell(news(member(self.registry.node())));

@@ -6,7 +6,7 @@ use std::time::Duration;
 use steadfast::event::HealthStatus;
 use steadfast::process::{ProcessId, ProcessSpec};
 use steadfast::registry::replicated::{
-    ManualFeed, MemberNews, Replicated, ReplicatedConfig, ReplicationError,
+    ManualFeed, MemberUpdate, Replicated, ReplicatedConfig, ReplicationError,
 };
 use steadfast::registry::{
     BackendConfig, Keys, Metadata, MonitorConfig, Query, Registration, Registry, RegistryConfig,
@@ -217,7 +217,7 @@ impl Model<'_> {
     /// chunks are lost.
     async fn large(&self, draw: &mut Draw) -> Checked {
         let [first, _, last] = &self.replicas;
-        self.feeds[2].tell(MemberNews::Down(member(&first.node)));
+        self.feeds[2].tell(MemberUpdate::Down(member(&first.node)));
         let metadata = Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX / 2));
         let named = |it: u32| {
             Registration::new(NAMES, it.to_string(), self.holder).metadata(metadata.clone())
@@ -227,7 +227,7 @@ impl Model<'_> {
             .register_all((0..100).map(named).collect())
             .await?;
         self.world.sleep(ms(1_500)).await;
-        self.feeds[2].tell(MemberNews::Up(member(&first.node)));
+        self.feeds[2].tell(MemberUpdate::Up(member(&first.node)));
         if draw.chance(0.5) {
             self.world.sleep(draw.time(ms(1), ms(20))).await;
             first.cut(last);
@@ -368,7 +368,7 @@ impl Model<'_> {
             last.handle.health().status,
             HealthStatus::Unhealthy,
         )?;
-        self.feeds[2].tell(MemberNews::Down(member(&first.node)));
+        self.feeds[2].tell(MemberUpdate::Down(member(&first.node)));
         last.top.restart_child("registry").await?;
         self.world.sleep(PUSHED).await;
         expect_eq(
@@ -400,7 +400,7 @@ async fn run(world: World) -> Checked {
         host.faults().payload_len_max = Some(4 * Metadata::WEIGHT_MAX);
         feeds
             .iter()
-            .for_each(|feed| feed.tell(MemberNews::Up(member(&host.node))));
+            .for_each(|feed| feed.tell(MemberUpdate::Up(member(&host.node))));
         start(host, "registry", feeds[place].clone()).await
     };
     let replicas = [replica(0).await?, replica(1).await?, replica(2).await?];

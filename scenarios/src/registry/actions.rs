@@ -546,7 +546,7 @@ impl Player {
             Err(RegistryError::DeadlineExceeded { .. }) => return,
             Err(error) => return self.reader.failed("a name can be locked", error),
         };
-        let fixture = self.context.runtime().board::<Fixture>();
+        let fixture = self.context.runtime().shared_state::<Fixture>();
         let Some(_inside) = fixture.enter_room(self.id(), &name) else {
             let detail = format!(
                 "{} locked {name} while another process held the lock",

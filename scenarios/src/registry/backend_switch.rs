@@ -41,7 +41,7 @@ fn config(setup: &Setup) -> RegistryConfig {
 /// local one.
 pub(crate) fn monitored(node: &Node<SimRuntime>, setup: &Setup) -> Result<Configured, String> {
     let id = node.runtime().node();
-    let fixture = node.runtime().board::<Fixture>();
+    let fixture = node.runtime().shared_state::<Fixture>();
     // The backend of the previous incarnation may have been marked unhealthy.
     fixture.set_unhealthy(id, false);
     let parts = setup.clone();

@@ -97,7 +97,7 @@ async fn agree(world: &World, agreed: impl Fn() -> bool) -> bool {
 /// Drains one node, as before a graceful leave. Its entries must soon disappear from the
 /// other nodes, although the node and its processes stay alive.
 async fn hand_over(world: &World) {
-    let fixture = world.board::<Fixture>();
+    let fixture = world.shared_state::<Fixture>();
     let Some(node) = world.core().into_iter().next_back() else {
         return;
     };
@@ -123,7 +123,7 @@ async fn at_home(world: &World, players: u64) -> Result<(), TestError> {
 
 /// Returns whether a node's backend is unhealthy and has not been replaced yet.
 fn waits_for_fail_over(world: &World, node: NodeId) -> bool {
-    let fixture = world.board::<Fixture>();
+    let fixture = world.shared_state::<Fixture>();
     let registry = fixture.registry(node);
     let kind = registry.map(|registry| registry.backend_kind());
     fixture.is_unhealthy(node) && kind == Some(UnhealthyBackend::KIND)
@@ -132,7 +132,7 @@ fn waits_for_fail_over(world: &World, node: NodeId) -> bool {
 /// Switches a node to a local backend, if it supports switching. Its entries must soon
 /// disappear from the other nodes, although the node and its processes stay alive.
 async fn part(world: &World, node: NodeId) {
-    let fixture = world.board::<Fixture>();
+    let fixture = world.shared_state::<Fixture>();
     if fixture.offered(node, TO_ITSELF).is_none() {
         return;
     }
@@ -154,7 +154,7 @@ async fn part(world: &World, node: NodeId) {
 /// Waits, while `is_gone` holds, until no other healed node sees entries of `node`. Fails
 /// the run on timeout.
 async fn until_unseen(world: &World, node: NodeId, invariant: &str, is_gone: impl Fn() -> bool) {
-    let fixture = world.board::<Fixture>();
+    let fixture = world.shared_state::<Fixture>();
     let limit = world.time() + PARTED_WITHIN;
     let others = || world.core().into_iter().filter(|other| *other != node);
     let sees = |other| fixture.registry(other).is_some_and(|it| sees_of(&it, node));
@@ -181,7 +181,7 @@ fn sees_of(registry: &Registry<SimRuntime>, node: NodeId) -> bool {
 
 /// Switches a node to the shared backend, if it supports switching.
 async fn share(world: &World, node: NodeId) {
-    let fixture = world.board::<Fixture>();
+    let fixture = world.shared_state::<Fixture>();
     while let Some(registry) = fixture.registry(node)
         && let Some(shared) = fixture.shared_kind(node)
         && registry.backend_kind() != shared
@@ -192,7 +192,7 @@ async fn share(world: &World, node: NodeId) {
 }
 
 fn look_at_all(world: &World, players: u64) {
-    let fixture = world.board::<Fixture>();
+    let fixture = world.shared_state::<Fixture>();
     for node in world.core() {
         if let Some(registry) = fixture.registry(node) {
             let players = (0..players).filter_map(|player| fixture.player(node, player));
@@ -202,7 +202,7 @@ fn look_at_all(world: &World, players: u64) {
 }
 
 fn all_at_home(world: &World, node: NodeId, players: u64) -> bool {
-    let fixture = world.board::<Fixture>();
+    let fixture = world.shared_state::<Fixture>();
     let Some(registry) = fixture.registry(node) else {
         return false;
     };
@@ -218,7 +218,7 @@ fn sees_everyone(world: &World, players: u64) -> bool {
     let Some(seen) = common_view(world) else {
         return false;
     };
-    let fixture = world.board::<Fixture>();
+    let fixture = world.shared_state::<Fixture>();
     let homes: BTreeSet<_> = seen.iter().map(|(_, process, _)| *process).collect();
     let core = world.core().into_iter();
     core.flat_map(|node| (0..players).map(move |player| (node, player)))
@@ -243,7 +243,7 @@ fn common_view(world: &World) -> Option<Seen> {
 /// Returns a node's view of the entries of the healed nodes, or `None` while it contains an
 /// entry of a dead incarnation.
 fn view(world: &World, node: NodeId) -> Option<Seen> {
-    let registry = world.board::<Fixture>().registry(node)?;
+    let registry = world.shared_state::<Fixture>().registry(node)?;
     let core = world.core();
     let mut seen = Vec::new();
     for scope in [SERVICES, GROUPS, TEST, TESTS] {

@@ -126,7 +126,7 @@ pub(super) async fn play(
     player: u64,
     owner_only: bool,
 ) -> ExitReason {
-    let fixture = context.runtime().board::<Fixture>();
+    let fixture = context.runtime().shared_state::<Fixture>();
     let (address, mut mailbox) = context.mailbox(16, FullPolicy::Reject);
     let node = context.id().node;
     let playing = Player {

@@ -84,11 +84,11 @@ impl ProcessTree {
         let top = first
             .child(ChildSpec::supervisor("watchers", watchers))
             .child(ChildSpec::supervisor("players", players));
-        runtime.board::<Fixture>().open(id, registry);
+        runtime.shared_state::<Fixture>().open(id, registry);
         let leader: SupervisorRef<SimRuntime> = Supervisor::start(node, "top", top)
             .await
             .map_err(|e| e.to_string())?;
-        runtime.board::<Workers>().set_supervisor(id, leader);
+        runtime.shared_state::<Workers>().set_supervisor(id, leader);
         Ok(())
     }
 
@@ -112,7 +112,7 @@ impl ProcessTree {
 /// one client and `fell` all of them. `switch` changes the backend, and `ail` and `heal`
 /// set its health.
 pub(crate) async fn perform(world: &World, operation: &Operation, players: u64) {
-    let fixture = world.board::<Fixture>();
+    let fixture = world.shared_state::<Fixture>();
     let (node, value) = (operation.node, operation.value);
     let command = |action| Command { action, value };
     let everywhere = world.plan().topology.ids();
@@ -145,7 +145,7 @@ pub(crate) async fn perform(world: &World, operation: &Operation, players: u64) 
 
 /// Stops all processes registered in a scope, and reopens the scope.
 async fn vacate(world: &World, node: NodeId) {
-    let Some(registry) = world.board::<Fixture>().registry(node) else {
+    let Some(registry) = world.shared_state::<Fixture>().registry(node) else {
         return;
     };
     let cleared = registry.clear_scope(TEST, PACE * 2);
@@ -164,7 +164,7 @@ async fn vacate(world: &World, node: NodeId) {
 
 /// Kills the clients' supervisor, which terminates all of them.
 async fn fell(world: &World, node: NodeId) {
-    let Some(leader) = world.board::<Workers>().supervisor(node) else {
+    let Some(leader) = world.shared_state::<Workers>().supervisor(node) else {
         return;
     };
     if let Ok(group) = leader.which_child("players").await
@@ -176,12 +176,12 @@ async fn fell(world: &World, node: NodeId) {
 
 /// Switches a node to one of its recorded backends, or to a local one if it has none.
 pub(super) async fn switch(world: &World, node: NodeId, value: u64, limit: Duration) {
-    let Some(registry) = world.board::<Fixture>().registry(node) else {
+    let Some(registry) = world.shared_state::<Fixture>().registry(node) else {
         return;
     };
     let mut setup = Setup::of(world.plan().seed, world.plan().topology.nodes);
     setup.partitions = 1 + value as usize % 5;
-    let offered = world.board::<Fixture>().offered(node, value);
+    let offered = world.shared_state::<Fixture>().offered(node, value);
     let backend =
         offered.unwrap_or_else(|| BackendSpec::new(move |node, host| setup.backend(node, host)));
     let options = SwitchOptions::within(limit)
@@ -189,7 +189,7 @@ pub(super) async fn switch(world: &World, node: NodeId, value: u64, limit: Durat
         .giving_up_taken_names();
     let switched = registry.switch_to(backend, options).await;
     let reader = Reader::new(registry);
-    let over_a_store = world.board::<Fixture>().shared_kind(node) == Some(OVER_A_STORE);
+    let over_a_store = world.shared_state::<Fixture>().shared_kind(node) == Some(OVER_A_STORE);
     match switched {
         Ok(_) => reader.look_at_all(&[]),
         // Expected if the node is paused or down.

@@ -164,7 +164,7 @@ impl Rare<'_> {
 
     /// Opens a small registry, fills it and drops it.
     pub(super) async fn annex(&self, command: Command) {
-        let fixture = self.context.runtime().board::<Fixture>();
+        let fixture = self.context.runtime().shared_state::<Fixture>();
         let name = format!("annex {}", fixture.next_watch());
         let backend = match command.variant() % 2 {
             0 => BackendConfig::memory(),

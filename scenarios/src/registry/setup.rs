@@ -64,7 +64,7 @@ impl Open {
         };
         let made = make(node, setup)?;
         let runtime = node.runtime();
-        let fixture = runtime.board::<Fixture>();
+        let fixture = runtime.shared_state::<Fixture>();
         fixture.offer(runtime.node(), made.switches, made.shared);
         let registry = Registry::new_on(node, NAMES, made.backend, made.config);
         let registry = registry.await.map_err(|e| e.to_string())?;

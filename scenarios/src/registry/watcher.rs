@@ -22,7 +22,7 @@ pub(super) async fn watch(
     asked: Asked,
     naps: Duration,
 ) -> ExitReason {
-    let watch = context.runtime().board::<Fixture>().next_watch();
+    let watch = context.runtime().shared_state::<Fixture>().next_watch();
     let subscription = registry.watch(&scope, query(&asked));
     let reader = Reader::new(registry);
     let mut watching = Watching {
@@ -42,7 +42,7 @@ pub(super) async fn watch(
     if watch.is_multiple_of(3) {
         watching.add(
             &mut subscription,
-            context.runtime().board::<Fixture>().next_watch(),
+            context.runtime().shared_state::<Fixture>().next_watch(),
         );
         watching.take_all(&mut subscription);
     }

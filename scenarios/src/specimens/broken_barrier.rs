@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use steadfast::process::Node;
 use steadfast::supervision::ChildSpec;
-use steadfast_sim::check::{Assemblies, Gates};
+use steadfast_sim::check::{Barriers, DoubleBarriers};
 use steadfast_sim::{Plan, Scenario, ScenarioBuilder, SimRuntime, TestError};
 
 use super::specimen;
@@ -31,8 +31,8 @@ fn scenario(name: &'static str, story: &'static str, broken: Broken) -> Arc<dyn 
         .boot(move |node, plan| async move { boot(node, &plan, broken).await })
         .drive(safety_ends)
         .settle(|world| async move { Fixture::settles(&world, |_| async { true }).await })
-        .checker(Gates::new)
-        .checker(Assemblies::new)
+        .checker(Barriers::new)
+        .checker(DoubleBarriers::new)
         .build()
 }
 

@@ -61,7 +61,7 @@ struct Echoes(std::sync::atomic::AtomicU64);
 /// Forwards a token to the next node, waiting for it without a timeout.
 async fn wait_for_ever(context: Context<SimRuntime>, nodes: u32) -> Result<(), ExitReason> {
     let runtime = context.runtime();
-    let echoes = runtime.board::<Echoes>();
+    let echoes = runtime.shared_state::<Echoes>();
     let mut inbox = context.track_failure(runtime.bind(CHATTER, 16))?;
     let next = NodeId(runtime.node().0 % nodes + 1);
     // A single token circulates in a ring. The first node injects it.
@@ -116,7 +116,7 @@ async fn boot(node: Node<SimRuntime>, nodes: u32, bug: WorkerBug) -> Result<(), 
 
 async fn settle(world: World, bug: WorkerBug) -> Result<(), TestError> {
     let waits = bug == WorkerBug::WaitsForEver;
-    let echoes = world.board::<Echoes>();
+    let echoes = world.shared_state::<Echoes>();
     let seen = echoes.0.load(std::sync::atomic::Ordering::Relaxed);
     while waits && echoes.0.load(std::sync::atomic::Ordering::Relaxed) == seen {
         world.sleep(Duration::from_millis(100)).await;

@@ -282,7 +282,7 @@ impl Client<'_> {
             27 => Call::Leases,
             28 => {
                 // Do not compact revisions that the watch on all keys has yet to deliver.
-                let told = self.runtime.board::<Progress>().revision();
+                let told = self.runtime.shared_state::<Progress>().revision();
                 Call::Compact(self.revision().min(told))
             }
             _ => self.nonsense(),
@@ -470,7 +470,7 @@ const LAST: Duration = Duration::from_secs(3);
 /// when the lease expires.
 pub(crate) async fn keeps_its_promises(runtime: SimRuntime, store: Store) -> bool {
     let attempt = runtime
-        .board::<Attempts>()
+        .shared_state::<Attempts>()
         .0
         .fetch_add(1, Ordering::Relaxed);
     let mut client = Client::new(
@@ -498,7 +498,7 @@ pub(crate) async fn keeps_its_promises(runtime: SimRuntime, store: Store) -> boo
     let Some(Told::Changed { revision, .. }) = client.ask(change(vec![put])).await else {
         return false;
     };
-    let progress = runtime.board::<Progress>();
+    let progress = runtime.shared_state::<Progress>();
     let limit = runtime.now() + LAST;
     while runtime.now() < limit {
         let read = client.ask(Call::Lease(lease)).await;
@@ -518,7 +518,7 @@ struct Attempts(AtomicU64);
 /// Watches all keys forever and records every change.
 pub(crate) async fn hear_everything(context: Context<SimRuntime>, store: Store) {
     let runtime = context.runtime();
-    let progress = runtime.board::<Progress>();
+    let progress = runtime.shared_state::<Progress>();
     let keys = Keys::Prefix(String::new());
     loop {
         let next = Revision(progress.revision().max(1) + 1);

@@ -89,7 +89,7 @@ pub(crate) async fn start_top(
     top: SupervisorSpec<SimRuntime>,
 ) -> Result<(), TestError> {
     let supervisor = Supervisor::start(node, "top", top).await?;
-    let workers = node.runtime().board::<Workers>();
+    let workers = node.runtime().shared_state::<Workers>();
     workers.set_supervisor(supervisor.id().node, supervisor);
     Ok(())
 }
@@ -126,7 +126,7 @@ pub(crate) async fn obey(
     worker: Label,
     stop: StopBehavior,
 ) -> ExitReason {
-    let workers = context.runtime().board::<Workers>();
+    let workers = context.runtime().shared_state::<Workers>();
     let (address, mut mailbox) = context.mailbox(8, FullPolicy::Reject);
     let own = worker.clone();
     workers.add(context.id().node, worker, address);
@@ -155,7 +155,7 @@ pub(crate) async fn obey(
 
 /// Returns the `group` supervisor on the process's node.
 async fn group_of(context: &Context<SimRuntime>) -> Option<SupervisorRef<SimRuntime>> {
-    let workers = context.runtime().board::<Workers>();
+    let workers = context.runtime().shared_state::<Workers>();
     let top = workers.supervisor(context.id().node)?;
     top.child_supervisor("group").await.ok()
 }

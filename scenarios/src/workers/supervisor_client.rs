@@ -68,7 +68,7 @@ impl<'a> SupervisorClient<'a> {
         asked: Call,
         call: impl Future<Output = Answer> + Send,
     ) -> Answer {
-        let number = self.world.board::<Calls>().next();
+        let number = self.world.shared_state::<Calls>().next();
         self.note(SupervisorNote::Called {
             call: number,
             supervisor,

@@ -24,7 +24,7 @@ use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 /// A crash discards the open failures of its incarnation. Memory is bounded by the number
 /// of open failures.
 #[derive(Default)]
-pub struct Books {
+pub struct ErrorAccounting {
     open: BTreeMap<FailureId, Open>,
     delivered: BTreeMap<(NodeId, Incarnation), Ordinals>,
     stopping: bool,
@@ -44,7 +44,7 @@ struct Ordinals {
     above: BTreeSet<u64>,
 }
 
-impl Books {
+impl ErrorAccounting {
     /// Creates the checker.
     #[must_use]
     pub fn new() -> Self {
@@ -141,7 +141,7 @@ impl Books {
     }
 }
 
-impl Checker for Books {
+impl Checker for ErrorAccounting {
     fn name(&self) -> &'static str {
         "books"
     }

@@ -28,7 +28,7 @@ mod supervisors;
 #[cfg(test)]
 mod tests;
 
-pub use books::Books;
+pub use books::ErrorAccounting;
 pub use boots::{
     BootNote, BootStateNote, Boots, ServiceNote, ServiceRules, ServiceStateNote, StatusNote,
 };
@@ -36,8 +36,8 @@ pub use checker::{Checker, Findings};
 pub use child_failures::ChildFailures;
 pub use child_order::ChildOrder;
 pub use coordination::{
-    Assemblies, CounterBounds, CounterFacts, Decisions, Fencing, Gates, Leaderships, Leaving,
-    LockHolders, Observers, Places, ProposalAnswer, RequestAnswer, Use,
+    Barriers, CounterBounds, CounterFacts, Decisions, DoubleBarriers, Fencing, Leaderships,
+    Leaving, LockHolders, Observers, ProposalAnswer, RequestAnswer, RequestLifecycle, Use,
 };
 pub use exits::Exits;
 pub use liveness::Liveness;
@@ -47,8 +47,8 @@ pub use orphans::Orphans;
 pub use raft::{RaftLogs, RaftTerms};
 pub(crate) use real_time::REAL_TIME;
 pub use registry::{
-    Agreement, Answers, Asked, Conflicts, Endings, Exclusive, Handover, Heard, Holders, Reading,
-    Refusals, Reports, Row, Watchers,
+    Agreement, Answers, Asked, Conflicts, Exclusive, Handover, Heard, Holders, NoDeadHolders,
+    Reading, Refusals, Reports, Row, Watchers,
 };
 pub use restart::RestartBudget;
 pub use shutdown::Shutdown;
@@ -58,3 +58,23 @@ pub use supervisors::{
     BackoffRules, ChildRules, LimitRules, Significance, SupervisorAnswer, SupervisorCall,
     SupervisorNote, SupervisorRefusal, SupervisorRules, Supervisors,
 };
+
+/// Renamed to [`ErrorAccounting`].
+#[deprecated(note = "renamed to `ErrorAccounting`")]
+pub type Books = ErrorAccounting;
+
+/// Renamed to [`DoubleBarriers`].
+#[deprecated(note = "renamed to `DoubleBarriers`")]
+pub type Assemblies = DoubleBarriers;
+
+/// Renamed to [`Barriers`].
+#[deprecated(note = "renamed to `Barriers`")]
+pub type Gates = Barriers;
+
+/// Renamed to [`RequestLifecycle`].
+#[deprecated(note = "renamed to `RequestLifecycle`")]
+pub type Places = RequestLifecycle;
+
+/// Renamed to [`NoDeadHolders`].
+#[deprecated(note = "renamed to `NoDeadHolders`")]
+pub type Endings = NoDeadHolders;

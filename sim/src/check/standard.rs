@@ -1,6 +1,6 @@
 //! The checkers that every scenario uses.
 
-use super::books::Books;
+use super::books::ErrorAccounting;
 use super::checker::Checker;
 use super::child_order::ChildOrder;
 use super::exits::Exits;
@@ -9,7 +9,7 @@ use super::membership::Membership;
 use super::note::Claims;
 use super::orphans::Orphans;
 use super::raft::{RaftLogs, RaftTerms};
-use super::registry::{Answers, Conflicts, Endings, Handover, Holders, Refusals, Watchers};
+use super::registry::{Answers, Conflicts, Handover, Holders, NoDeadHolders, Refusals, Watchers};
 use super::restart::RestartBudget;
 use super::shutdown::Shutdown;
 
@@ -18,7 +18,7 @@ use super::shutdown::Shutdown;
 pub fn standard() -> Vec<Box<dyn Checker>> {
     vec![
         Box::new(Orphans::new()),
-        Box::new(Books::new()),
+        Box::new(ErrorAccounting::new()),
         Box::new(Exits::new()),
         Box::new(ChildOrder::new()),
         Box::new(RestartBudget::new()),
@@ -26,7 +26,7 @@ pub fn standard() -> Vec<Box<dyn Checker>> {
         Box::new(Liveness::new()),
         Box::new(Claims::new()),
         Box::new(Holders::new()),
-        Box::new(Endings::new()),
+        Box::new(NoDeadHolders::new()),
         Box::new(Refusals::new()),
         Box::new(Conflicts::new()),
         Box::new(Handover::new()),

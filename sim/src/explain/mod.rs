@@ -28,7 +28,11 @@ use crate::trace::{Record, RunEvent, TraceEvent};
 pub use curve::{CurvePoint, chance_after, curve, steepest};
 pub use explanation::Explanation;
 pub use nearest::{Nearest, nearest_passing};
-pub use parting::{Parting, parting, story_between};
+pub use parting::{Divergence, parting, story_between};
+
+/// Renamed to [`Divergence`].
+#[deprecated(note = "renamed to `Divergence`")]
+pub type Parting = Divergence;
 
 /// Selects the records that led to the outcome of a run. The trace may be partial.
 #[must_use]

@@ -11,7 +11,7 @@ const AFTER_MAX: usize = 6;
 /// The first event that differs between two traces, with its context.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Parting {
+pub struct Divergence {
     /// The index of the first record that differs.
     pub index: u64,
     /// The last lines that the traces have in common.
@@ -24,7 +24,7 @@ pub struct Parting {
 
 /// Finds where two traces diverge. Returns `None` if they are identical.
 #[must_use]
-pub fn parting(left: &[Record], right: &[Record]) -> Option<Parting> {
+pub fn parting(left: &[Record], right: &[Record]) -> Option<Divergence> {
     let pairs = left.iter().zip(right);
     let same = pairs.take_while(|(left, right)| left == right).count();
     let index = left.get(same).or(right.get(same))?.index;
@@ -48,7 +48,7 @@ pub fn parting(left: &[Record], right: &[Record]) -> Option<Parting> {
         let first = (same < records.len()).then_some(same);
         first.into_iter().chain(rest).take(AFTER_MAX).collect()
     };
-    Some(Parting {
+    Some(Divergence {
         index,
         both: lines(left, &both),
         left: lines(left, &after(left)),

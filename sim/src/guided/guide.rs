@@ -107,7 +107,14 @@ impl Guide {
 
     /// Returns the number of runs since the last one with a new feature.
     #[must_use]
-    pub const fn runs_without_news(&self) -> u64 {
+    pub const fn runs_without_new_coverage(&self) -> u64 {
         self.learnt - self.last_new
+    }
+
+    /// Renamed to [`runs_without_new_coverage`](Self::runs_without_new_coverage).
+    #[deprecated(note = "renamed to `runs_without_new_coverage`")]
+    #[must_use]
+    pub const fn runs_without_news(&self) -> u64 {
+        self.runs_without_new_coverage()
     }
 }

@@ -92,7 +92,7 @@ fn plans_that_did_something_new_are_kept_and_changed() {
         }
     }
     assert!((100..240).contains(&plans.len()), "{}", plans.len());
-    assert!(guide.features() > 20 && guide.runs_without_news() < 50);
+    assert!(guide.features() > 20 && guide.runs_without_new_coverage() < 50);
     let known = (7..200).map(drawn).collect::<Vec<_>>();
     assert!(plans.iter().filter(|plan| known.contains(plan)).count() < plans.len() / 10);
 }

@@ -73,4 +73,8 @@ pub use read::{HistoryFile, HistoryLimits, read};
 pub use recorder::{HistoryRecorder, RecordedCall};
 pub(crate) use recorder::{event_of_note, history_of};
 pub use value::Value;
-pub use vocabulary::{HistoryOf, Said, Vocabulary};
+pub use vocabulary::{HistoryOf, Invocation, Vocabulary};
+
+/// Renamed to [`Invocation`].
+#[deprecated(note = "renamed to `Invocation`")]
+pub type Said<'a> = Invocation<'a>;

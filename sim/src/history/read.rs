@@ -13,7 +13,7 @@ use super::log::{Completion, History};
 use super::operation::{Moment, Outcome};
 use super::scanner::{Piece, Scanner};
 use super::value::Value;
-use super::vocabulary::{HistoryOf, Said, Vocabulary};
+use super::vocabulary::{HistoryOf, Invocation, Vocabulary};
 
 /// Number of bytes inspected to detect the format.
 const HEAD_BYTES: usize = 4096;
@@ -368,7 +368,7 @@ fn invoke<V: Vocabulary>(
     vocabulary: &V,
     history: &mut HistoryOf<V>,
 ) -> Result<(), EventError> {
-    let said = Said {
+    let said = Invocation {
         process: &entry.process,
         op: entry.op.as_deref().unwrap_or_default(),
         key: entry.key.as_ref(),

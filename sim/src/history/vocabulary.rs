@@ -9,7 +9,7 @@ use super::value::Value;
 
 /// The contents of an invocation.
 #[derive(Debug, Clone, Copy)]
-pub struct Said<'a> {
+pub struct Invocation<'a> {
     /// The invoking process.
     pub process: &'a Label,
     /// The operation.
@@ -36,7 +36,7 @@ pub trait Vocabulary {
     ///
     /// Returns a message with the cause and the offending input if the invocation is
     /// invalid.
-    fn call(&self, said: Said<'_>) -> Result<Self::Call, String>;
+    fn call(&self, said: Invocation<'_>) -> Result<Self::Call, String>;
 
     /// Parses the value of an `ok` completion.
     ///

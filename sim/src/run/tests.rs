@@ -103,7 +103,7 @@ fn nothing_of_a_world_is_left_after_its_run() {
     let kept: Arc<Mutex<Vec<Weak<Token>>>> = Arc::default();
     let seen = kept.clone();
     let script = gossip().drive(move |world| {
-        let token = world.board::<Token>();
+        let token = world.shared_state::<Token>();
         *token.0.lock().unwrap() = world.node(NodeId(1));
         seen.lock().unwrap().push(Arc::downgrade(&token));
         // An alarm that is still to ring when the run is over, and a task that waits

@@ -112,12 +112,19 @@ impl SimRuntime {
     /// unaffected by faults. Code on a node uses it to report observations to the workload;
     /// code under test must not rely on it.
     #[must_use]
-    pub fn board<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
+    pub fn shared_state<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
         self.0.shared.board.get()
     }
 
+    /// Renamed to [`shared_state`](Self::shared_state).
+    #[deprecated(note = "renamed to `shared_state`")]
+    #[must_use]
+    pub fn board<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
+        self.shared_state()
+    }
+
     /// Returns a directory shared by all nodes of a run on operating-system processes,
-    /// where nodes cannot share a [`board`](Self::board). It is not part of any node's
+    /// where nodes cannot share a [`shared_state`](Self::shared_state). It is not part of any node's
     /// storage. Returns `None` in a simulation.
     #[must_use]
     pub fn shared_folder(&self) -> Option<&std::path::Path> {

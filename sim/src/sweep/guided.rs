@@ -220,7 +220,7 @@ impl Explored {
     fn update(&mut self, guide: &Guide, exploration: Exploration) {
         self.runs += 1;
         self.features = guide.features();
-        self.runs_without_news = guide.runs_without_news();
+        self.runs_without_news = guide.runs_without_new_coverage();
         let stable = exploration.stable_after;
         self.is_stable |= stable.is_some_and(|runs| self.runs_without_news >= runs);
     }

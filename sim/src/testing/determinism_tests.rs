@@ -33,7 +33,7 @@ fn twice(ask: fn() -> String) -> Option<String> {
             .jobs(1)
             .shrink(Duration::ZERO);
         let test = test.duration(Duration::from_millis(10)).boot(boot);
-        test.twice().run(|_| async { Ok(()) });
+        test.check_determinism().run(|_| async { Ok(()) });
     });
     let payload = catch_unwind(run).err()?;
     Some(payload.downcast_ref::<String>().unwrap().trim().to_owned())

@@ -40,7 +40,7 @@
 #[macro_export]
 macro_rules! assert_trace_snapshot {
     ($test:expr, seed = $seed:expr, @$snapshot:literal $(,)?) => {
-        $crate::assert_trace_snapshot!($crate::Test::story($test, $seed), @$snapshot)
+        $crate::assert_trace_snapshot!($crate::Test::event_log($test, $seed), @$snapshot)
     };
     ($trace:expr, @$snapshot:literal $(,)?) => {{
         let trace: ::std::string::String = $trace;
@@ -49,10 +49,10 @@ macro_rules! assert_trace_snapshot {
         });
     }};
     ($name:expr, $test:expr, seed = $seed:expr $(,)?) => {
-        $crate::assert_trace_snapshot!($name, $crate::Test::story($test, $seed))
+        $crate::assert_trace_snapshot!($name, $crate::Test::event_log($test, $seed))
     };
     ($test:expr, seed = $seed:expr $(,)?) => {
-        $crate::assert_trace_snapshot!($crate::Test::story($test, $seed))
+        $crate::assert_trace_snapshot!($crate::Test::event_log($test, $seed))
     };
     ($name:expr, $trace:expr $(,)?) => {{
         let trace: ::std::string::String = $trace;

@@ -37,7 +37,7 @@ pub(super) async fn start(
         }
         match service(builder).start_on(&node).await {
             Ok(system) => {
-                let systems = runtime.board::<Systems>();
+                let systems = runtime.shared_state::<Systems>();
                 let mut systems = systems.0.lock().unwrap_or_else(PoisonError::into_inner);
                 systems.insert(runtime.node(), (runtime.incarnation(), system));
                 return Ok(());
@@ -62,7 +62,7 @@ impl World {
     ///
     /// Dropping the future has no effect.
     pub async fn system(&self, node: NodeId) -> System {
-        let systems = self.board::<Systems>();
+        let systems = self.shared_state::<Systems>();
         loop {
             let started = {
                 let systems = systems.0.lock().unwrap_or_else(PoisonError::into_inner);

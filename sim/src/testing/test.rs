@@ -371,11 +371,17 @@ impl Test {
     /// ```
     /// # use steadfast_sim::SimRuntime;
     /// # async fn boot(node: steadfast::process::Node<SimRuntime>) -> Result<(), steadfast_sim::TestError> { drop(node); Ok(()) }
-    /// steadfast_sim::test("same").seeds(0..3).boot(boot).twice().run(|_world| async { Ok(()) });
+    /// steadfast_sim::test("same").seeds(0..3).boot(boot).check_determinism().run(|_world| async { Ok(()) });
     /// ```
-    pub fn twice(mut self) -> Self {
+    pub fn check_determinism(mut self) -> Self {
         self.twice = true;
         self
+    }
+
+    /// Renamed to [`check_determinism`](Self::check_determinism).
+    #[deprecated(note = "renamed to `check_determinism`")]
+    pub fn twice(self) -> Self {
+        self.check_determinism()
     }
 
     /// Adds a stored run to replay before the seeds. `capsule` is the text of a capsule,
@@ -543,8 +549,16 @@ impl Test {
     /// Panics under the same conditions as [`Test::run`].
     #[must_use]
     #[track_caller]
-    pub fn story(self, seed: u64) -> String {
+    pub fn event_log(self, seed: u64) -> String {
         self.trace(seed, |_world| async { Ok(()) })
+    }
+
+    /// Renamed to [`event_log`](Self::event_log).
+    #[deprecated(note = "renamed to `event_log`")]
+    #[must_use]
+    #[track_caller]
+    pub fn story(self, seed: u64) -> String {
+        self.event_log(seed)
     }
 
     /// Runs one seed and returns its event log, one line per event, for use with

@@ -311,7 +311,7 @@ async fn serve(context: Context<SimRuntime>, how: Panics) -> Result<(), TestErro
             if how == Panics::BareAsked {
                 assert!(task.end().is_some());
             }
-            runtime.board::<Kept>().lock().unwrap().push(task);
+            runtime.shared_state::<Kept>().lock().unwrap().push(task);
         }
     }
     runtime.sleep(SECOND / 2).await;
@@ -416,7 +416,7 @@ async fn app(node: Node) -> Result<(), SpawnError> {
 
 #[test]
 fn an_application_runs_as_in_production() {
-    let story = test("app").nodes(2).app(app).story(0);
+    let story = test("app").nodes(2).app(app).event_log(0);
     for node in ["n1", "n2"] {
         let started = |line: &str| line.contains(node) && line.contains("root");
         assert!(story.lines().any(started), "{story}");

@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use steadfast::runtime::NodeId;
 
 use super::chart::{At, Chart, Delivery, Message};
-use super::picture::Picture;
+use super::picture::Diagram;
 use super::words::Words;
 use crate::explain::explain;
 use crate::outcome::Outcome;
@@ -40,10 +40,10 @@ pub fn mermaid(
     records: &[Record],
     outcome: &Outcome,
 ) -> io::Result<()> {
-    Picture::new(plan, records, outcome).mermaid(out)
+    Diagram::new(plan, records, outcome).mermaid(out)
 }
 
-pub(super) fn write(out: &mut dyn Write, picture: &Picture<'_>) -> io::Result<()> {
+pub(super) fn write(out: &mut dyn Write, picture: &Diagram<'_>) -> io::Result<()> {
     let chart = Chart::new(picture.plan, picture.records, picture.outcome);
     let focus = chart
         .failure
@@ -58,7 +58,7 @@ pub(super) fn write(out: &mut dyn Write, picture: &Picture<'_>) -> io::Result<()
     let after = places.partition_point(|place| picture.records[*place].index <= focus.record);
     places.drain(..left_out.min(after));
     places.truncate(LINES_MAX);
-    let diagram = Diagram {
+    let diagram = SequenceDiagram {
         records: picture.records,
         arrows: arrows(&chart),
     };
@@ -103,7 +103,7 @@ fn arrows(chart: &Chart) -> BTreeMap<usize, Message> {
 
 /// Returns the positions of the records that explain the failure, and of the last messages
 /// that led to it.
-fn important(picture: &Picture<'_>, chart: &Chart, focus: At) -> Vec<usize> {
+fn important(picture: &Diagram<'_>, chart: &Chart, focus: At) -> Vec<usize> {
     let records = picture.records;
     let place = |index: &u64| {
         let place = records.binary_search_by_key(index, |record| record.index);
@@ -138,12 +138,12 @@ fn leading_messages(records: &[Record], chart: &Chart, focus: At) -> Vec<usize> 
     places
 }
 
-struct Diagram<'a> {
+struct SequenceDiagram<'a> {
     records: &'a [Record],
     arrows: BTreeMap<usize, Message>,
 }
 
-impl Diagram<'_> {
+impl SequenceDiagram<'_> {
     /// Returns a line for each record, with the nodes that it involves. A line without
     /// nodes is a note that spans all of them.
     fn lines(&self, places: &[usize]) -> Vec<(Vec<NodeId>, String)> {

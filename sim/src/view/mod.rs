@@ -3,7 +3,7 @@
 //! [`html`] writes a self-contained page with a space-time diagram and an event list, which
 //! opens at the failure. [`mermaid`] draws the few messages and events around the failure,
 //! small enough for an issue. [`perfetto`] writes trace events for
-//! <https://ui.perfetto.dev>. Use [`Picture`] to draw part of a run.
+//! <https://ui.perfetto.dev>. Use [`Diagram`] to draw part of a run.
 
 mod chart;
 mod html;
@@ -17,4 +17,8 @@ mod words;
 pub use html::{EVENTS_MAX, html};
 pub use mermaid::mermaid;
 pub use perfetto::perfetto;
-pub use picture::Picture;
+pub use picture::Diagram;
+
+/// Renamed to [`Diagram`].
+#[deprecated(note = "renamed to `Diagram`")]
+pub type Picture<'a> = Diagram<'a>;

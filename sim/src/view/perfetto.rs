@@ -7,7 +7,7 @@ use serde::Serialize;
 use steadfast::runtime::NodeId;
 
 use super::chart::{Bar, Chart, Delivery, Group, Row};
-use super::picture::Picture;
+use super::picture::Diagram;
 use super::words::Words;
 use crate::outcome::Outcome;
 use crate::plan::Plan;
@@ -30,10 +30,10 @@ pub fn perfetto(
     records: &[Record],
     outcome: &Outcome,
 ) -> io::Result<()> {
-    Picture::new(plan, records, outcome).perfetto(out)
+    Diagram::new(plan, records, outcome).perfetto(out)
 }
 
-pub(super) fn write(out: &mut dyn Write, picture: &Picture<'_>) -> io::Result<()> {
+pub(super) fn write(out: &mut dyn Write, picture: &Diagram<'_>) -> io::Result<()> {
     let chart = Chart::new(picture.plan, picture.records, picture.outcome);
     let mut tracks = Tracks::default();
     for (row, bars) in chart.rows.iter() {
@@ -187,7 +187,7 @@ impl Tracks {
         self.0.entry((place, name)).or_default().push(slice);
     }
 
-    fn add_messages(&mut self, picture: &Picture<'_>, chart: &Chart) {
+    fn add_messages(&mut self, picture: &Diagram<'_>, chart: &Chart) {
         let places = picture.places();
         let is_shown = |place: &usize| places.binary_search(place).is_ok();
         for (number, message) in chart.messages.iter().enumerate() {
@@ -303,7 +303,7 @@ fn write_slice(writer: &mut EventWriter<'_>, slice: &Slice, at: (u32, u32)) -> i
 /// global marker for the failure.
 fn write_instants(
     writer: &mut EventWriter<'_>,
-    picture: &Picture<'_>,
+    picture: &Diagram<'_>,
     chart: &Chart,
 ) -> io::Result<()> {
     let number = |node: Option<NodeId>| match node {

@@ -13,17 +13,17 @@ use crate::trace::Record;
 /// # fn page(plan: &steadfast_sim::Plan, records: &[steadfast_sim::trace::Record],
 /// #     outcome: &steadfast_sim::Outcome) -> Result<(), Box<dyn std::error::Error>> {
 /// use steadfast_sim::trace::Filter;
-/// use steadfast_sim::view::Picture;
+/// use steadfast_sim::view::Diagram;
 ///
 /// let filter = Filter::new().subject("archive");
 /// let selected = filter.select(records)?;
 /// let mut file = std::fs::File::create("archive.html")?;
-/// Picture::new(plan, records, outcome).only(selected).html(&mut file)?;
+/// Diagram::new(plan, records, outcome).only(selected).html(&mut file)?;
 /// # Ok(())
 /// # }
 /// ```
 #[derive(Debug, Clone)]
-pub struct Picture<'a> {
+pub struct Diagram<'a> {
     pub(super) plan: &'a Plan,
     pub(super) records: &'a [Record],
     pub(super) outcome: &'a Outcome,
@@ -31,7 +31,7 @@ pub struct Picture<'a> {
     pub(super) selected: Option<Vec<usize>>,
 }
 
-impl<'a> Picture<'a> {
+impl<'a> Diagram<'a> {
     /// Creates a diagram of a whole run. `records` must be a contiguous part of its trace,
     /// starting at any record.
     #[must_use]

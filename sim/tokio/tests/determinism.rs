@@ -130,5 +130,5 @@ fn a_seed_does_the_same_alone_in_a_batch_and_in_another_process() {
 #[test]
 fn a_seed_passes_as_a_test_and_does_the_same_twice() {
     assert!(std::env::var(SEED_VARIABLE).is_err(), "all seeds are run");
-    program(0..count()).twice().run_programs();
+    program(0..count()).check_determinism().run_programs();
 }

@@ -50,7 +50,7 @@ struct Told {
 }
 
 fn tell(what: &'static str) {
-    let told = node().board::<Told>();
+    let told = node().shared_state::<Told>();
     told.order.lock().unwrap().push(what);
 }
 
@@ -64,11 +64,11 @@ fn a_host_runs_at_each_start_of_its_node() {
     quick("restarts")
         .faults(|_seed| crash(SECOND, 2 * SECOND))
         .host("server", || async {
-            node().board::<Told>().starts.fetch_add(1, Relaxed);
+            node().shared_state::<Told>().starts.fetch_add(1, Relaxed);
             pending::<()>().await;
         })
         .run(|world| async move {
-            let told = world.board::<Told>();
+            let told = world.shared_state::<Told>();
             world.sleep(SECOND / 2).await;
             assert_eq!(told.starts.load(Relaxed), 1);
             world.sleep(SECOND).await;
@@ -110,7 +110,7 @@ fn an_error_under_faults_ends_the_host_and_is_told() {
     let story = quick("gives_up")
         .faults(|_seed| crash(3 * SECOND, 4 * SECOND))
         .host("server", || async { Err::<(), _>("the disk is gone") })
-        .story(0);
+        .event_log(0);
     assert!(
         story.contains("server has ended with an error: the disk is gone"),
         "{story}"
@@ -198,7 +198,7 @@ fn programs_are_asked_to_end() {
         node().note("the last words");
         io::Result::Ok(())
     });
-    let story = boards.story(0);
+    let story = boards.event_log(0);
     assert!(story.contains("the last words"), "{story}");
     assert!(story.contains("server has ended"), "{story}");
 }

@@ -27,7 +27,7 @@ pub(super) async fn agreement(
     if world.until(limit, || agree(world, nodes)).await {
         return Ok(world.time().saturating_sub(began));
     }
-    let views = world.board::<Views>();
+    let views = world.shared_state::<Views>();
     let seen = nodes.iter().map(|node| {
         let members = views.of(*node).membership.members();
         let members = members
@@ -178,7 +178,7 @@ fn h06_who_leaves_is_marked_left_fast_and_without_suspicion() {
         .drive(|world| async move {
             agreement(&world, &ALL, 2 * SECOND).await?;
             world.sleep_until(3 * SECOND).await;
-            let leaver = world.board::<Views>().of(3).membership;
+            let leaver = world.shared_state::<Views>().of(3).membership;
             leaver
                 .leave(SECOND)
                 .await
@@ -204,7 +204,7 @@ fn h06_who_has_left_can_join_again() {
         .length(8 * SECOND)
         .drive(|world| async move {
             agreement(&world, &[1, 2, 3], 2 * SECOND).await?;
-            let leaver = world.board::<Views>().of(3).membership;
+            let leaver = world.shared_state::<Views>().of(3).membership;
             leaver
                 .leave(SECOND)
                 .await
@@ -227,7 +227,7 @@ fn h09_the_changes_of_a_member_come_in_their_order() {
         .length(12 * SECOND)
         .drive(|world| async move {
             agreement(&world, &[1, 2, 3], 2 * SECOND).await?;
-            let membership = world.board::<Views>().of(1).membership;
+            let membership = world.shared_state::<Views>().of(1).membership;
             let mut changes = membership.subscribe();
             world.sleep_until(11 * SECOND).await;
             let first = changes.try_next();

@@ -32,7 +32,7 @@ fn incidents(history: &History, named: &str) -> usize {
 
 /// Kills the driver of a node.
 async fn kill_driver(world: &World, node: u32) -> Result<(), String> {
-    let supervisor = world.board::<Views>().of(node).supervisor;
+    let supervisor = world.shared_state::<Views>().of(node).supervisor;
     let child = supervisor
         .which_child(DRIVER)
         .await
@@ -52,7 +52,7 @@ fn a_driver_that_crashes_loses_no_member_and_no_subscriber() {
         .drive(|world| async move {
             let all = [1, 2, 3, 4, 5];
             agreement(&world, &all, 2 * SECOND).await?;
-            let membership = world.board::<Views>().of(3).membership;
+            let membership = world.shared_state::<Views>().of(3).membership;
             let mut changes = membership.subscribe();
             let before = membership.members();
             for _ in 0..5 {
@@ -71,7 +71,7 @@ fn a_driver_that_crashes_loses_no_member_and_no_subscriber() {
                 return Err(format!("{change:?}, but nothing has changed"));
             }
             // It still hears.
-            let leaver = world.board::<Views>().of(4).membership;
+            let leaver = world.shared_state::<Views>().of(4).membership;
             leaver
                 .leave(SECOND)
                 .await
@@ -105,7 +105,7 @@ fn who_has_left_stays_away_when_its_driver_crashes() {
         .length(10 * SECOND)
         .drive(|world| async move {
             agreement(&world, &[1, 2, 3], 2 * SECOND).await?;
-            let leaver = world.board::<Views>().of(3).membership;
+            let leaver = world.shared_state::<Views>().of(3).membership;
             leaver
                 .leave(SECOND)
                 .await
@@ -127,7 +127,7 @@ fn a_wish_to_leave_that_was_refused_is_forgotten() {
         .length(10 * SECOND)
         .drive(|world| async move {
             agreement(&world, &[1, 2, 3], 2 * SECOND).await?;
-            let view = world.board::<Views>().of(3);
+            let view = world.shared_state::<Views>().of(3);
             let child = view.supervisor.which_child(DRIVER).await;
             let driver = child.ok().and_then(|child| child.process);
             let driver = driver.ok_or("the driver does not run")?;
@@ -164,7 +164,7 @@ fn a_farewell_that_nobody_answers_says_so() {
         .drive(|world| async move {
             agreement(&world, &[1, 2, 3], 2 * SECOND).await?;
             world.sleep_until(3 * SECOND + MILLISECOND).await;
-            let leaver = world.board::<Views>().of(3).membership;
+            let leaver = world.shared_state::<Views>().of(3).membership;
             match leaver.leave(100 * MILLISECOND).await {
                 Err(LeaveError::TimedOut { .. }) => {}
                 other => return Err(format!("{other:?} is too early")),
@@ -191,7 +191,7 @@ fn a_subscriber_that_does_not_read_gets_a_fresh_snapshot() {
         .length(10 * SECOND)
         .drive(|world| async move {
             agreement(&world, &[1, 2, 3, 4, 5], 2 * SECOND).await?;
-            let membership = world.board::<Views>().of(1).membership;
+            let membership = world.shared_state::<Views>().of(1).membership;
             let mut slow = membership.subscribe_with(2);
             let mut quick = membership.subscribe();
             world.sleep_until(9 * SECOND).await;
@@ -229,7 +229,12 @@ fn another_cluster_is_refused_and_named_once() {
             world.sleep_until(5 * SECOND).await;
             agreement(&world, &[1, 2, 3], MILLISECOND).await?;
             agreement(&world, &[4], MILLISECOND).await?;
-            let refused = world.board::<Views>().of(1).membership.counts().foreign;
+            let refused = world
+                .shared_state::<Views>()
+                .of(1)
+                .membership
+                .counts()
+                .foreign;
             (refused > 5)
                 .then_some(())
                 .ok_or(format!("{refused} refused"))
@@ -251,7 +256,7 @@ fn garbage_is_counted_and_changes_nothing() {
         .length(10 * SECOND)
         .drive(|world| async move {
             agreement(&world, &[1, 2, 3], 2 * SECOND).await?;
-            let port = world.board::<Views>().of(1).membership.config().port;
+            let port = world.shared_state::<Views>().of(1).membership.config().port;
             let stranger = world.node(NodeId(2)).ok_or("n2 is down")?;
             for len in 0..200_usize {
                 for first in [1, 2, 77] {
@@ -265,7 +270,7 @@ fn garbage_is_counted_and_changes_nothing() {
                 stranger.runtime().sleep(MILLISECOND).await;
             }
             world.sleep(SECOND).await;
-            let counts = world.board::<Views>().of(1).membership.counts();
+            let counts = world.shared_state::<Views>().of(1).membership.counts();
             // Version 1 is ours. What is shorter than an envelope has no version at all.
             let envelope = 13;
             let expected = (3 * envelope + 200 - envelope, 2 * (200 - envelope));
@@ -314,7 +319,7 @@ fn who_shuts_down_in_order_is_told_from_who_crashes() {
         .length(8 * SECOND)
         .drive(|world| async move {
             agreement(&world, &[1, 2, 3], 2 * SECOND).await?;
-            let supervisor = world.board::<Views>().of(3).supervisor;
+            let supervisor = world.shared_state::<Views>().of(3).supervisor;
             supervisor
                 .stop(5 * SECOND)
                 .await

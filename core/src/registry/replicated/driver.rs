@@ -8,7 +8,7 @@ use std::task::{self, Poll};
 use std::time::Duration;
 
 use super::error::ReplicationError;
-use super::feed::{MemberFeed, MemberNews};
+use super::feed::{MemberFeed, MemberUpdate};
 use super::replica::Replica;
 use super::store::Shared;
 use super::wire::{PACKET_LEN, Refusal};
@@ -45,7 +45,7 @@ type Timer = Pin<Box<dyn Future<Output = ()> + Send>>;
 /// The next input for the driver.
 enum Next {
     Signal(Signal),
-    Members(MemberNews),
+    Members(MemberUpdate),
     News,
     Message(Message),
     /// Remote changes are waiting to be applied.

@@ -14,7 +14,7 @@ use crate::runtime::Runtime;
 /// fetched from it again, and names registered in the meantime go through conflict
 /// resolution.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum MemberNews {
+pub enum MemberUpdate {
     /// The complete current member list.
     All(Vec<Member>),
     /// A member joined.
@@ -26,25 +26,25 @@ pub enum MemberNews {
 }
 
 /// A source of membership updates. A new feed is created at each start of the driver, and
-/// must begin with [`MemberNews::All`].
+/// must begin with [`MemberUpdate::All`].
 pub trait MemberFeed: Send + 'static {
     /// Polls for the next update, registering the waker if there is none.
-    fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<MemberNews>;
+    fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<MemberUpdate>;
 }
 
 impl<R: Runtime> MemberFeed for MembershipSubscription<R> {
-    fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<MemberNews> {
+    fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<MemberUpdate> {
         loop {
             let Poll::Ready(change) = Self::poll_next(self, context) else {
                 return Poll::Pending;
             };
             return Poll::Ready(match change {
                 MemberChange::Snapshot { peers, .. } => {
-                    MemberNews::All(peers.into_iter().map(|peer| peer.member).collect())
+                    MemberUpdate::All(peers.into_iter().map(|peer| peer.member).collect())
                 }
-                MemberChange::Up(member) => MemberNews::Up(member),
-                MemberChange::Down(member) => MemberNews::Down(member),
-                MemberChange::Left(member) => MemberNews::Left(member),
+                MemberChange::Up(member) => MemberUpdate::Up(member),
+                MemberChange::Down(member) => MemberUpdate::Down(member),
+                MemberChange::Left(member) => MemberUpdate::Left(member),
                 // A suspect is still a member, and its registrations remain valid.
                 MemberChange::Suspected(_) | MemberChange::Refuted(_) => continue,
             });
@@ -55,7 +55,7 @@ impl<R: Runtime> MemberFeed for MembershipSubscription<R> {
 #[derive(Debug, Default)]
 struct Script {
     members: Vec<Member>,
-    news: VecDeque<MemberNews>,
+    news: VecDeque<MemberUpdate>,
     /// The ID of the latest reader. Earlier readers receive no further updates.
     reader: u64,
     waker: Option<Waker>,
@@ -71,22 +71,22 @@ impl ManualFeed {
     const NEWS_MAX: usize = 1_024;
 
     /// Sends an update to the latest reader and records it for future readers.
-    pub fn tell(&self, news: MemberNews) {
+    pub fn tell(&self, news: MemberUpdate) {
         let waker = {
             let mut script = self.lock();
             match &news {
-                MemberNews::All(members) => script.members.clone_from(members),
-                MemberNews::Up(member) => {
+                MemberUpdate::All(members) => script.members.clone_from(members),
+                MemberUpdate::Up(member) => {
                     script.members.retain(|known| known.node != member.node);
                     script.members.push(*member);
                 }
-                MemberNews::Down(member) | MemberNews::Left(member) => {
+                MemberUpdate::Down(member) | MemberUpdate::Left(member) => {
                     script.members.retain(|known| known != member);
                 }
             }
             script.news.push_back(news);
             if script.news.len() > Self::NEWS_MAX {
-                let all = MemberNews::All(script.members.clone());
+                let all = MemberUpdate::All(script.members.clone());
                 script.news = VecDeque::from([all]);
             }
             script.waker.take()
@@ -102,7 +102,7 @@ impl ManualFeed {
     pub fn reader(&self) -> ManualReader {
         let mut script = self.lock();
         script.reader += 1;
-        script.news = VecDeque::from([MemberNews::All(script.members.clone())]);
+        script.news = VecDeque::from([MemberUpdate::All(script.members.clone())]);
         let number = script.reader;
         drop(script);
         let feed = self.clone();
@@ -131,7 +131,7 @@ pub struct ManualReader {
 }
 
 impl MemberFeed for ManualReader {
-    fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<MemberNews> {
+    fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<MemberUpdate> {
         let mut script = self.feed.lock();
         if script.reader != self.number {
             return Poll::Pending;

@@ -44,7 +44,11 @@ pub use config::{OnConflict, ReplicatedConfig, ReplicatedConfigError};
 pub use conflict::{Claim, Resolver};
 pub use counts::ReplicationCounts;
 pub use error::ReplicationError;
-pub use feed::{ManualFeed, ManualReader, MemberFeed, MemberNews};
+pub use feed::{ManualFeed, ManualReader, MemberFeed, MemberUpdate};
 pub use inspection::PeerStats;
 pub use origin::Origin;
 pub use store::Replicated;
+
+/// Renamed to [`MemberUpdate`]. A deprecated alias would hide its variants from imports.
+#[doc(no_inline)]
+pub use self::MemberUpdate as MemberNews;

@@ -14,7 +14,7 @@ use std::time::Duration;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::effect::Effect;
-use super::feed::MemberNews;
+use super::feed::MemberUpdate;
 use super::holdings::{Holdings, Moved};
 use super::meta::Written;
 use super::moves::Arrival;
@@ -74,12 +74,12 @@ impl Replica {
     }
 
     /// Applies a membership update.
-    pub(super) fn member(&mut self, news: MemberNews, now: Timestamp) {
+    pub(super) fn member(&mut self, news: MemberUpdate, now: Timestamp) {
         if self.ended {
             return self.tell_of_the_end(news);
         }
         match news {
-            MemberNews::All(members) => {
+            MemberUpdate::All(members) => {
                 let gone = self.up().map(|(_, peer)| peer.member);
                 let gone: Vec<_> = gone.filter(|member| !members.contains(member)).collect();
                 gone.into_iter().for_each(|member| self.down(member));
@@ -87,19 +87,19 @@ impl Replica {
                     .into_iter()
                     .for_each(|member| self.come_up(member, now));
             }
-            MemberNews::Up(member) => self.come_up(member, now),
-            MemberNews::Down(member) | MemberNews::Left(member) => self.down(member),
+            MemberUpdate::Up(member) => self.come_up(member, now),
+            MemberUpdate::Down(member) | MemberUpdate::Left(member) => self.down(member),
         }
         self.resolve();
     }
 
     /// Notifies rejoining members of the termination, since they may still hold this
     /// replica's rows.
-    fn tell_of_the_end(&mut self, news: MemberNews) {
+    fn tell_of_the_end(&mut self, news: MemberUpdate) {
         let members = match news {
-            MemberNews::All(members) => members,
-            MemberNews::Up(member) => vec![member],
-            MemberNews::Down(_) | MemberNews::Left(_) => return,
+            MemberUpdate::All(members) => members,
+            MemberUpdate::Up(member) => vec![member],
+            MemberUpdate::Down(_) | MemberUpdate::Left(_) => return,
         };
         for member in members {
             if member.node == self.me.node {

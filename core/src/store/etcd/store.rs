@@ -71,9 +71,16 @@ impl EtcdOptions {
 
     /// Sets how long a watch tries to reconnect before it fails.
     #[must_use]
-    pub const fn watch_patience(mut self, watch_patience: Duration) -> Self {
+    pub const fn watch_timeout(mut self, watch_patience: Duration) -> Self {
         self.watch_patience = watch_patience;
         self
+    }
+
+    /// Renamed to [`watch_timeout`](Self::watch_timeout).
+    #[deprecated(note = "renamed to `watch_timeout`")]
+    #[must_use]
+    pub const fn watch_patience(self, watch_patience: Duration) -> Self {
+        self.watch_timeout(watch_patience)
     }
 }
 

@@ -70,7 +70,7 @@ const GENERATIONS_MAX: usize = 1_024;
 /// Memory is bounded by 1,024 generations per barrier, their participants, and the sessions
 /// of the run.
 #[derive(Debug, Default)]
-pub struct Assemblies {
+pub struct DoubleBarriers {
     barriers: BTreeMap<Label, BTreeMap<Revision, Generation>>,
     /// The live sessions and their nodes.
     sessions: BTreeMap<LeaseId, NodeId>,
@@ -80,7 +80,7 @@ pub struct Assemblies {
     now: u64,
 }
 
-impl Assemblies {
+impl DoubleBarriers {
     /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
@@ -326,7 +326,7 @@ fn judge(
     }
 }
 
-impl Checker for Assemblies {
+impl Checker for DoubleBarriers {
     fn name(&self) -> &'static str {
         "assemblies"
     }

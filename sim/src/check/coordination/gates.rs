@@ -36,11 +36,11 @@ struct Gate {
 ///
 /// A crash lifts the node's barriers. Memory is bounded by one holder per barrier.
 #[derive(Debug, Default)]
-pub struct Gates {
+pub struct Barriers {
     gates: BTreeMap<Label, Gate>,
 }
 
-impl Gates {
+impl Barriers {
     /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
@@ -124,7 +124,7 @@ impl Gates {
     }
 }
 
-impl Checker for Gates {
+impl Checker for Barriers {
     fn name(&self) -> &'static str {
         "gates"
     }

@@ -15,13 +15,13 @@ mod observers;
 mod places;
 mod step;
 
-pub use assemblies::{Assemblies, Leaving};
+pub use assemblies::{DoubleBarriers, Leaving};
 pub use counter_bounds::CounterBounds;
 pub use counter_facts::CounterFacts;
 pub use decisions::{Decisions, ProposalAnswer};
 pub use fencing::{Fencing, Use};
-pub use gates::Gates;
+pub use gates::Barriers;
 pub use leaderships::Leaderships;
 pub use lock_holders::LockHolders;
 pub use observers::Observers;
-pub use places::{Places, RequestAnswer};
+pub use places::{RequestAnswer, RequestLifecycle};

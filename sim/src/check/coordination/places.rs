@@ -100,7 +100,7 @@ enum Fact {
 ///
 /// Memory is bounded by the number of sessions, requests and queue entries in the run.
 #[derive(Debug, Default)]
-pub struct Places {
+pub struct RequestLifecycle {
     sessions: BTreeMap<LeaseId, (NodeId, Life)>,
     /// The time of each session's last request for a name.
     asked: BTreeMap<(Label, LeaseId), u64>,
@@ -119,7 +119,7 @@ fn differ(one: Duration, other: Duration, is_real: bool) -> bool {
     one.abs_diff(other) > one.max(other) / 10 + little
 }
 
-impl Places {
+impl RequestLifecycle {
     /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
@@ -388,7 +388,7 @@ const fn of_election(event: &ElectionEvent) -> Option<(&Label, LeaseId, Fact)> {
     })
 }
 
-impl Checker for Places {
+impl Checker for RequestLifecycle {
     fn name(&self) -> &'static str {
         "places"
     }

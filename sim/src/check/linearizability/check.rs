@@ -13,7 +13,7 @@ use super::problem::{Item, NEVER, Operations, whole};
 use super::search::{Found, Search};
 use super::stale_answers::first_stale;
 use super::sweep::Sweep;
-use super::verdict::{Judgement, UnknownReason, Verdict};
+use super::verdict::{CheckResult, UnknownReason, Verdict};
 use super::witness::Witness;
 use crate::history::{HistoryOf, Operation, Outcome, Vocabulary};
 
@@ -41,7 +41,7 @@ const EXPLAINED_MAX: usize = 5;
 #[non_exhaustive]
 pub struct EveryKey {
     /// The overall result, with the witness of the first non-linearizable key.
-    pub judgement: Judgement,
+    pub judgement: CheckResult,
     /// The witnesses of the next non-linearizable keys.
     pub others: Vec<Witness>,
     /// Further non-linearizable keys, for which no witness was computed.
@@ -59,7 +59,7 @@ pub struct EveryKey {
 /// steps each and within the same memory limit, run before and after it, and compute the
 /// witness for the first non-linearizable key.
 #[must_use]
-pub fn check<M: Model>(model: &M, history: &HistoryOf<M>, bounds: Bounds) -> Judgement {
+pub fn check<M: Model>(model: &M, history: &HistoryOf<M>, bounds: Bounds) -> CheckResult {
     model.judge(history, bounds, false).judgement
 }
 
@@ -86,7 +86,7 @@ pub(super) fn check_keys<M: Model>(
             .filter(|operation| outcome(&operation.outcome))
             .count()
     };
-    let mut judgement = Judgement {
+    let mut judgement = CheckResult {
         verdict: Verdict::Linearizable,
         keys: objects.len(),
         operations: history.operations().len(),

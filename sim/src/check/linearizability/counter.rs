@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::model::{Model, compiled_once};
-use crate::history::{Said, Value, Vocabulary};
+use crate::history::{Invocation, Value, Vocabulary};
 
 /// A 64-bit integer counter that starts at 0. Each key is a separate counter.
 ///
@@ -91,7 +91,7 @@ impl Vocabulary for Counter {
         }
     }
 
-    fn call(&self, said: Said<'_>) -> Result<CounterCall, String> {
+    fn call(&self, said: Invocation<'_>) -> Result<CounterCall, String> {
         match said.op {
             "read" if said.value.is_null() => Ok(CounterCall::Read),
             "read" => Err(format!("a read takes no value, not {}", said.value)),

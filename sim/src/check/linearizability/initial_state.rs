@@ -5,32 +5,32 @@ use steadfast::Label;
 use super::bounds::Bounds;
 use super::check::EveryKey;
 use super::model::{Fits, Model};
-use crate::history::{HistoryOf, Operation, Said, Value, Vocabulary};
+use crate::history::{HistoryOf, Invocation, Operation, Value, Vocabulary};
 
 /// Wraps a model to change its initial state, for example for a register that holds 0
 /// before the first write.
 ///
 /// ```
-/// use steadfast_sim::check::linearizability::{Beginning, Model, Register};
+/// use steadfast_sim::check::linearizability::{WithInitialState, Model, Register};
 /// use steadfast_sim::history::Value;
 ///
-/// let model = Beginning::new(Register, Value::from(0_i64));
+/// let model = WithInitialState::new(Register, Value::from(0_i64));
 /// assert_eq!(model.initial(), Value::from(0_i64));
 /// ```
 #[derive(Debug, Clone, Copy)]
-pub struct Beginning<M: Model> {
+pub struct WithInitialState<M: Model> {
     model: M,
     initial: M::State,
 }
 
-impl<M: Model> Beginning<M> {
+impl<M: Model> WithInitialState<M> {
     /// Wraps `model` so that its objects start in the state `initial`.
     pub const fn new(model: M, initial: M::State) -> Self {
         Self { model, initial }
     }
 }
 
-impl<M: Model> Vocabulary for Beginning<M> {
+impl<M: Model> Vocabulary for WithInitialState<M> {
     type Call = M::Call;
     type Answer = M::Answer;
 
@@ -38,7 +38,7 @@ impl<M: Model> Vocabulary for Beginning<M> {
         self.model.op(call)
     }
 
-    fn call(&self, said: Said<'_>) -> Result<M::Call, String> {
+    fn call(&self, said: Invocation<'_>) -> Result<M::Call, String> {
         self.model.call(said)
     }
 
@@ -51,7 +51,7 @@ impl<M: Model> Vocabulary for Beginning<M> {
     }
 }
 
-impl<M: Model> Model for Beginning<M> {
+impl<M: Model> Model for WithInitialState<M> {
     type State = M::State;
 
     fn partition(&self, operation: &Operation<M::Call, M::Answer>) -> Label {

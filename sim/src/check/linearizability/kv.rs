@@ -5,7 +5,7 @@ use std::fmt;
 use steadfast::Label;
 
 use super::model::{Fits, Model, compiled_once};
-use crate::history::{HistoryOf, Outcome, Said, Value, Vocabulary};
+use crate::history::{HistoryOf, Invocation, Outcome, Value, Vocabulary};
 
 /// A key-value store of strings, initially empty. Each key is a separate object, and every
 /// invocation must have a key. Integers are treated as their decimal strings.
@@ -147,8 +147,8 @@ impl Vocabulary for Kv {
         }
     }
 
-    fn call(&self, said: Said<'_>) -> Result<KvCall, String> {
-        let Said { op, value, .. } = said;
+    fn call(&self, said: Invocation<'_>) -> Result<KvCall, String> {
+        let Invocation { op, value, .. } = said;
         let call = match op {
             "get" | "delete" if !value.is_null() => {
                 return Err(format!("{op} takes no value, not {value}"));
@@ -281,7 +281,7 @@ impl Vocabulary for ExactKv {
         Kv.op(call)
     }
 
-    fn call(&self, said: Said<'_>) -> Result<KvCall, String> {
+    fn call(&self, said: Invocation<'_>) -> Result<KvCall, String> {
         Kv.call(said)
     }
 

@@ -5,7 +5,7 @@ use std::fmt;
 use steadfast::Label;
 
 use super::model::{Model, compiled_once};
-use crate::history::{Said, Value, Vocabulary};
+use crate::history::{Invocation, Value, Vocabulary};
 
 /// A lock that is initially free and is held by at most one process. Each key is a separate
 /// lock. Lease expiry is recorded as a `release` by the holder, with unknown outcome if the
@@ -92,7 +92,7 @@ impl Vocabulary for Lock {
         }
     }
 
-    fn call(&self, said: Said<'_>) -> Result<LockCall, String> {
+    fn call(&self, said: Invocation<'_>) -> Result<LockCall, String> {
         let process = said.process.clone();
         match said.op {
             "acquire" | "release" if !said.value.is_null() => {

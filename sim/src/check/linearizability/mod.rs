@@ -73,11 +73,19 @@ mod witness;
 pub use bounds::Bounds;
 pub use check::{EveryKey, check, check_every_key};
 pub use counter::{Counter, CounterAnswer, CounterCall};
-pub use initial_state::Beginning;
+pub use initial_state::WithInitialState;
 pub use kv::{ExactKv, Kv, KvAnswer, KvCall, KvState};
 pub use linearizable::Linearizable;
 pub use lock::{Lock, LockAnswer, LockCall, LockState};
 pub use model::{Fits, Model};
 pub use register::{Register, RegisterAnswer, RegisterCall};
-pub use verdict::{Bound, Judgement, UnknownReason, Verdict};
+pub use verdict::{Bound, CheckResult, UnknownReason, Verdict};
 pub use witness::{Fact, Placement, Witness};
+
+/// Renamed to [`WithInitialState`].
+#[deprecated(note = "renamed to `WithInitialState`")]
+pub type Beginning<M> = WithInitialState<M>;
+
+/// Renamed to [`CheckResult`].
+#[deprecated(note = "renamed to `CheckResult`")]
+pub type Judgement = CheckResult;

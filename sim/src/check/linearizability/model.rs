@@ -6,7 +6,7 @@ use steadfast::Label;
 
 use super::bounds::Bounds;
 use super::check::{EveryKey, check_keys};
-use super::initial_state::Beginning;
+use super::initial_state::WithInitialState;
 use crate::history::{HistoryOf, Operation, Vocabulary};
 
 /// The states in which a call can return a given result.
@@ -98,7 +98,7 @@ pub trait Model: Vocabulary {
     /// Like [`judge`](Self::judge), for a model with a custom initial state.
     #[doc(hidden)]
     fn judge_beginning(
-        model: &Beginning<Self>,
+        model: &WithInitialState<Self>,
         history: &HistoryOf<Self>,
         bounds: Bounds,
         every: bool,
@@ -119,12 +119,13 @@ macro_rules! compiled_once {
             bounds: $crate::check::linearizability::Bounds,
             every: bool,
         ) -> $crate::check::linearizability::EveryKey {
-            let model = $crate::check::linearizability::Beginning::new(*self, self.initial());
+            let model =
+                $crate::check::linearizability::WithInitialState::new(*self, self.initial());
             Self::judge_beginning(&model, history, bounds, every)
         }
 
         fn judge_beginning(
-            model: &$crate::check::linearizability::Beginning<Self>,
+            model: &$crate::check::linearizability::WithInitialState<Self>,
             history: &$crate::history::HistoryOf<Self>,
             bounds: $crate::check::linearizability::Bounds,
             every: bool,

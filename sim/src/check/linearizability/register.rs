@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::model::{Fits, Model, compiled_once};
-use crate::history::{Said, Value, Vocabulary};
+use crate::history::{Invocation, Value, Vocabulary};
 
 /// A register that is initially null. Each key is a separate register.
 ///
@@ -74,7 +74,7 @@ impl Vocabulary for Register {
         }
     }
 
-    fn call(&self, said: Said<'_>) -> Result<RegisterCall, String> {
+    fn call(&self, said: Invocation<'_>) -> Result<RegisterCall, String> {
         match said.op {
             "read" if said.value.is_null() => Ok(RegisterCall::Read),
             "read" => Err(format!("a read takes no value, not {}", said.value)),

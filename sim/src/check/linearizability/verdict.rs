@@ -74,7 +74,7 @@ impl fmt::Display for UnknownReason {
 
 /// A verdict with statistics about the history and the check.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Judgement {
+pub struct CheckResult {
     /// The verdict.
     pub verdict: Verdict,
     /// Number of keys.

@@ -24,7 +24,7 @@ use crate::trace::{NodeEvent, Record, TraceEvent};
 /// [`Agreement`](super::Agreement). Memory is bounded by the number of live processes and
 /// visible registrations.
 #[derive(Default)]
-pub struct Endings {
+pub struct NoDeadHolders {
     views: Views,
     alive: BTreeSet<ProcessId>,
     /// For each node, the process that was unregistered as exited and whose exit must
@@ -32,7 +32,7 @@ pub struct Endings {
     exiting: BTreeMap<NodeId, ProcessId>,
 }
 
-impl Endings {
+impl NoDeadHolders {
     /// Creates the checker.
     #[must_use]
     pub const fn new() -> Self {
@@ -110,7 +110,7 @@ impl Endings {
     }
 }
 
-impl Checker for Endings {
+impl Checker for NoDeadHolders {
     fn name(&self) -> &'static str {
         "registry_endings"
     }

@@ -20,7 +20,7 @@ pub use agreement::Agreement;
 pub use answers::Answers;
 pub use asked::Asked;
 pub use conflicts::Conflicts;
-pub use endings::Endings;
+pub use endings::NoDeadHolders;
 pub use exclusive::Exclusive;
 pub use handover::Handover;
 pub use holders::Holders;

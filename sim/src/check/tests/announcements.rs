@@ -11,7 +11,7 @@ use steadfast::runtime::{Incarnation, NodeId};
 use steadfast::store::{LeaseId, Revision};
 
 use super::history::History;
-use crate::check::{CounterFacts, Decisions, Places};
+use crate::check::{CounterFacts, Decisions, RequestLifecycle};
 
 const SESSION: LeaseId = LeaseId(7);
 const TOKEN: FencingToken = FencingToken(Revision(3));
@@ -103,7 +103,7 @@ fn story(words: &str) -> Vec<String> {
             ms if ms.parse::<u64>().is_ok() => history.after(ms.parse().expect("a number")),
             answer => history.note(&format!("answer a as 7: {answer}")),
         });
-    told.broken(&mut Places::new())
+    told.broken(&mut RequestLifecycle::new())
 }
 
 #[test]

@@ -7,7 +7,7 @@ use steadfast::process::ProcessId;
 use steadfast::store::{LeaseId, Revision};
 
 use super::history::History;
-use crate::check::{Assemblies, Gates, Leaving};
+use crate::check::{Barriers, DoubleBarriers, Leaving};
 
 const GENERATION: Revision = Revision(7);
 
@@ -111,11 +111,11 @@ impl History {
 }
 
 fn gates(history: History) -> Vec<String> {
-    history.broken(&mut Gates::new())
+    history.broken(&mut Barriers::new())
 }
 
 fn assemblies(history: History) -> Vec<String> {
-    history.broken(&mut Assemblies::new())
+    history.broken(&mut DoubleBarriers::new())
 }
 
 const NONE: [&str; 0] = [];

@@ -3,11 +3,11 @@
 use steadfast::failure::{Settlement, Severity};
 
 use super::history::History;
-use crate::check::Books;
+use crate::check::ErrorAccounting;
 use crate::trace::Phase;
 
 fn broken(history: History) -> Vec<String> {
-    history.broken(&mut Books::new())
+    history.broken(&mut ErrorAccounting::new())
 }
 
 fn good() -> History {
@@ -42,7 +42,7 @@ fn any_order_of_records_is_survived() {
 #[test]
 fn a_dropped_failure_is_caught_and_says_what_it_was() {
     let history = History::new().started().delivered(7, 4).dropped(7);
-    let violations = history.violations(&mut Books::new());
+    let violations = history.violations(&mut ErrorAccounting::new());
     assert_eq!(violations.len(), 1);
     assert_eq!(violations[0].invariant, "every_failure_is_settled");
     let detail = &violations[0].detail;

@@ -13,7 +13,7 @@ use super::perform::{Driver, perform};
 use super::tally::Tally;
 use super::{HISTORY, call};
 use crate::check::linearizability::{Linearizable, Model};
-use crate::history::{Said, Value};
+use crate::history::{Invocation, Value};
 use crate::scenario::{BoxFuture, ScenarioBuilder, TestError};
 use crate::world::World;
 
@@ -43,7 +43,7 @@ pub(super) type Means = dyn Fn(&str, Option<&Label>, &Value) -> Result<(), Strin
 /// /// A trivial store: a map shared by all clients of a run.
 /// type Store = Mutex<BTreeMap<String, String>>;
 ///
-/// let clients = Clients::new(Kv, |client| async move { Ok(client.world().board::<Store>()) })
+/// let clients = Clients::new(Kv, |client| async move { Ok(client.world().shared_state::<Store>()) })
 ///     .operation("put", |store, call| async move {
 ///         store.lock().unwrap().insert(call.key().to_owned(), call.text().to_owned());
 ///         Ok(())
@@ -62,7 +62,7 @@ pub(super) type Means = dyn Fn(&str, Option<&Label>, &Value) -> Result<(), Strin
 /// time. The outcome of an operation is:
 ///
 /// - **ok** if its closure returns `Ok`;
-/// - **unknown** if it returns an error, [times out](Self::patience), or the client's node
+/// - **unknown** if it returns an error, [times out](Self::timeout), or the client's node
 ///   crashes first: the operation may take effect later or never;
 /// - **failed** if the error is a [`NotDone`](crate::NotDone), or if the client could not
 ///   connect.
@@ -92,7 +92,7 @@ impl<S: Send + Sync + 'static> Clients<S> {
         Self {
             means: Arc::new(move |op, key, value| {
                 let process = &Label::from("c1");
-                let said = Said {
+                let said = Invocation {
                     process,
                     op,
                     key,
@@ -164,9 +164,15 @@ impl<S: Send + Sync + 'static> Clients<S> {
     }
 
     /// Sets the timeout of an operation, in simulated time. Defaults to one second.
-    pub const fn patience(mut self, limit: Duration) -> Self {
+    pub const fn timeout(mut self, limit: Duration) -> Self {
         self.patience = limit;
         self
+    }
+
+    /// Renamed to [`timeout`](Self::timeout).
+    #[deprecated(note = "renamed to `timeout`")]
+    pub const fn patience(self, limit: Duration) -> Self {
+        self.timeout(limit)
     }
 
     /// Erases the connection type.

@@ -32,10 +32,9 @@ async fn get(map: Arc<Handle>, call: ClientCall) -> Result<Option<String>, TestE
 }
 
 fn of_a_map() -> Clients<Handle> {
-    Clients::new(
-        Kv,
-        |client| async move { Ok(Handle(client.world().board())) },
-    )
+    Clients::new(Kv, |client| async move {
+        Ok(Handle(client.world().shared_state()))
+    })
 }
 
 fn failure(run: impl FnOnce()) -> String {
@@ -88,7 +87,7 @@ fn answers_that_fit_together_pass_and_others_show_their_contradiction() {
 fn every_model_has_operations_that_mean_something() {
     let slot = || {
         Clients::new(Register, |client| async move {
-            Ok(client.world().board::<Slot>())
+            Ok(client.world().shared_state::<Slot>())
         })
     };
     type Slot = Mutex<Option<i64>>;
@@ -107,7 +106,8 @@ fn every_model_has_operations_that_mean_something() {
             Ok(same)
         });
     test("register").seeds(0..5).run_clients(register);
-    let connect = |client: super::Client| async move { Ok(client.world().board::<Mutex<i64>>()) };
+    let connect =
+        |client: super::Client| async move { Ok(client.world().shared_state::<Mutex<i64>>()) };
     let counter = Clients::new(Counter, connect).operation("add", |sum, call| async move {
         *sum.lock().unwrap() += call.number();
         Ok(*sum.lock().unwrap())
@@ -116,7 +116,7 @@ fn every_model_has_operations_that_mean_something() {
     let lock = Clients::new(Lock, |client| async move {
         Ok((
             client.name().to_owned(),
-            client.world().board::<Mutex<Option<String>>>(),
+            client.world().shared_state::<Mutex<Option<String>>>(),
         ))
     })
     .operation("acquire", |client, _| async move {
@@ -178,7 +178,7 @@ fn clients_connect_again_after_a_crash_of_their_node() {
     let trace = test("crash")
         .faults(move |_| vec![crash.clone()])
         .clients(of_a_map().operation("put", put).operation("get", get))
-        .story(3);
+        .event_log(3);
     assert!(trace.contains(r#""error":"n2 is down""#), "{trace}");
     let after = trace.split("incarnation 2").nth(1).unwrap();
     let answers = after

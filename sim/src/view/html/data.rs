@@ -14,7 +14,7 @@ use crate::report::describe_plan;
 use crate::trace::Record;
 use crate::trace::render::{Domain, domain};
 use crate::view::chart::{Bar, Chart, Delivery, Group, Message, Row, Style};
-use crate::view::picture::Picture;
+use crate::view::picture::Diagram;
 
 /// The data that is embedded in the page.
 #[derive(Serialize)]
@@ -75,7 +75,7 @@ struct PageBar<'a>(
 );
 
 impl<'a> Page<'a> {
-    pub(super) fn new(picture: &Picture<'a>, chart: &'a Chart) -> Self {
+    pub(super) fn new(picture: &Diagram<'a>, chart: &'a Chart) -> Self {
         let (plan, records) = (picture.plan, picture.records);
         let mut places = picture.places();
         let why = chart

@@ -11,7 +11,7 @@ use std::io::{self, Write};
 
 use self::data::Page;
 use super::chart::Chart;
-use super::picture::Picture;
+use super::picture::Diagram;
 use crate::outcome::Outcome;
 use crate::plan::Plan;
 use crate::trace::Record;
@@ -56,10 +56,10 @@ pub fn html(
     records: &[Record],
     outcome: &Outcome,
 ) -> io::Result<()> {
-    Picture::new(plan, records, outcome).html(out)
+    Diagram::new(plan, records, outcome).html(out)
 }
 
-pub(super) fn write(out: &mut dyn Write, picture: &Picture<'_>) -> io::Result<()> {
+pub(super) fn write(out: &mut dyn Write, picture: &Diagram<'_>) -> io::Result<()> {
     let chart = Chart::new(picture.plan, picture.records, picture.outcome);
     let page = Page::new(picture, &chart);
     let mut rest = PAGE;

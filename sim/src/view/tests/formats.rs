@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::fixture::{SampleRun, failed, long};
-use crate::view::{Picture, mermaid, perfetto};
+use crate::view::{Diagram, mermaid, perfetto};
 
 fn drawn(run: &SampleRun) -> String {
     let mut text = Vec::new();
@@ -22,7 +22,7 @@ fn a_sequence_diagram_shows_what_led_to_the_failure() {
 fn a_sequence_diagram_is_short_and_says_what_it_leaves_out() {
     let run = long(2_000);
     assert!(drawn(&run).lines().count() < 50);
-    let picture = Picture::new(&run.plan, &run.records, &run.outcome);
+    let picture = Diagram::new(&run.plan, &run.records, &run.outcome);
     let mut text = Vec::new();
     picture
         .only((0..1_000).collect())

@@ -38,7 +38,9 @@ where
     let simulated = move || async move {
         assert_eq!(format!("{:?}", behaviour().await), seen, "left: simulated");
         let node = SimRuntime::current().expect("the program runs on a node");
-        node.board::<Ended>().0.store(true, Ordering::Relaxed);
+        node.shared_state::<Ended>()
+            .0
+            .store(true, Ordering::Relaxed);
     };
     steadfast_sim::test(name)
         .seeds(0..5)
@@ -48,7 +50,7 @@ where
         .host("program", simulated)
         .client("observer", || async {
             let node = SimRuntime::current().expect("a client runs on a host");
-            let ended = node.board::<Ended>();
+            let ended = node.shared_state::<Ended>();
             while !ended.0.load(Ordering::Relaxed) {
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }

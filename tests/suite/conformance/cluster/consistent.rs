@@ -41,7 +41,7 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
         .child(child)
         .child(session.child_spec("session", raft.store()));
     Supervisor::start(&node, "top", spec).await?;
-    let all = runtime.board::<Made>();
+    let all = runtime.shared_state::<Made>();
     let mut all = all.lock().unwrap_or_else(PoisonError::into_inner);
     all.insert(runtime.node(), registry);
     Ok(())
@@ -50,7 +50,7 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
 /// Registers a fresh process of a node.
 async fn register(world: &World, node: u32, name: &str) -> Result<ProcessId, RegistryError> {
     let node = NodeId(node);
-    let all = world.board::<Made>();
+    let all = world.shared_state::<Made>();
     let registry = {
         let all = all.lock().unwrap_or_else(PoisonError::into_inner);
         all[&node].clone()

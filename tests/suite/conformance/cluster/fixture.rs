@@ -151,7 +151,7 @@ pub(super) struct Fixture {
 
 impl Fixture {
     pub(super) fn office(&self, node: u32) -> Office {
-        let offices = self.world.board::<Offices>();
+        let offices = self.world.shared_state::<Offices>();
         let offices = offices.0.lock().unwrap_or_else(PoisonError::into_inner);
         offices[&NodeId(node)].clone()
     }
@@ -360,7 +360,7 @@ where
         node: Node<SimRuntime>,
         _plan: Arc<Plan>,
     ) -> BoxFuture<'static, Result<(), String>> {
-        let offices = node.runtime().board::<Offices>();
+        let offices = node.runtime().shared_state::<Offices>();
         Box::pin(boot(node, offices, self.setting.clone()))
     }
 

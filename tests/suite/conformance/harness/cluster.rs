@@ -173,7 +173,7 @@ impl Scenario for Cluster {
                 membership,
                 supervisor,
             };
-            node.runtime().board::<Views>().put(own, view);
+            node.runtime().shared_state::<Views>().put(own, view);
             Ok(())
         })
     }
@@ -190,7 +190,7 @@ impl Scenario for Cluster {
 /// Whether each of the nodes sees all of them, alive and as they were started last, and
 /// nobody else.
 pub(crate) fn agree(world: &World, nodes: &[u32]) -> bool {
-    let views = world.board::<Views>();
+    let views = world.shared_state::<Views>();
     let expected: Vec<_> = nodes
         .iter()
         .map(|node| {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::super::config::ReplicatedConfig;
 use super::super::effect::Effect;
-use super::super::feed::MemberNews;
+use super::super::feed::MemberUpdate;
 use super::super::origin::Origin;
 use super::super::replica::Replica;
 use super::super::store::Replicated;
@@ -109,7 +109,7 @@ fn the_names_of_a_node_that_goes_go_little_by_little_and_are_free_for_whoever_as
     let gone = network.member(1);
     network.crash(1);
     let now = network.now;
-    network.act(2, |replica| replica.member(MemberNews::Down(gone), now));
+    network.act(2, |replica| replica.member(MemberUpdate::Down(gone), now));
     assert!(advance(&mut network, 2));
     assert_eq!(network.site(2).seen.len(), NAMES - BATCH);
     let process = network.register(2, SCOPE, "k99").expect("nobody has it");
@@ -161,15 +161,15 @@ fn an_earlier_start_is_taken_for_the_member_once_the_later_one_has_gone() {
         incarnation,
         ..early
     };
-    for news in [MemberNews::Down(early), MemberNews::Up(late)] {
+    for news in [MemberUpdate::Down(early), MemberUpdate::Up(late)] {
         network.tell(1, news);
     }
     network.round();
     assert_eq!(network.holder(1, "k"), None);
     // Too late to mean anything.
-    network.tell(1, MemberNews::Up(early));
+    network.tell(1, MemberUpdate::Up(early));
     assert_eq!(network.holder(1, "k"), None);
-    for news in [MemberNews::Down(late), MemberNews::Up(early)] {
+    for news in [MemberUpdate::Down(late), MemberUpdate::Up(early)] {
         network.tell(1, news);
     }
     network.deliver_all();
@@ -203,7 +203,7 @@ fn owner(names: usize) -> Replica {
         let wanted = Registration::new("s", format!("k{number}"), process);
         assert!(replica.register(wanted, &|_| true).is_ok());
     }
-    replica.member(MemberNews::All(vec![member(1)]), Timestamp(1));
+    replica.member(MemberUpdate::All(vec![member(1)]), Timestamp(1));
     replica.effects();
     replica
 }
@@ -282,7 +282,7 @@ fn readers_see_all_names_of_a_node_or_none_while_local_callers_register() {
                     registered.store(number + 1, Ordering::Relaxed);
                 }
             });
-            let (shared, all) = (&backend.shared, MemberNews::All(vec![member(2)]));
+            let (shared, all) = (&backend.shared, MemberUpdate::All(vec![member(2)]));
             shared.step(|replica| replica.member(all, Timestamp(1)));
             let before = registered.load(Ordering::Relaxed);
             bring(&backend, &mut owner);

@@ -8,7 +8,7 @@ use proptest::prelude::*;
 
 use super::super::config::ReplicatedConfig;
 use super::super::conflict::{Rank, decide};
-use super::super::feed::MemberNews;
+use super::super::feed::MemberUpdate;
 use super::super::inspection::audit;
 use super::super::replica::Replica;
 use super::super::row::Row;
@@ -319,11 +319,11 @@ impl Network {
             }
             Trouble::Down { at, of } => {
                 let member = self.member(self.node_of(*of));
-                self.tell(self.node_of(*at), MemberNews::Down(member));
+                self.tell(self.node_of(*at), MemberUpdate::Down(member));
             }
             Trouble::Up { at, of } => {
                 let member = self.member(self.node_of(*of));
-                self.tell(self.node_of(*at), MemberNews::Up(member));
+                self.tell(self.node_of(*at), MemberUpdate::Up(member));
             }
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::super::config::ReplicatedConfig;
 use super::super::effect::Effect;
-use super::super::feed::MemberNews;
+use super::super::feed::MemberUpdate;
 use super::super::origin::Origin;
 use super::super::replica::Replica;
 use super::super::wire::{Packet, Seal};
@@ -171,10 +171,10 @@ impl Network {
     pub(super) fn introduce(&mut self, node: u32) {
         let up = self.sites.keys().copied().filter(|node| self.is_up(*node));
         let members = up.map(|node| self.member(node)).collect();
-        self.tell(node, MemberNews::All(members));
+        self.tell(node, MemberUpdate::All(members));
     }
 
-    pub(super) fn tell(&mut self, node: u32, news: MemberNews) {
+    pub(super) fn tell(&mut self, node: u32, news: MemberUpdate) {
         let now = self.now;
         self.act(node, |replica| replica.member(news, now));
         self.advance(node, self.dawdles);
@@ -208,8 +208,8 @@ impl Network {
         for one in &these {
             for other in &those {
                 self.link(*one, *other, false);
-                self.tell(*one, MemberNews::Down(self.member(*other)));
-                self.tell(*other, MemberNews::Down(self.member(*one)));
+                self.tell(*one, MemberUpdate::Down(self.member(*other)));
+                self.tell(*other, MemberUpdate::Down(self.member(*one)));
             }
         }
     }

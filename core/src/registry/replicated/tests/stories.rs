@@ -1,7 +1,7 @@
 //! Splits, false alarms, restarts, and old news that arrives late.
 
 use super::super::config::ReplicatedConfig;
-use super::super::feed::MemberNews;
+use super::super::feed::MemberUpdate;
 use super::super::inspection::{export, import};
 use super::super::replica::Replica;
 use super::network::{GROUPS, Network, SCOPE};
@@ -84,7 +84,7 @@ fn the_dead_are_cleaned_away_together() {
     for node in 2..=4 {
         network.crash(node);
         let member = network.member(node);
-        network.tell(1, MemberNews::Down(member));
+        network.tell(1, MemberUpdate::Down(member));
     }
     assert_eq!(network.site(1).seen.len(), 1);
     let dropped = |fact: &&RegistryEvent| matches!(fact, RegistryEvent::PeerDropped { .. });
@@ -97,9 +97,9 @@ fn a_node_that_was_taken_for_dead_gets_its_names_back() {
     let process = network.register(1, SCOPE, "k").expect("free");
     network.settle();
     let member = network.member(1);
-    network.tell(2, MemberNews::Down(member));
+    network.tell(2, MemberUpdate::Down(member));
     assert_eq!(network.holder(2, "k"), None);
-    network.tell(2, MemberNews::Up(member));
+    network.tell(2, MemberUpdate::Up(member));
     network.settle();
     assert_eq!(network.holder(2, "k"), Some(process));
 }
@@ -110,13 +110,13 @@ fn a_name_that_found_a_new_holder_meanwhile_goes_to_one_of_the_two() {
     let first = network.register(1, SCOPE, "k").expect("free");
     network.settle();
     let member = network.member(1);
-    network.tell(2, MemberNews::Down(member));
+    network.tell(2, MemberUpdate::Down(member));
     let second = network
         .register(2, SCOPE, "k")
         .expect("free as far as it knows");
     network.flush(2);
     network.deliver_all();
-    network.tell(2, MemberNews::Up(member));
+    network.tell(2, MemberUpdate::Up(member));
     network.settle();
     for node in 1..=3 {
         assert_eq!(network.holder(node, "k"), Some(first));
@@ -134,11 +134,11 @@ fn what_was_queued_before_a_node_went_cannot_bring_its_names_back() {
     network.unregister(1, SCOPE, "k").expect("its own");
     network.settle();
     let member = network.member(1);
-    network.tell(2, MemberNews::Down(member));
+    network.tell(2, MemberUpdate::Down(member));
     network.flights.extend(late.clone());
     network.deliver_all();
     assert!(network.site(2).seen.is_empty(), "it is no member");
-    network.tell(2, MemberNews::Up(member));
+    network.tell(2, MemberUpdate::Up(member));
     network.flights.clear();
     network.flights.extend(late);
     network.deliver_all();
@@ -164,8 +164,8 @@ fn a_snapshot_that_is_older_than_what_was_known_is_not_taken() {
     assert!(life.is_some() && !late.is_empty());
     network.unregister(1, SCOPE, "k").expect("its own");
     network.settle();
-    network.tell(2, MemberNews::Down(one));
-    network.tell(2, MemberNews::Up(one));
+    network.tell(2, MemberUpdate::Down(one));
+    network.tell(2, MemberUpdate::Up(one));
     network.flights.clear();
     network.flights.extend(late);
     network.changes(2);
@@ -209,13 +209,13 @@ fn flapping_a_hundred_times_empties_nothing() {
     for time in 0..100 {
         let (at, of) = (1 + time % 3, 1 + (time + 1) % 3);
         let member = network.member(of);
-        network.tell(at, MemberNews::Down(member));
+        network.tell(at, MemberUpdate::Down(member));
         for _ in 0..time % 4 {
             if !network.flights.is_empty() {
                 network.deliver(0);
             }
         }
-        network.tell(at, MemberNews::Up(member));
+        network.tell(at, MemberUpdate::Up(member));
         network.flush(of);
     }
     network.settle();
@@ -228,8 +228,8 @@ fn flapping_a_hundred_times_empties_nothing() {
 fn a_node_that_is_told_of_itself_does_not_take_itself_for_a_peer() {
     let mut network = network(2);
     let own = network.member(1);
-    network.tell(1, MemberNews::Up(own));
-    network.tell(1, MemberNews::Down(own));
+    network.tell(1, MemberUpdate::Up(own));
+    network.tell(1, MemberUpdate::Down(own));
     network.register(1, SCOPE, "k").expect("free");
     network.settle();
     let replica = network.sites[&1].replica.as_ref().expect("it is up");
@@ -244,8 +244,8 @@ fn what_was_removed_while_two_nodes_were_apart_stays_removed() {
     network.settle();
     network.link(2, 3, false);
     let (two, three) = (network.member(2), network.member(3));
-    network.tell(2, MemberNews::Down(three));
-    network.tell(3, MemberNews::Down(two));
+    network.tell(2, MemberUpdate::Down(three));
+    network.tell(3, MemberUpdate::Down(two));
     network.unregister(2, SCOPE, "k").expect("its own");
     for _ in 0..5 {
         network.round();
@@ -264,8 +264,8 @@ fn a_name_is_held_once_even_where_views_of_the_members_overlap() {
     for (one, other) in [(1, 3), (2, 4)] {
         network.link(one, other, false);
         let (first, second) = (network.member(one), network.member(other));
-        network.tell(one, MemberNews::Down(second));
-        network.tell(other, MemberNews::Down(first));
+        network.tell(one, MemberUpdate::Down(second));
+        network.tell(other, MemberUpdate::Down(first));
     }
     network.register(1, SCOPE, "k").expect("free");
     network
@@ -332,7 +332,7 @@ fn a_scope_is_known_wherever_a_member_has_it_open() {
     network.settle();
     // It is now open on both, so that the end of the first changes nothing.
     let member = network.member(1);
-    network.tell(2, MemberNews::Down(member));
+    network.tell(2, MemberUpdate::Down(member));
     assert!(
         network
             .site(2)
@@ -394,7 +394,7 @@ fn a_value_outlives_the_node_that_wrote_it() {
     network.settle();
     network.crash(1);
     let member = network.member(1);
-    network.tell(2, MemberNews::Down(member));
+    network.tell(2, MemberUpdate::Down(member));
     network.start(3);
     network.heal();
     network.settle();
@@ -443,11 +443,11 @@ fn who_comes_up_after_a_replica_has_ended_is_told_too() {
     network.register(1, SCOPE, "k").expect("free");
     network.settle();
     let other = network.member(2);
-    network.tell(1, MemberNews::Down(other));
+    network.tell(1, MemberUpdate::Down(other));
     network.act(1, Replica::end);
     network.deliver_all();
     assert!(network.holder(2, "k").is_some());
-    network.tell(1, MemberNews::Up(other));
+    network.tell(1, MemberUpdate::Up(other));
     network.deliver_all();
     assert_eq!(network.holder(2, "k"), None);
 }

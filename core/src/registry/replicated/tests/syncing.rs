@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::super::config::ReplicatedConfig;
-use super::super::feed::MemberNews;
+use super::super::feed::MemberUpdate;
 use super::super::inspection::laggards;
 use super::super::wire::{Body, Seal};
 use super::network::{Flight, Network, SCOPE};
@@ -200,7 +200,7 @@ fn questions_to_a_peer_that_never_answers_stay_few_and_end_with_its_membership()
         "{} messages in ten seconds",
         network.sent.0
     );
-    network.tell(1, MemberNews::Down(member));
+    network.tell(1, MemberUpdate::Down(member));
     network.sent = (0, 0);
     network.now = network.now + Duration::from_secs(5);
     network.tick(1);
@@ -321,11 +321,11 @@ fn a_member_that_never_answers_keeps_no_other_waiting() {
     // It is a member, and has no such registry.
     network.crash(3);
     for node in [1, 2] {
-        network.tell(node, MemberNews::Up(network.member(3)));
+        network.tell(node, MemberUpdate::Up(network.member(3)));
     }
     let process = network.register(1, SCOPE, "k").expect("free");
-    network.tell(1, MemberNews::Up(network.member(2)));
-    network.tell(2, MemberNews::Up(network.member(1)));
+    network.tell(1, MemberUpdate::Up(network.member(2)));
+    network.tell(2, MemberUpdate::Up(network.member(1)));
     for _ in 0..10 {
         network.round();
     }

@@ -4,7 +4,7 @@ use super::fixture::history;
 use crate::check::linearizability::problem::whole;
 use crate::check::linearizability::search::{Found, Search};
 use crate::check::linearizability::{
-    Bound, Bounds, Judgement, Kv, KvState, Model, Register, UnknownReason, Verdict, check,
+    Bound, Bounds, CheckResult, Kv, KvState, Model, Register, UnknownReason, Verdict, check,
 };
 
 /// Texts appended at the same time, and a look at all of them but one: to see that
@@ -25,7 +25,7 @@ fn pathological(writers: u32) -> String {
     lines.join("|")
 }
 
-fn within(bounds: Bounds) -> Judgement {
+fn within(bounds: Bounds) -> CheckResult {
     check(&Kv, &history(&Kv, &pathological(20)), bounds)
 }
 

@@ -1,6 +1,6 @@
 //! Histories in a few words.
 
-use crate::check::linearizability::{Bounds, Judgement, Model, check};
+use crate::check::linearizability::{Bounds, CheckResult, Model, check};
 use crate::history::{Format, History, HistoryLimits, read};
 
 /// A history from lines of Jepsen's log, apart at line ends or bars.
@@ -16,7 +16,7 @@ pub(super) fn history<M: Model>(model: &M, text: &str) -> History<M::Call, M::An
     .0
 }
 
-pub(super) fn judged<M: Model>(model: &M, text: &str) -> Judgement {
+pub(super) fn judged<M: Model>(model: &M, text: &str) -> CheckResult {
     check(model, &history(model, text), Bounds::default())
 }
 

@@ -4,7 +4,7 @@ use steadfast::Label;
 
 use super::large::{registers, with_a_wrong_read};
 use crate::check::linearizability::{
-    Bounds, Judgement, Kv, KvAnswer, KvCall, Register, Verdict, Witness, check,
+    Bounds, CheckResult, Kv, KvAnswer, KvCall, Register, Verdict, Witness, check,
 };
 use crate::history::{Completion, History, Moment, Value};
 use crate::keyed::Key;
@@ -64,7 +64,7 @@ fn texts(operations: usize, clients: u64) -> Texts {
     history
 }
 
-fn witness(judgement: Judgement) -> Witness {
+fn witness(judgement: CheckResult) -> Witness {
     match judgement.verdict {
         Verdict::Illegal(witness) => *witness,
         verdict @ (Verdict::Linearizable | Verdict::Unknown(_)) => panic!("{verdict:?}"),

@@ -6,7 +6,7 @@ use steadfast::supervision::Strategy;
 
 use super::super::history::History;
 use super::facts::{key, of};
-use crate::check::{Endings, Handover, Refusals};
+use crate::check::{Handover, NoDeadHolders, Refusals};
 
 const NORMAL: ExitReason = ExitReason::Normal;
 
@@ -31,7 +31,7 @@ fn good() -> History {
 
 #[test]
 fn names_that_go_before_their_holders_are_fine() {
-    assert!(good().broken(&mut Endings::new()).is_empty());
+    assert!(good().broken(&mut NoDeadHolders::new()).is_empty());
     assert!(good().broken(&mut Refusals::new()).is_empty());
     assert!(good().broken(&mut Handover::new()).is_empty());
 }
@@ -39,7 +39,7 @@ fn names_that_go_before_their_holders_are_fine() {
 #[test]
 fn any_order_of_records_is_survived() {
     for seed in 0..200 {
-        good().shuffled(seed).broken(&mut Endings::new());
+        good().shuffled(seed).broken(&mut NoDeadHolders::new());
         good().shuffled(seed).broken(&mut Refusals::new());
         good().shuffled(seed).broken(&mut Handover::new());
     }
@@ -48,9 +48,15 @@ fn any_order_of_records_is_survived() {
 #[test]
 fn a_name_of_a_process_that_exits_is_caught_at_its_exit() {
     let held = tree().registered("a", of(1, 2), 1).exited(2, NORMAL);
-    assert_eq!(held.broken(&mut Endings::new()), ["the_dead_hold_nothing"]);
+    assert_eq!(
+        held.broken(&mut NoDeadHolders::new()),
+        ["the_dead_hold_nothing"]
+    );
     let group = tree().joined("g", of(1, 2), 1).exited(2, NORMAL);
-    assert_eq!(group.broken(&mut Endings::new()), ["the_dead_hold_nothing"]);
+    assert_eq!(
+        group.broken(&mut NoDeadHolders::new()),
+        ["the_dead_hold_nothing"]
+    );
     // Another node learns of the end later.
     let other = tree()
         .on(2, 1)
@@ -59,19 +65,19 @@ fn a_name_of_a_process_that_exits_is_caught_at_its_exit() {
         .registered("a", of(1, 2), 1)
         .on(1, 1)
         .exited(2, NORMAL);
-    assert!(other.broken(&mut Endings::new()).is_empty());
+    assert!(other.broken(&mut NoDeadHolders::new()).is_empty());
 }
 
 #[test]
 fn a_registration_of_the_dead_is_caught() {
     let dead = tree().exited(2, NORMAL).registered("a", of(1, 2), 1);
     assert_eq!(
-        dead.broken(&mut Endings::new()),
+        dead.broken(&mut NoDeadHolders::new()),
         ["the_dead_register_nothing"]
     );
     let unborn = tree().registered("a", of(1, 9), 1);
     assert_eq!(
-        unborn.broken(&mut Endings::new()),
+        unborn.broken(&mut NoDeadHolders::new()),
         ["the_dead_register_nothing"]
     );
 }
@@ -85,18 +91,21 @@ fn an_exit_that_does_not_happen_is_caught() {
     assert!(
         said()
             .exited(2, NORMAL)
-            .broken(&mut Endings::new())
+            .broken(&mut NoDeadHolders::new())
             .is_empty()
     );
     let lives = ["only_the_dead_have_exited"];
-    assert_eq!(said().exited(3, NORMAL).broken(&mut Endings::new()), lives);
+    assert_eq!(
+        said().exited(3, NORMAL).broken(&mut NoDeadHolders::new()),
+        lives
+    );
     let both = tree()
         .registered("a", of(1, 2), 1)
         .registered("b", of(1, 3), 2);
     let both = both.went(key("a"), of(1, 2), 1, Cause::Exited);
     let both = both.went(key("b"), of(1, 3), 2, Cause::Exited);
     let both = both.exited(3, NORMAL);
-    assert_eq!(both.broken(&mut Endings::new()), lives);
+    assert_eq!(both.broken(&mut NoDeadHolders::new()), lives);
 }
 
 #[test]
