@@ -94,7 +94,7 @@ pub use explain::{Explanation, explain};
 pub use insta as __insta;
 pub use keyed::Key;
 pub use outcome::{Outcome, Violation};
-pub use plan::{Limits, Operation, Plan, PlanError, Topology};
+pub use plan::{Limits, Operation, Plan, PlanError, SimulationModel, Topology};
 pub use run::run_plan;
 pub use run_report::{EpisodeReport, Run, RunReport};
 pub use runtime::SimRuntime;

@@ -30,6 +30,23 @@ pub struct Plan {
     pub limits: Limits,
 }
 
+/// The version of the simulator's model of disks, sockets and clocks.
+///
+/// A model that allows more outcomes makes the same plan run differently. A
+/// [`Capsule`](crate::Capsule) therefore replays under the model that recorded it. Seeds and
+/// plans without a capsule run under the default, which is the latest.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum SimulationModel {
+    /// Directory entries are durable at once, unsynced writes persist in order, every crash
+    /// resets connections, and clock faults do not affect the clocks of `std::time`.
+    V1,
+    /// The seed chooses among the outcomes that Linux allows for crashes, unsynced data and
+    /// reads from sockets, and clock faults affect every clock of a node.
+    #[default]
+    V2,
+}
+
 /// The nodes of a run and the behavior of the network in the absence of faults.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -53,6 +53,7 @@ pub(super) fn diff(
 
 /// Runs the target, or reads it if it is a trace file.
 fn side(name: &str, target: &Target, watchdog: Watchdog) -> Result<Side, CommandError> {
+    let watchdog = watchdog.with_model(target.model());
     let planned = match source(target) {
         Some((scenario, source)) => run_isolated(scenario, source, Keep::Trace, watchdog)
             .map_err(|error| CommandError::internal("cannot execute the run", &error))?,
@@ -111,8 +112,12 @@ fn nearest(
             "pass a second file, or the scenario and seed from its first line",
         ));
     };
-    let found = nearest_passing(scenario, &failed.planned, watchdog)
-        .map_err(|error| CommandError::internal("cannot execute a run", &error))?;
+    let found = nearest_passing(
+        scenario,
+        &failed.planned,
+        watchdog.with_model(target.model()),
+    )
+    .map_err(|error| CommandError::internal("cannot execute a run", &error))?;
     let Some(found) = found else {
         return Err(CommandError::usage(
             format!(

@@ -38,7 +38,7 @@ pub(super) fn replay(
             "replay the scenario and seed from its first line",
         ));
     };
-    let watchdog = Watchdog::new(arguments.watchdog.limit());
+    let watchdog = Watchdog::new(arguments.watchdog.limit()).with_model(target.model());
     let run = || {
         run_isolated(scenario, source, Keep::Trace, watchdog)
             .map_err(|error| CommandError::internal("cannot execute the run", &error))

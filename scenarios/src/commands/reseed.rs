@@ -30,7 +30,7 @@ pub(super) fn reseed(
             "pass the scenario and seed from its first line",
         ));
     };
-    let watchdog = Watchdog::new(arguments.watchdog.limit());
+    let watchdog = Watchdog::new(arguments.watchdog.limit()).with_model(target.model());
     let failed = |error| CommandError::internal("cannot execute a run", &error);
     let first = run_isolated(scenario, source, Keep::Trace, watchdog).map_err(failed)?;
     let report = &first.run.report;

@@ -30,7 +30,7 @@ pub(super) fn shrink(
         ));
     };
     let folder = CapsuleFolder::open(&arguments.out).map_err(|error| unwritable(&error))?;
-    let watchdog = Watchdog::new(arguments.watchdog.limit());
+    let watchdog = Watchdog::new(arguments.watchdog.limit()).with_model(target.model());
     let failed = failed_run(scenario, source, watchdog)?;
     let outcome = &failed.run.report.outcome;
     if *outcome == Outcome::Passed {
@@ -48,7 +48,7 @@ pub(super) fn shrink(
     let shrunk = make_small(scenario, &failed, limits, watchdog)
         .map_err(|error| CommandError::internal("cannot execute a run", &error))?;
     let PlannedRun { plan, run } = &shrunk.planned;
-    let capsule = Capsule::new(current_build()?, plan.clone(), run);
+    let capsule = Capsule::new(current_build()?, plan.clone(), run).with_model(target.model());
     let capsule = folder.write_small(&capsule);
     let capsule = capsule.map_err(|error| unwritable(&error))?;
     tell(&shrunk, &capsule, output)?;

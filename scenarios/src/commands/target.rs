@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use steadfast_sim::sweep::Source;
 use steadfast_sim::trace::file::DecodedText;
-use steadfast_sim::{Capsule, CapsuleError, Plan, Scenario};
+use steadfast_sim::{Capsule, CapsuleError, Plan, Scenario, SimulationModel};
 
 use super::failures::current_build;
 use crate::cli::{CommandError, Subjects};
@@ -40,6 +40,14 @@ pub(super) enum Target {
 }
 
 impl Target {
+    /// Returns the model to run under: a capsule's own, or else the latest.
+    pub(super) fn model(&self) -> SimulationModel {
+        match self {
+            Self::Capsule { capsule, .. } => capsule.model(),
+            Self::Seed { .. } | Self::Plan { .. } | Self::TraceFile => SimulationModel::default(),
+        }
+    }
+
     /// Resolves a command-line argument to a target.
     pub(super) fn resolve(
         subjects: &Subjects,

@@ -82,7 +82,7 @@ fn obtain(target: &Target, arguments: &TraceArguments) -> Result<TraceFile, Comm
     let Some((scenario, source)) = source(target) else {
         return read(Path::new(&arguments.target));
     };
-    let watchdog = Watchdog::new(arguments.watchdog.limit());
+    let watchdog = Watchdog::new(arguments.watchdog.limit()).with_model(target.model());
     let planned = run_isolated(scenario, source, Keep::Trace, watchdog)
         .map_err(|error| CommandError::internal("cannot execute the run", &error))?;
     into_trace(planned)

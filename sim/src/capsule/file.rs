@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::error::CapsuleError;
 use crate::build::Build;
-use crate::plan::Plan;
+use crate::plan::{Plan, SimulationModel};
 use crate::run_report::Run;
 use crate::trace::Digest;
 use crate::trace::file::DecodedText;
@@ -42,7 +42,7 @@ struct Envelope {
 
 impl Capsule {
     /// The format version that this build reads and writes.
-    pub const FORMAT_VERSION: u32 = 1;
+    pub const FORMAT_VERSION: u32 = 2;
 
     /// The maximum number of capsules per scenario and seed in a directory.
     pub const SAME_NAME_MAX: usize = 100;
@@ -62,6 +62,32 @@ impl Capsule {
             plan,
             prefix_digests: run.prefix_digests.clone(),
         }
+    }
+
+    /// Returns the model that the run was recorded under. Pass it to
+    /// [`Watchdog::with_model`](crate::sweep::Watchdog::with_model) to replay the run.
+    #[must_use]
+    pub const fn model(&self) -> SimulationModel {
+        match self.format_version {
+            1 => SimulationModel::V1,
+            _ => SimulationModel::V2,
+        }
+    }
+
+    /// Marks the run as recorded under `model`, which the format version implies.
+    #[must_use]
+    pub const fn with_model(mut self, model: SimulationModel) -> Self {
+        self.format_version = match model {
+            SimulationModel::V1 => 1,
+            SimulationModel::V2 => 2,
+        };
+        self
+    }
+
+    /// Returns whether this build reads capsules with the given `format_version`.
+    pub(crate) fn is_readable(version: &Value) -> bool {
+        let readable = 1..=u64::from(Self::FORMAT_VERSION);
+        version.as_u64().is_some_and(|it| readable.contains(&it))
     }
 
     /// Reads a capsule. If `build` is given, rejects a capsule from any other build.
@@ -154,11 +180,7 @@ fn parse(path: &Path, bytes: &[u8]) -> Result<Value, CapsuleError> {
 /// other field.
 fn check_format(path: &Path, value: &Value) -> Result<(), CapsuleError> {
     match value.get("format_version") {
-        Some(Value::Number(number))
-            if number.as_u64() == Some(u64::from(Capsule::FORMAT_VERSION)) =>
-        {
-            Ok(())
-        }
+        Some(version) if Capsule::is_readable(version) => Ok(()),
         Some(other) => Err(CapsuleError::Format {
             path: path.to_owned(),
             found: other.to_string(),

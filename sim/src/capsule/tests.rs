@@ -128,7 +128,7 @@ fn a_wrong_field_is_named_with_its_path() {
 
 #[test]
 fn another_layout_is_told_before_anything_else() {
-    for version in [json!(2), json!("1"), json!(-1)] {
+    for version in [json!(0), json!(3), json!("1"), json!(-1)] {
         let error = error_of(|value| *value = json!({ "format_version": version }));
         assert!(matches!(error, CapsuleError::Format { .. }), "{error:?}");
     }

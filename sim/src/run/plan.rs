@@ -14,7 +14,7 @@ use super::hang;
 use super::panics::{Caught, Quiet, catch};
 use super::reseed::Reseed;
 use crate::outcome::{Outcome, Violation};
-use crate::plan::{Plan, PlanError};
+use crate::plan::{Plan, PlanError, SimulationModel};
 use crate::run_report::{Run, RunReport};
 use crate::runtime::{Alarm, Journal, Shared, State, WorldSimulator};
 use crate::scenario::Scenario;
@@ -40,7 +40,7 @@ type Slot = RefCell<Option<Arc<Shared>>>;
 /// violation by the checker "plan".
 #[must_use]
 pub fn run_plan(scenario: &dyn Scenario, plan: &Plan, capture: Capture) -> Run {
-    run_plan_reseeded(scenario, plan, capture, None)
+    run_plan_reseeded(scenario, plan, capture, SimulationModel::default(), None)
 }
 
 /// Runs a plan like [`run_plan`], optionally switching to another seed partway through.
@@ -49,6 +49,7 @@ pub(crate) fn run_plan_reseeded(
     scenario: &dyn Scenario,
     plan: &Plan,
     capture: Capture,
+    model: SimulationModel,
     reseed: Option<Reseed>,
 ) -> Run {
     if let Err(error) = plan.validate() {
@@ -56,7 +57,7 @@ pub(crate) fn run_plan_reseeded(
     }
     let _quiet = Quiet::new();
     let slot = Slot::default();
-    let simulated = catch(|| simulate(scenario, plan, capture, reseed, &slot));
+    let simulated = catch(|| simulate(scenario, plan, capture, model, reseed, &slot));
     let shared = slot.take();
     let cleared = catch(|| {
         if let Some(shared) = &shared {
@@ -75,6 +76,7 @@ fn simulate(
     scenario: &dyn Scenario,
     plan: &Plan,
     capture: Capture,
+    model: SimulationModel,
     reseed: Option<Reseed>,
     slot: &Slot,
 ) {
@@ -91,6 +93,7 @@ fn simulate(
     runtime.block_on(async {
         let time = TimeHandle::current();
         let mut state = State::new(plan, journal, &time, &nodes);
+        state.model = model;
         state.reseed = reseed;
         state.ignores_lost_panics = scenario.ignores_lost_panics();
         let shared = Arc::new(Shared::new(Arc::new(plan.clone()), time, state));

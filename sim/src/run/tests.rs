@@ -77,7 +77,8 @@ fn a_reseeded_run_is_the_same_up_to_its_time_and_not_after_it() {
     let run = |reseed| {
         let gossip = gossip().build();
         std::thread::scope(|scope| {
-            let work = || run_plan_reseeded(&*gossip, &plan(3), Capture::All, reseed);
+            let work =
+                || run_plan_reseeded(&*gossip, &plan(3), Capture::All, Default::default(), reseed);
             scope.spawn(work).join().unwrap()
         })
     };

@@ -27,7 +27,7 @@ use super::task::{LiveTask, Places, TaskPanic, describe};
 use crate::fault::{Change, Condition, Episode, Fault, Injector};
 use crate::keyed::Key;
 use crate::outcome::Outcome;
-use crate::plan::Plan;
+use crate::plan::{Plan, SimulationModel};
 use crate::run::{Reseed, unseen_panic};
 use crate::sockets::{Kernel, Sockets};
 use crate::trace::{
@@ -98,6 +98,7 @@ pub(crate) struct State {
     /// The tasks that were alive at that time.
     pub(crate) last_tasks: Vec<String>,
     pub(crate) seed: u64,
+    pub(crate) model: SimulationModel,
     /// The pending switch to another seed.
     pub(crate) reseed: Option<Reseed>,
 }
@@ -143,6 +144,7 @@ impl State {
             concluded: None,
             last_tasks: Vec::new(),
             seed: plan.seed,
+            model: SimulationModel::default(),
             reseed: None,
         }
     }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::explain::explain;
 use crate::isolation::{Ending, IsolationError, Separation, isolate, on_fresh_thread};
 use crate::outcome::Outcome;
-use crate::plan::Plan;
+use crate::plan::{Plan, SimulationModel};
 use crate::report::story_lines_max;
 use crate::run::{Reseed, busy_tasks, run_plan_reseeded};
 use crate::run_report::{Run, RunReport};
@@ -43,6 +43,7 @@ pub struct Watchdog {
     /// The wall-clock timeout of a run.
     pub limit: Duration,
     pub(crate) separation: Separation,
+    pub(crate) model: SimulationModel,
 }
 
 impl Watchdog {
@@ -52,7 +53,15 @@ impl Watchdog {
         Self {
             limit,
             separation: Separation::Process,
+            model: SimulationModel::V2,
         }
+    }
+
+    /// Runs under `model` instead of the latest one, to replay a
+    /// [capsule](crate::Capsule::model) of an earlier release.
+    #[must_use]
+    pub const fn with_model(self, model: SimulationModel) -> Self {
+        Self { model, ..self }
     }
 
     pub(crate) const fn with(self, separation: Separation) -> Self {
@@ -103,7 +112,7 @@ fn run_apart(
     keep: Keep,
     watchdog: Watchdog,
 ) -> Result<PlannedRun, IsolationError> {
-    let work = || run_here(scenario, source, reseed, keep);
+    let work = || run_here(scenario, source, watchdog.model, reseed, keep);
     let ending = match watchdog.separation {
         Separation::Process => isolate(watchdog.limit, work)?,
         Separation::Thread => on_fresh_thread(work)?,
@@ -151,7 +160,7 @@ pub(super) fn what_hangs(
     watchdog: Watchdog,
 ) -> Result<Vec<String>, IsolationError> {
     busy_tasks(watchdog.limit, || {
-        run_here(scenario, source, None, Keep::Report);
+        run_here(scenario, source, watchdog.model, None, Keep::Report);
     })
 }
 
@@ -161,6 +170,7 @@ pub const WALL_CLOCK: &str = "wall clock";
 fn run_here(
     scenario: &dyn Scenario,
     source: Source<'_>,
+    model: SimulationModel,
     reseed: Option<Reseed>,
     keep: Keep,
 ) -> PlannedRun {
@@ -173,7 +183,7 @@ fn run_here(
         // The last lines of the event log may be far apart in the trace.
         Keep::Tail(_) | Keep::Trace => Capture::All,
     };
-    let mut run = run_plan_reseeded(scenario, &plan, capture, reseed);
+    let mut run = run_plan_reseeded(scenario, &plan, capture, model, reseed);
     if let Keep::Tail(lines) = keep {
         run.report.tail = match &run.report.outcome {
             Outcome::Passed => story_tail(&run, lines),

@@ -72,7 +72,8 @@ pub(super) fn failure_text(planned: &PlannedRun, more: &[String], command: &str)
 fn write_files(failure: &Failure<'_>, planned: &PlannedRun) -> Vec<String> {
     let written = FailureFolder::open(failure.names).and_then(|folder| {
         let build = Build::current()?;
-        let capsule = Capsule::new(build, planned.plan.clone(), &planned.run);
+        let capsule = Capsule::new(build, planned.plan.clone(), &planned.run)
+            .with_model(failure.watchdog.model);
         let stem = format!("{}-{}", plain(&planned.plan.scenario), planned.plan.seed);
         let files = folder.files(&stem, &capsule.to_text())?;
         let mut lines = vec![format!("capsule: {}", files.capsule().display())];

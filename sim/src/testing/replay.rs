@@ -8,7 +8,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::command::Names;
 use super::failure::failure_text;
 use super::runs::run_stored;
-use super::stored_plan;
+use super::stored_plan::{self, StoredPlan};
 use crate::isolation::{Separation, relay_asked};
 use crate::outcome::Outcome;
 use crate::plan::Plan;
@@ -44,7 +44,7 @@ const TAIL_LINES: usize = 24;
 #[track_caller]
 pub fn replay(scenario: &dyn Scenario, capsule: &str) {
     let name = scenario.name();
-    let plan = stored_plan::parse(capsule)
+    let StoredPlan { plan, model } = stored_plan::parse(capsule)
         .unwrap_or_else(|error| panic!("invalid stored run of {name:?}: {error}"));
     assert!(
         plan.scenario == name,
@@ -52,6 +52,7 @@ pub fn replay(scenario: &dyn Scenario, capsule: &str) {
         plan.scenario.as_str()
     );
     assert_run_passes(&plan, |watchdog| {
+        let watchdog = watchdog.with_model(model);
         run_stored(scenario, &plan, |plan| run(scenario, plan, watchdog))
     });
 }

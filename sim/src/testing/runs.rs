@@ -9,6 +9,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::clients::Tally;
 use super::failure::{Failure, describe};
+use super::stored_plan::StoredPlan;
 use super::summary::Summary;
 use crate::isolation::Separation;
 use crate::outcome::Outcome;
@@ -24,7 +25,7 @@ const TAIL_LINES: usize = 24;
 pub(super) struct Runs {
     pub(super) scenario: Arc<dyn Scenario>,
     /// Plans that are run before any seed.
-    pub(super) stored: Vec<Plan>,
+    pub(super) stored: Vec<StoredPlan>,
     pub(super) seeds: Option<Seeds>,
     /// The number of parallel runs.
     pub(super) jobs: usize,
@@ -57,7 +58,8 @@ impl Runs {
     pub(super) fn perform(&self, separation: Separation) -> Result<Ended, String> {
         let watchdog = Watchdog::new(self.limit).with(separation);
         let mut summary = Summary::new(self.scenario.name(), separation);
-        for plan in &self.stored {
+        for StoredPlan { plan, model } in &self.stored {
+            let watchdog = watchdog.with_model(*model);
             let planned = run_stored(&*self.scenario, plan, |plan| {
                 let source = Source::Plan(plan);
                 run_isolated(&*self.scenario, source, Keep::Tail(TAIL_LINES), watchdog)

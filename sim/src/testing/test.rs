@@ -16,7 +16,7 @@ use super::determinism::first_difference;
 use super::failure::failure_text;
 use super::programs::Programs;
 use super::runs::{Ended, Runs, digest};
-use super::stored_plan;
+use super::stored_plan::{self, StoredPlan};
 use super::systems::{Service, start};
 use crate::check::Checker;
 use crate::fault::{Episode, Swarm};
@@ -70,7 +70,7 @@ pub struct Test {
     operations: Option<Mix>,
     tally: Option<Arc<Tally>>,
     change: Option<ChangeFn>,
-    stored: Vec<Plan>,
+    stored: Vec<StoredPlan>,
     seeds: Range<u64>,
     jobs: usize,
     shrink: Duration,
@@ -502,7 +502,7 @@ impl Test {
         }
     }
 
-    fn into_runs(self, names: Names, stored: Vec<Plan>, seeds: Option<Seeds>) -> Runs {
+    fn into_runs(self, names: Names, stored: Vec<StoredPlan>, seeds: Option<Seeds>) -> Runs {
         Runs {
             stored,
             seeds,
