@@ -1,6 +1,9 @@
 //! Exports a trace for ShiViz, a viewer for distributed logs.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
+
+use steadfast::runtime::NodeId;
 
 use super::clock::Clocks;
 use super::event::Record;
@@ -28,10 +31,12 @@ pub fn shiviz_of(
     let mut places = places.into_iter().peekable();
     let mut renderer = Renderer::new(options);
     let mut clocks = Clocks::new();
+    // ShiViz requires each host's clock to count its shown events without gaps. These are the
+    // original counts of the shown events, so the position of one is its new count.
+    let mut shown = BTreeMap::<NodeId, Vec<u64>>::new();
     let mut world = 0_u64;
     let mut text = String::new();
     for (place, record) in records.iter().enumerate() {
-        // Hidden records advance the clocks too. ShiViz handles the resulting gaps.
         let clock = clocks.next(record);
         if places.next_if_eq(&place).is_none() {
             renderer.learn(record);
@@ -42,10 +47,11 @@ pub fn shiviz_of(
         };
         let (host, counts) = match record.node {
             Some(node) => {
-                let counts = clock
-                    .0
-                    .iter()
-                    .map(|(node, count)| format!("\"{node}\":{count}"));
+                shown.entry(node).or_default().push(clock.0[&node]);
+                let counts = clock.0.iter().filter_map(|(node, count)| {
+                    let count = shown.get(node)?.partition_point(|shown| shown <= count);
+                    (count > 0).then(|| format!("\"{node}\":{count}"))
+                });
                 (node.to_string(), counts.collect::<Vec<_>>().join(","))
             }
             None => {
@@ -60,13 +66,13 @@ pub fn shiviz_of(
 
 #[cfg(test)]
 mod tests {
-    use steadfast::runtime::{NodeId, Port};
+    use steadfast::runtime::Port;
 
     use super::*;
     use crate::trace::{MessageId, NetEvent, RunEvent, TraceEvent};
 
     #[test]
-    fn hosts_have_clocks_and_events_follow_them() {
+    fn clocks_count_the_shown_events_without_gaps() {
         let message = MessageId {
             from: NodeId(1),
             to: NodeId(2),
@@ -101,5 +107,15 @@ mod tests {
         world {"world":1}
         world run finished
         "#);
+
+        // A second send, and only that and what follows it shown: no gaps, no hidden hosts.
+        let mut records = records;
+        records.insert(0, records[0].clone());
+        let clocks = |places: &[usize]| {
+            let text = shiviz_of(&records, places.iter().copied(), Options::FULL);
+            text.lines().step_by(2).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(clocks(&[1, 2]), r#"n1 {"n1":1} n2 {"n1":1,"n2":1}"#);
+        assert_eq!(clocks(&[2]), r#"n2 {"n2":1}"#);
     }
 }
