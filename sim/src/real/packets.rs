@@ -4,12 +4,16 @@
 //! affect anything but the run.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use steadfast::runtime::NodeId;
+
+/// Whether this process created its network namespace. Only then is the packet filter used:
+/// the table disappears with the namespace, even if the process is killed.
+static HAS_OWN_NAMESPACE: AtomicBool = AtomicBool::new(false);
 
 /// Moves this process, and the children that it starts afterwards, into a new network
 /// namespace. There, [`play`](super::play) injects faults at the packet level: a cut link
@@ -23,6 +27,8 @@ use steadfast::runtime::NodeId;
 pub fn enter_network_namespace() -> io::Result<()> {
     #[cfg(target_os = "linux")]
     {
+        use std::fs;
+
         use nix::sched::{CloneFlags, unshare};
         let (user, group) = (nix::unistd::geteuid(), nix::unistd::getegid());
         // Inside a new user namespace, creating a network namespace needs no privileges.
@@ -31,7 +37,9 @@ pub fn enter_network_namespace() -> io::Result<()> {
         fs::write("/proc/self/uid_map", format!("0 {user} 1"))?;
         fs::write("/proc/self/gid_map", format!("0 {group} 1"))?;
         run(Command::new("ip").args(["link", "set", "lo", "up"]), "")?;
-        run(Command::new("nft").args(["list", "tables"]), "").map(drop)
+        run(Command::new("nft").args(["list", "tables"]), "")?;
+        HAS_OWN_NAMESPACE.store(true, Ordering::Relaxed);
+        Ok(())
     }
     #[cfg(not(target_os = "linux"))]
     Err(io::ErrorKind::Unsupported.into())
@@ -61,14 +69,11 @@ impl PacketFilter {
     /// Opens the filter, or returns `None` if the network is shared or no packet filter is
     /// available.
     pub(super) fn open() -> Option<Self> {
-        let devices = fs::read_to_string("/proc/self/net/dev").ok()?;
-        // Two header lines, then one line per device.
-        let mut devices = devices.lines().skip(2);
-        let is_own = devices.next()?.trim_start().starts_with("lo:") && devices.next().is_none();
         let filter = Self {
             losses: Vec::new(),
             struck: BTreeSet::new(),
         };
+        let is_own = HAS_OWN_NAMESPACE.load(Ordering::Relaxed);
         (is_own && filter.write().is_ok()).then_some(filter)
     }
 
