@@ -1,7 +1,6 @@
 //! Forked child processes. This is the only file in the workspace with unsafe code.
 
 use std::cell::Cell;
-use std::fs;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::thread;
@@ -116,12 +115,11 @@ fn single_thread() -> Result<(), ForkError> {
 /// Runs `body` in a forked child of a process whose main thread only waits for the calling
 /// thread, as when a harness runs a single test. The child is single-threaded.
 pub(crate) fn fork_beside_waiting_main(body: impl FnOnce()) -> Result<Child, ForkError> {
-    let main = nix::unistd::getpid();
     let since = Stopwatch::start();
     loop {
         let threads = thread_count().map_err(ForkError::Uncounted)?;
-        let waits = is_asleep(main).map_err(ForkError::Uncounted)?;
-        if threads == 2 && nix::unistd::gettid() != main && waits {
+        let waits = threads::is_main_asleep().map_err(ForkError::Uncounted)?;
+        if threads == 2 && waits {
             return fork_now(body);
         }
         // The main thread may not have blocked yet.
@@ -180,20 +178,61 @@ pub(super) fn is_lone() -> bool {
     PLACE.get() != Place::Anywhere
 }
 
-/// Returns the number of threads in this process.
-pub(crate) fn thread_count() -> io::Result<usize> {
-    Ok(fs::read_dir("/proc/self/task")?.count())
-}
+pub(crate) use threads::count as thread_count;
 
 /// The maximum time for the main thread to block after starting its only test.
 const SETTLE_MAX: Duration = Duration::from_secs(10);
 
-/// Returns whether this thread of the process is sleeping.
-fn is_asleep(thread: Pid) -> io::Result<bool> {
-    let status = fs::read_to_string(format!("/proc/self/task/{thread}/stat"))?;
-    // The state follows the name, which is in parentheses and may contain any character.
-    let state = status.rsplit_once(") ").map(|(_, rest)| rest);
-    Ok(state.is_some_and(|state| state.starts_with('S')))
+/// The threads of this process, read from `/proc`.
+#[cfg(not(target_os = "macos"))]
+mod threads {
+    use std::{fs, io};
+
+    pub(crate) fn count() -> io::Result<usize> {
+        Ok(fs::read_dir("/proc/self/task")?.count())
+    }
+
+    /// Returns whether the main thread is asleep, which implies that it is not the caller.
+    pub(super) fn is_main_asleep() -> io::Result<bool> {
+        let main = std::process::id();
+        let status = fs::read_to_string(format!("/proc/self/task/{main}/stat"))?;
+        // The state follows the name, which is in parentheses and may contain any character.
+        let state = status.rsplit_once(") ").map(|(_, rest)| rest);
+        Ok(state.is_some_and(|state| state.starts_with('S')))
+    }
+}
+
+/// The threads of this process, read with `proc_pidinfo`.
+#[cfg(target_os = "macos")]
+#[expect(unsafe_code, reason = "macOS has no /proc")]
+mod threads {
+    use std::io;
+    use std::mem::MaybeUninit;
+
+    use nix::libc::{self, proc_taskinfo};
+
+    pub(crate) fn count() -> io::Result<usize> {
+        usize::try_from(task_info()?.pti_threadnum).map_err(io::Error::other)
+    }
+
+    /// Returns whether the caller is not the main thread and is the only running one.
+    pub(super) fn is_main_asleep() -> io::Result<bool> {
+        // SAFETY: the function has no preconditions.
+        let is_main = unsafe { libc::pthread_main_np() } == 1;
+        Ok(!is_main && task_info()?.pti_numrunning == 1)
+    }
+
+    fn task_info() -> io::Result<proc_taskinfo> {
+        let mut info = MaybeUninit::<proc_taskinfo>::uninit();
+        let size = size_of::<proc_taskinfo>() as libc::c_int;
+        let (process, buffer) = (nix::unistd::getpid().as_raw(), info.as_mut_ptr().cast());
+        // SAFETY: the buffer is writable and has the given size.
+        if unsafe { libc::proc_pidinfo(process, libc::PROC_PIDTASKINFO, 0, buffer, size) } != size {
+            return Err(io::Error::last_os_error());
+        }
+        // SAFETY: the call wrote all of the structure.
+        Ok(unsafe { info.assume_init() })
+    }
 }
 
 /// Forks and runs `body` in the child. The child then exits without running exit handlers
@@ -247,6 +286,6 @@ fn end_with_parent(parent: Pid) {
     }
 }
 
-/// On other platforms, threads cannot be counted, so nothing is forked.
+/// Other systems have no parent-death signal, so a child of a killed parent finishes its run.
 #[cfg(not(target_os = "linux"))]
 fn end_with_parent(_parent: Pid) {}
