@@ -301,8 +301,12 @@ const BANS: &[Ban] = &[
     Ban {
         pattern: "unsafe ",
         folders: EVERYWHERE,
-        except: &["sim/src/isolation/child.rs", SELF],
-        reason: "only the isolation of a run needs unsafe code, to fork",
+        except: &[
+            "scenarios/src/cli/interruption.rs",
+            "sim/src/isolation/child.rs",
+            SELF,
+        ],
+        reason: "unsafe code is limited to the listed files, which call the operating system",
     },
     Ban {
         pattern: "#[ignore",

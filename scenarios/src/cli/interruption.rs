@@ -1,25 +1,44 @@
-//! Handling of `SIGINT` and `SIGTERM`.
+//! Handling of SIGINT and SIGTERM.
 
-use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use signal_hook::consts::{SIGINT, SIGTERM};
-use signal_hook::flag;
+use signal_hook::low_level;
+use steadfast_sim::isolation::Stopwatch;
 
 use super::error::CommandError;
 use crate::exit_code::ExitCode;
 
-/// A flag that the first termination signal sets. A second signal exits the process.
+/// Signals within this time after the first count as the same request. GNU `timeout` sends
+/// its signal to the process and then to the process group.
+const SAME_REQUEST: Duration = Duration::from_secs(1);
+
+/// A flag that the first signal sets. A later signal exits the process immediately.
 pub(crate) struct Interruption(Arc<AtomicBool>);
 
 impl Interruption {
     /// Installs the signal handlers.
     pub(crate) fn awaited() -> Result<Self, CommandError> {
         let wanted = Arc::new(AtomicBool::new(false));
+        let first_ms = Arc::new(AtomicU64::new(u64::MAX));
+        let clock = Stopwatch::start();
         for signal in [SIGINT, SIGTERM] {
-            listen(signal, &wanted).map_err(|error| {
-                CommandError::internal("cannot install signal handlers", &error)
+            let (wanted, first_ms) = (wanted.clone(), first_ms.clone());
+            let handler = move || {
+                let now_ms = clock.elapsed().as_millis() as u64;
+                let first_ms = first_ms.fetch_min(now_ms, Ordering::Relaxed);
+                if Duration::from_millis(now_ms.saturating_sub(first_ms)) >= SAME_REQUEST {
+                    low_level::exit(ExitCode::Interrupted.number().into());
+                }
+                wanted.store(true, Ordering::Relaxed);
+            };
+            // SAFETY: the handler only uses atomics, `clock_gettime` and `_exit`, which are
+            // async-signal-safe. Starting the stopwatch has resolved the clock's symbol.
+            #[expect(unsafe_code, reason = "the safe handlers cannot read the time")]
+            unsafe { low_level::register(signal, handler) }.map_err(|error| {
+                CommandError::internal("cannot install the signal handlers", &error)
             })?;
         }
         Ok(Self(wanted))
@@ -33,12 +52,4 @@ impl Interruption {
     pub(crate) fn flag(&self) -> Arc<AtomicBool> {
         self.0.clone()
     }
-}
-
-fn listen(signal: i32, wanted: &Arc<AtomicBool>) -> io::Result<()> {
-    let code = ExitCode::Interrupted.number();
-    // Order matters: the shutdown handler must see the flag unset on the first signal.
-    flag::register_conditional_shutdown(signal, code.into(), wanted.clone())?;
-    flag::register(signal, wanted.clone())?;
-    Ok(())
 }
