@@ -7,4 +7,5 @@ mod public_items;
 mod registry_traces;
 mod seeds;
 mod snapshots;
+mod stable_traces;
 mod tidy;

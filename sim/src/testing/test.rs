@@ -26,8 +26,8 @@ use crate::plan::Plan;
 use crate::runtime::SimRuntime;
 use crate::scenario::{BoxFuture, Scenario, ScenarioBuilder, TestError};
 use crate::sweep::{Keep, Seeds, Source, Watchdog, run_isolated};
-use crate::trace::Digest;
 use crate::trace::render::{Domain, Options, render};
+use crate::trace::{Digest, StableTrace};
 use crate::world::World;
 
 /// The environment variable that makes every simulated test run only the given seed.
@@ -77,6 +77,7 @@ pub struct Test {
     twice: bool,
     limit: Duration,
     shown: Options,
+    stable: Option<StableTrace>,
 }
 
 /// Creates a simulated test with 3 nodes, seeds 0 to 99, no faults and the standard
@@ -136,6 +137,7 @@ pub fn test(name: &'static str) -> Test {
         twice: false,
         limit: WATCHDOG,
         shown: Options::STORY,
+        stable: None,
     }
 }
 
@@ -420,6 +422,14 @@ impl Test {
         self
     }
 
+    /// Makes [`trace`](Self::trace) and [`assert_trace_snapshot!`](crate::assert_trace_snapshot)
+    /// use the stable form, which unrelated changes to the program do not affect. `form`
+    /// selects the events, in place of [`shows`](Self::shows). The test fails if it selects none.
+    pub fn stable(mut self, form: StableTrace) -> Self {
+        self.stable = Some(form);
+        self
+    }
+
     /// Runs the seeds until one fails. `drive` is the test body, and runs outside the
     /// nodes. A seed fails if `drive` returns an error, panics or is still running when the
     /// test ends (see [`duration`](Self::duration) and [`endless`](Self::endless)), or if a
@@ -577,7 +587,7 @@ impl Test {
 
     #[track_caller]
     fn trace_seed(self, seed: u64) -> String {
-        let (limit, shown) = (self.limit, self.shown);
+        let (limit, shown, stable) = (self.limit, self.shown, self.stable.clone());
         let command = Names::of(self.place).command(Some(seed));
         let scenario = self.into_scenario();
         let run = relay_asked(digest(&*scenario, seed), |separation| {
@@ -587,7 +597,14 @@ impl Test {
         });
         match run {
             Ok(Ok(planned)) if planned.run.report.outcome == Outcome::Passed => {
-                render(&planned.run.trace, shown)
+                let Some(stable) = stable else {
+                    return render(&planned.run.trace, shown);
+                };
+                match stable.render(&planned.run.trace) {
+                    Ok(text) if !text.is_empty() => text,
+                    Ok(_) => panic!("the stable trace of seed {seed} selects no event"),
+                    Err(error) => panic!("cannot select the stable trace of seed {seed}: {error}"),
+                }
             }
             Ok(Ok(planned)) => panic!("\n{}\n", failure_text(&planned, &[], &command)),
             Ok(Err(error)) => panic!("seed {seed} could not be run: {error}"),

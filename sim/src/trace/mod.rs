@@ -11,6 +11,7 @@ mod filter;
 mod recorder;
 pub mod render;
 mod shiviz;
+mod stable;
 pub(crate) mod subject;
 
 pub use clock::{Clocks, clocks};
@@ -25,3 +26,4 @@ pub(crate) use event_kind::{Kind, KindSet};
 pub use filter::{Filter, FilterError};
 pub use recorder::{Capture, Recorder, digest_of, first_differing_prefix};
 pub use shiviz::{SHIVIZ_EXPRESSION, shiviz, shiviz_of};
+pub use stable::StableTrace;

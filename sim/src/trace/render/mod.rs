@@ -26,6 +26,6 @@ mod tests;
 mod world;
 
 pub(crate) use fault::{place as fault_place, strength as fault_strength};
-pub(crate) use names::{Marks, Name};
+pub(crate) use names::{Marks, Name, OneLine};
 pub use options::{Domain, Domains, Options};
 pub use renderer::{Renderer, domain, render};

@@ -1,0 +1,124 @@
+//! Stable snapshots survive unrelated edits and change with the protocol's behavior.
+
+use std::future::pending;
+use std::time::Duration;
+
+use steadfast::{Context, SystemBuilder, SystemError};
+use steadfast_sim::trace::StableTrace;
+use steadfast_sim::trace::render::Domain;
+use steadfast_sim::{Test, assert_trace_snapshot, test};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Edit {
+    None,
+    IdleWorkerAfter,
+    IdleWorkerBefore,
+    TickingWorker,
+    UnrelatedLock,
+    AcquiresOnce,
+    GivesUpWaiting,
+    NeverReleases,
+}
+
+async fn archiver(context: Context, edit: Edit) -> Result<(), SystemError> {
+    context.sleep(SECOND).await;
+    let rounds = if edit == Edit::AcquiresOnce { 1 } else { 2 };
+    let timeout = if edit == Edit::GivesUpWaiting {
+        SECOND / 20
+    } else {
+        SECOND * 5
+    };
+    for _ in 0..rounds {
+        if let Ok(held) = context.system()?.lock("archive", timeout).await {
+            context.sleep(SECOND / 10).await;
+            if edit == Edit::NeverReleases {
+                pending::<()>().await;
+            }
+            held.release().await?;
+        }
+        context.sleep(SECOND / 2).await;
+    }
+    pending().await
+}
+
+async fn ticker(context: Context, edit: Edit) -> Result<(), SystemError> {
+    loop {
+        context.sleep(SECOND / 10).await;
+        if edit == Edit::UnrelatedLock {
+            context
+                .system()?
+                .lock("other", SECOND * 5)
+                .await?
+                .release()
+                .await?;
+        }
+    }
+}
+
+fn service(system: SystemBuilder, edit: Edit) -> SystemBuilder {
+    let idle = |_| pending::<()>();
+    let system = match edit == Edit::IdleWorkerBefore {
+        true => system.worker("idle", idle),
+        false => system,
+    };
+    let system = system
+        .store()
+        .worker("archiver", move |context| archiver(context, edit));
+    if edit == Edit::IdleWorkerAfter {
+        system.worker("idle", idle)
+    } else if matches!(edit, Edit::TickingWorker | Edit::UnrelatedLock) {
+        system.worker("ticker", move |context| ticker(context, edit))
+    } else {
+        system
+    }
+}
+
+fn archive(edit: Edit) -> Test {
+    test("archive")
+        .duration(SECOND * 4)
+        .system(move |system| service(system, edit))
+        .stable(StableTrace::new().subject("archive"))
+}
+
+#[test]
+fn three_nodes_take_turns_with_a_lock() {
+    assert_trace_snapshot!(archive(Edit::None), seed = 1);
+}
+
+#[test]
+fn unrelated_edits_and_other_seeds_leave_the_snapshot_unchanged() {
+    let expected = archive(Edit::None).event_log(1);
+    let edits = [
+        Edit::IdleWorkerAfter,
+        Edit::IdleWorkerBefore,
+        Edit::TickingWorker,
+        Edit::UnrelatedLock,
+    ];
+    for edit in edits {
+        assert_eq!(archive(edit).event_log(1), expected, "{edit:?}");
+    }
+    assert_eq!(archive(Edit::None).event_log(2), expected);
+}
+
+#[test]
+fn protocol_changes_change_the_snapshot() {
+    let expected = archive(Edit::None).event_log(1);
+    for edit in [
+        Edit::AcquiresOnce,
+        Edit::GivesUpWaiting,
+        Edit::NeverReleases,
+    ] {
+        assert_ne!(archive(edit).event_log(1), expected, "{edit:?}");
+    }
+}
+
+#[test]
+fn another_child_leaves_the_supervision_of_a_worker_unchanged() {
+    let worker = StableTrace::new().subject("archiver");
+    let worker = worker.domain(Domain::Supervision).domain(Domain::Process);
+    let log = |edit| archive(edit).nodes(1).stable(worker.clone()).event_log(1);
+    assert_trace_snapshot!(log(Edit::None));
+    assert_eq!(log(Edit::IdleWorkerBefore), log(Edit::None));
+}
