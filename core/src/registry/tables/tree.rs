@@ -152,9 +152,9 @@ impl<T: Ord + Clone> Node<T> {
                 Some(gone)
             }
             Err(at) => {
-                let gone = Arc::make_mut(self.children.get_mut(at)?).remove(order);
+                let gone = Arc::make_mut(self.children.get_mut(at)?).remove(order)?;
                 self.mend(at);
-                gone
+                Some(gone)
             }
         }
     }
@@ -277,6 +277,18 @@ mod tests {
                 check(&tree, &model, 700);
             }
         }
+    }
+
+    #[test]
+    fn removing_a_missing_item_beside_a_small_leaf_keeps_the_root() {
+        let mut tree = Tree::default();
+        for item in 0..=MOST as u16 {
+            tree.insert(item);
+        }
+        // The two leaves and their separator would now fit into one node.
+        assert_eq!(tree.remove(|it| it.cmp(&0)), Some(0));
+        assert_eq!(tree.remove(|it| it.cmp(&u16::MAX)), None);
+        check(&tree, &(1..=MOST as u16).collect(), 0);
     }
 
     #[test]
