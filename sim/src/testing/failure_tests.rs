@@ -160,7 +160,10 @@ fn files_of_failures_overwrite_nothing_and_do_not_pile_up() {
 fn a_stored_run_that_cannot_be_read_says_what_is_wrong() {
     let plan = Plan::new("stored", 1, 3);
     let text = serde_json::to_string(&plan).unwrap();
-    assert_eq!(stored_plan::parse(&text), Ok(plan));
+    assert_eq!(
+        stored_plan::parse(&text).map(|stored| stored.plan),
+        Ok(plan)
+    );
     let cases = [
         ("", "EOF"),
         (r#"{"format_version":9}"#, "format_version"),

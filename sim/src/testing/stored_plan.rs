@@ -13,7 +13,7 @@ use crate::capsule::Capsule;
 use crate::plan::{Plan, SimulationModel};
 
 /// A stored plan and the model that it runs under.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub(super) struct StoredPlan {
     pub(super) plan: Plan,
     pub(super) model: SimulationModel,
