@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use steadfast::runtime::FileName;
 
-use super::file_content::{FileContent, SyncPoint};
+use super::file_content::{FileContent, Survivors, SyncPoint};
 use super::file_tree::FileTree;
 use crate::keyed::Key;
 
@@ -113,12 +113,14 @@ impl Disk {
     }
 
     /// Discards unsynced changes, as in a crash. With a `torn` key, a pseudorandom prefix
-    /// of the changes survives, and its last append may be partial.
+    /// of the changes survives, and its last append may be partial. The path-based file
+    /// system has more outcomes; see [`FileTree::crash`].
     pub(crate) fn crash(&mut self, torn: Option<Key>) -> Vec<Loss> {
         let mut losses = Vec::new();
         for (name, file) in &mut self.files {
             let key = torn.map(|key| key.with_text(name.as_str()));
-            if let Some((len, torn)) = file.content.crash(key) {
+            let survivors = key.map_or(Survivors::Nothing, Survivors::Prefix);
+            if let Some((len, torn)) = file.content.crash(survivors) {
                 let file = name.clone();
                 losses.push(Loss { file, len, torn });
             }

@@ -2,6 +2,19 @@
 
 use crate::keyed::Key;
 
+/// The unit in which the page cache writes data back, in bytes.
+const PAGE: usize = 4096;
+
+/// The unsynced changes that survive a crash.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Survivors {
+    Nothing,
+    /// A pseudorandom prefix, whose last write may be partial.
+    Prefix(Key),
+    /// A pseudorandom subset, as after writeback in arbitrary order.
+    Subset(Key),
+}
+
 /// A change to a file that is not yet durable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Change {
@@ -66,8 +79,13 @@ impl FileContent {
         self.change(Change::Append(data.to_vec()));
     }
 
-    pub(super) fn write(&mut self, at: usize, data: &[u8]) {
-        write(self.content.get_or_insert_default(), at, data);
+    /// Writes at an offset, or appends if there is none.
+    pub(super) fn write(&mut self, at: Option<usize>, data: &[u8]) {
+        let content = self.content.get_or_insert_default();
+        let Some(at) = at.filter(|at| *at != content.len()) else {
+            return self.append(data);
+        };
+        write(content, at, data);
         let data = data.to_vec();
         self.change(Change::Write { at, data });
     }
@@ -121,20 +139,23 @@ impl FileContent {
         }
     }
 
-    /// Discards unsynced changes, as in a crash, except for a part chosen by the `torn`
-    /// key. Returns the number of bytes lost and whether a part survived, or `None` if
-    /// everything was durable.
-    pub(super) fn crash(&mut self, torn: Option<Key>) -> Option<(u64, bool)> {
+    /// Discards unsynced changes, as in a crash, except for `survivors`. Returns the number
+    /// of bytes lost and whether a part survived, or `None` if everything was durable.
+    pub(super) fn crash(&mut self, survivors: Survivors) -> Option<(u64, bool)> {
         if self.changes.is_empty() && self.content == self.durable {
             return None;
         }
-        let survivors = torn.map_or(0, |key| self.tear(key));
+        let is_torn = match survivors {
+            Survivors::Nothing => false,
+            Survivors::Prefix(key) => self.tear(key) > 0,
+            Survivors::Subset(key) => self.write_back(key),
+        };
         self.settled += self.changes.len() as u64;
         self.changes.clear();
         let before = self.content.take().unwrap_or_default();
         self.content.clone_from(&self.durable);
         let after = self.content.as_deref().unwrap_or_default();
-        Some((lost_bytes(&before, after), survivors > 0))
+        Some((lost_bytes(&before, after), is_torn))
     }
 
     /// Deletes the file, synced or not. Returns whether it existed.
@@ -184,6 +205,46 @@ impl FileContent {
             survivors += 1;
         }
         survivors
+    }
+
+    /// Makes each page, and the file's length, durable as of an independently chosen point
+    /// in the changes. Returns whether the durable contents changed.
+    fn write_back(&mut self, key: Key) -> bool {
+        let count = self.changes.len() as u64;
+        // Favor the extremes, so that early changes are often lost and late ones often kept.
+        let point = |key: Key| match key.below(3) {
+            0 => 0,
+            1 => count,
+            _ => key.with(0).below(count + 1),
+        };
+        let length_point = point(key.with_text("length"));
+        let durable = self.durable.get_or_insert_default();
+        let (before, mut len) = (durable.clone(), durable.len());
+        for (index, (change, hope)) in (0..).zip(&self.changes) {
+            let (at, data) = match change {
+                Change::Append(data) => (len, data),
+                Change::Write { at, data } => (*at, data),
+                Change::Resize(new) if index < length_point => {
+                    len = *new;
+                    durable.resize(len, 0);
+                    continue;
+                }
+                // Later data is in blocks that the surviving metadata may not refer to.
+                Change::Resize(_) | Change::Replace(_) | Change::Remove => break,
+            };
+            len = len.max(at + data.len());
+            if index < length_point {
+                durable.resize(len, 0);
+            }
+            let end = durable.len().min(at + data.len());
+            for page in at / PAGE..end.div_ceil(PAGE) {
+                let (from, to) = (at.max(page * PAGE), end.min((page + 1) * PAGE));
+                if from < to && *hope == Hope::Unsynced && index < point(key.with(page as u64)) {
+                    durable[from..to].copy_from_slice(&data[from - at..to - at]);
+                }
+            }
+        }
+        *durable != before
     }
 }
 

@@ -7,17 +7,23 @@ use std::path::{Path, PathBuf};
 use nix::errno::Errno;
 use steadfast::runtime::StorageOperation;
 
-use super::file_tree::{Entry, FileTree, absolute};
+use super::file_tree::{Entry, FileTree, Write, absolute};
 use super::node_instance::SimRuntime;
 use super::storage::{OPERATION_TIME, SYNC_TIME};
+use crate::keyed::Key;
+use crate::plan::SimulationModel;
+
+/// The longest time for which a write that is not awaited stays invisible, in nanoseconds.
+const BACKGROUND_MAX: u64 = 1_000_000;
 
 /// Path-based access to the files of one simulated node, for programs that do not use
 /// [`Storage`](steadfast::runtime::Storage).
 ///
 /// The disk is initially empty, and relative paths start at `/`. A crash discards unsynced
-/// data and undoes unsynced renames, removals and creations. Syncing a file also makes its
-/// name durable; syncing a directory makes its entries durable. Disk faults apply, and
-/// error codes match those of Linux.
+/// data and undoes unsynced renames, removals and creations. Syncing a file makes its
+/// contents durable, but not its name; syncing a directory makes its entries durable. Under
+/// [`TornTail`](crate::fault::Fault::TornTail), unsynced pages and entries survive in any
+/// order. Disk faults apply, and error codes match those of Linux.
 #[derive(Debug, Clone)]
 pub struct SimFiles(SimRuntime);
 
@@ -76,6 +82,8 @@ pub struct SimFile {
     path: PathBuf,
     entry: Entry,
     flags: OpenFlags,
+    /// Identifies this file and its clones among the writes in progress.
+    handle: u64,
 }
 
 impl SimFiles {
@@ -89,6 +97,10 @@ impl SimFiles {
     ///
     /// Returns the same errors as `open(2)` on Linux.
     pub async fn open(&self, path: &Path, flags: OpenFlags) -> io::Result<SimFile> {
+        // `absolute` would turn it into the root. It is the `parent` of a bare file name.
+        if path.as_os_str().is_empty() && self.0.0.shared.lock().model >= SimulationModel::V2 {
+            return Err(Errno::ENOENT.into());
+        }
         let path = absolute(path);
         let changes = flags.create || flags.create_new || flags.truncate;
         let operation = if changes {
@@ -96,13 +108,14 @@ impl SimFiles {
         } else {
             StorageOperation::Read
         };
-        let open = |tree: &mut FileTree| Ok((0, tree.open(&path, flags)?));
-        let entry = self.perform(operation, &path, open).await?;
+        let open = |tree: &mut FileTree| Ok((0, (tree.open(&path, flags)?, tree.next_id())));
+        let (entry, handle) = self.perform(operation, &path, open).await?;
         Ok(SimFile {
             files: self.clone(),
             path,
             entry,
             flags,
+            handle,
         })
     }
 
@@ -115,6 +128,15 @@ impl SimFiles {
         let path = absolute(path);
         let find = |tree: &mut FileTree| Ok((0, FileStatus::from(&tree.find(&path)?)));
         self.perform(StorageOperation::Read, &path, find).await
+    }
+
+    /// Returns the absolute form of an existing path, with `.` and `..` resolved.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as `stat(2)` on Linux.
+    pub async fn canonicalize(&self, path: &Path) -> io::Result<PathBuf> {
+        self.status(path).await.map(|_| absolute(path))
     }
 
     /// Creates a directory. If `all` is set, also creates missing parents and succeeds if
@@ -186,6 +208,29 @@ impl SimFiles {
         self.perform(StorageOperation::List, &path, list).await
     }
 
+    /// Returns the entries of a directory in an order that the seed chooses, like
+    /// `readdir(3)`. Two names have the same relative order throughout a run.
+    ///
+    /// # Errors
+    ///
+    /// Returns the same errors as `opendir(3)` on Linux.
+    pub async fn list_unordered(&self, path: &Path) -> io::Result<Vec<(OsString, FileStatus)>> {
+        let mut entries = self.list(path).await?;
+        if let Some(key) = self.key("directory order") {
+            entries.sort_by_cached_key(|(name, _)| key.with_text(&name.to_string_lossy()).bits());
+        }
+        Ok(entries)
+    }
+
+    /// Returns this node's key for a decision, or `None` under [`SimulationModel::V1`],
+    /// which does not make it.
+    fn key(&self, decision: &str) -> Option<Key> {
+        let instance = &self.0.0;
+        let state = instance.shared.lock();
+        let key = Key::new(state.seed, decision).with(u64::from(instance.node.0));
+        (state.model >= SimulationModel::V2).then_some(key)
+    }
+
     /// Performs an operation, which takes effect immediately, and then waits for the disk's
     /// latency.
     async fn perform<T>(
@@ -205,7 +250,7 @@ impl SimFile {
     /// Returns the file's metadata.
     #[must_use]
     pub fn status(&self) -> FileStatus {
-        FileStatus::from(&self.entry)
+        self.files.0.with_tree(|_| FileStatus::from(&self.entry))
     }
 
     /// Reads up to `len` bytes at offset `at`. Returns no bytes at the end of the file.
@@ -214,7 +259,8 @@ impl SimFile {
     ///
     /// Returns the same errors as `pread(2)` on Linux.
     pub async fn read_at(&self, at: u64, len: usize) -> io::Result<Vec<u8>> {
-        let read = |_: &mut FileTree| {
+        let read = |tree: &mut FileTree| {
+            tree.background.complete(self.handle);
             let content = self.entry.content()?;
             if !self.flags.read {
                 return Err(Errno::EBADF);
@@ -231,30 +277,45 @@ impl SimFile {
     /// Writes at offset `at`, or at the end if the file was opened for appending. Returns
     /// the offset after the written data.
     ///
+    /// Once the future has been polled, the write takes effect even if the future is
+    /// dropped. Unless it completes, other handles may not see the data for up to 1 ms.
+    ///
     /// # Errors
     ///
     /// Returns the same errors as `pwrite(2)` on Linux.
     pub async fn write_at(&self, at: u64, data: &[u8]) -> io::Result<u64> {
-        let write = |_: &mut FileTree| {
-            let mut content = self.entry.content()?;
-            let len = content.read().map_or(0, <[u8]>::len);
-            let start = match (self.flags.append, self.flags.write) {
-                (true, _) => len,
-                (false, true) => usize::try_from(at).map_err(|_| Errno::EFBIG)?,
-                (false, false) => return Err(Errno::EBADF),
+        let runtime = &self.files.0;
+        runtime.note_write(&self.path.to_string_lossy(), data);
+        let (now, key) = (runtime.0.shared.now(), self.files.key("background write"));
+        let write = |tree: &mut FileTree| {
+            tree.background.complete(self.handle);
+            let at = match (self.entry.is_folder(), self.flags.append, self.flags.write) {
+                (true, _, _) => return Err(Errno::EISDIR),
+                (false, true, _) => None,
+                (false, false, true) => Some(usize::try_from(at).map_err(|_| Errno::EFBIG)?),
+                (false, false, false) => return Err(Errno::EBADF),
             };
+            let start = at.unwrap_or_else(|| self.entry.len() as usize);
             if start.saturating_add(data.len()) > FILE_MAX {
                 return Err(Errno::EFBIG);
             }
-            if start == len {
-                content.append(data);
-            } else {
-                content.write(start, data);
+            let key = key.map(|key| key.with(self.handle).with(start as u64));
+            match key.filter(|key| key.with(0).chance(0.5)) {
+                Some(key) => tree.background.submit(Write {
+                    handle: self.handle,
+                    entry: self.entry.clone(),
+                    at,
+                    data: data.to_vec(),
+                    due: now + key.with(1).below(BACKGROUND_MAX),
+                }),
+                None => self.entry.content()?.write(at, data),
             }
             Ok((data.len() as u64, (start + data.len()) as u64))
         };
         let what = StorageOperation::Append;
-        self.files.perform(what, &self.path, write).await
+        let written = self.files.perform(what, &self.path, write).await;
+        runtime.with_tree(|tree| tree.background.complete(self.handle));
+        written
     }
 
     /// Truncates the file or extends it with zeros.
@@ -263,7 +324,8 @@ impl SimFile {
     ///
     /// Returns the same errors as `ftruncate(2)` on Linux.
     pub async fn set_len(&self, len: u64) -> io::Result<()> {
-        let resize = |_: &mut FileTree| {
+        let resize = |tree: &mut FileTree| {
+            tree.background.complete(self.handle);
             let mut content = self.entry.content()?;
             if !self.flags.write && !self.flags.append {
                 return Err(Errno::EINVAL);
@@ -279,7 +341,8 @@ impl SimFile {
         self.files.perform(what, &self.path, resize).await
     }
 
-    /// Makes the file and its name durable. For a directory, makes its entries durable.
+    /// Makes the contents of a file, or the entries of a directory, durable. The name of the
+    /// file or directory itself is an entry of its parent.
     ///
     /// # Errors
     ///
@@ -288,11 +351,10 @@ impl SimFile {
     pub async fn sync(&self) -> io::Result<()> {
         let runtime = &self.files.0;
         let text = self.path.to_string_lossy();
-        let point = {
-            let state = runtime.0.shared.lock();
-            let tree = &state.node(runtime.0.node).disk.tree;
+        let point = runtime.with_tree(|tree| {
+            tree.background.complete(self.handle);
             tree.begin_sync(&self.path, &self.entry)
-        };
+        });
         // The sync takes effect when it completes, as in `Storage::sync`.
         runtime.disk_takes(SYNC_TIME, &text, None).await;
         let finish = |tree: &mut FileTree| Ok((tree.finish_sync(&self.entry, point), ()));

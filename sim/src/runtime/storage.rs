@@ -1,15 +1,19 @@
 //! The storage of a simulated node.
 
+use std::path::Path;
+use std::sync::atomic::Ordering;
 use std::task::Poll;
 use std::time::Duration;
 
 use nix::errno::Errno;
 use steadfast::Label;
-use steadfast::runtime::{Clock, FileName, Storage, StorageError, StorageOperation};
+use steadfast::runtime::{Clock, FileName, NodeId, Storage, StorageError, StorageOperation};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::file_content::SyncPoint;
 use super::file_tree::FileTree;
 use super::message_faults::delay_time;
+use super::network::NOTES_PAYLOADS;
 use super::node_instance::SimRuntime;
 use super::state::State;
 use crate::keyed::Key;
@@ -21,6 +25,9 @@ pub(super) const OPERATION_TIME: Duration = Duration::from_micros(50);
 
 /// The latency of a sync on a healthy disk.
 pub(super) const SYNC_TIME: Duration = Duration::from_micros(500);
+
+/// The reason in the trace for a path that is missing because of a crash.
+const UNDONE: &str = "lost in a crash, because a directory on its path was not synced";
 
 impl Storage for SimRuntime {
     async fn read(&self, file: &FileName) -> Result<Vec<u8>, StorageError> {
@@ -64,6 +71,7 @@ impl Storage for SimRuntime {
             )
             .await;
         }
+        self.note_write(file.as_str(), data);
         let answer = self.on_disk(operation, file, |disk| {
             let error = disk.sabotage().or_else(|| disk.full());
             let taken = match error {
@@ -97,6 +105,7 @@ impl Storage for SimRuntime {
             )
             .await;
         }
+        self.note_write(file.as_str(), data);
         let answer = self.on_disk(operation, file, |disk| {
             if let Some(error) = disk.sabotage().or_else(|| disk.full()) {
                 return Err(error);
@@ -195,6 +204,12 @@ impl Storage for SimRuntime {
             .await;
         answer
     }
+}
+
+/// Returns a node's path-based file system at time `now`.
+fn tree_at(state: &mut State, node: NodeId, now: u64) -> &mut FileTree {
+    let model = state.model;
+    state.node_mut(node).disk.tree.at(now, model)
 }
 
 /// A disk operation in progress.
@@ -371,17 +386,35 @@ impl SimRuntime {
             if let Some(error) = disk.sabotage() {
                 return Err(error);
             }
-            let answer = if needs_room && disk.is_full() {
+            let is_full = needs_room && disk.is_full();
+            let tree = tree_at(disk.state, self.0.node, disk.now);
+            let answer = if is_full {
                 Err(Errno::ENOSPC)
             } else {
-                work(&mut disk.state.node_mut(disk.runtime.0.node).disk.tree)
+                work(tree)
             };
+            let is_undone = matches!(answer, Err(Errno::ENOENT)) && tree.is_undone(Path::new(path));
             answer.map_err(|error| {
                 problem = error;
-                disk.io(error.desc())
+                disk.io(if is_undone { UNDONE } else { error.desc() })
             })
         });
         answer.map_err(|_| problem)
+    }
+
+    /// Records the hash of written data during a determinism check. Disk events hold only
+    /// its length.
+    pub(super) fn note_write(&self, file: &str, data: &[u8]) {
+        if NOTES_PAYLOADS.load(Ordering::Relaxed) {
+            let (len, hash) = (data.len(), xxh3_64(data));
+            self.note(format!("write of {len} bytes to {file}, hash {hash:016x}"));
+        }
+    }
+
+    /// Accesses the path-based file system without faults, latency or a trace record.
+    pub(super) fn with_tree<T>(&self, work: impl FnOnce(&mut FileTree) -> T) -> T {
+        let now = self.0.shared.now();
+        work(tree_at(&mut self.0.shared.lock(), self.0.node, now))
     }
 
     fn with_disk<T>(

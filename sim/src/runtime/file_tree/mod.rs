@@ -1,5 +1,10 @@
 //! A path-based file system that tracks which directory entries are durable.
 
+mod background;
+mod entry_log;
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::ops::Bound;
@@ -9,17 +14,26 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use nix::errno::Errno;
 use steadfast::runtime::FileName;
 
+use self::background::Background;
+pub(super) use self::background::Write;
+use self::entry_log::{Change, EntryLog, Link};
 use super::disk::Loss;
-use super::file_content::{FileContent, SyncPoint, lost_bytes};
+use super::file_content::{FileContent, Survivors, SyncPoint, lost_bytes};
 use super::files::OpenFlags;
 use crate::keyed::Key;
+use crate::plan::SimulationModel;
 
 type Names = BTreeMap<PathBuf, Entry>;
+
+/// The identity of a directory, like an inode number.
+type FolderId = u64;
+
+const ROOT: FolderId = 0;
 
 /// A file or directory. An open file keeps its contents even if it is renamed or removed.
 #[derive(Debug, Clone)]
 pub(super) enum Entry {
-    Folder,
+    Folder(FolderId),
     File(Arc<Mutex<FileContent>>),
 }
 
@@ -34,13 +48,20 @@ impl Entry {
     /// Locks and returns the contents of a file.
     pub(super) fn content(&self) -> Result<MutexGuard<'_, FileContent>, Errno> {
         match self {
-            Self::Folder => Err(Errno::EISDIR),
+            Self::Folder(_) => Err(Errno::EISDIR),
             Self::File(content) => Ok(lock(content)),
         }
     }
 
     pub(super) const fn is_folder(&self) -> bool {
-        matches!(self, Self::Folder)
+        self.folder().is_some()
+    }
+
+    const fn folder(&self) -> Option<FolderId> {
+        match self {
+            Self::Folder(id) => Some(*id),
+            Self::File(_) => None,
+        }
     }
 
     /// Returns the size in bytes.
@@ -48,18 +69,6 @@ impl Entry {
         let content = self.content();
         content.map_or(0, |content| content.read().map_or(0, <[u8]>::len) as u64)
     }
-}
-
-/// A change to directory entries that is not yet durable.
-#[derive(Debug)]
-enum Change {
-    Add(PathBuf, Entry),
-    Remove(PathBuf),
-    Rename {
-        from: PathBuf,
-        to: PathBuf,
-        moved: Entry,
-    },
 }
 
 /// The extent of a sync: a position in the directory changes and one in the file's changes.
@@ -71,34 +80,55 @@ pub(super) struct TreePoint {
 
 /// The file system of one node, as seen by programs. The root directory `/` always exists.
 ///
-/// Syncing a file makes its contents and its name durable; syncing a directory makes its
-/// entries durable. Entries become durable in the order in which they were changed, as in a
-/// journaling file system.
+/// Syncing a file makes its contents durable, and syncing a directory makes its entries
+/// durable. Under [`SimulationModel::V1`], either sync also covers the file's name and all
+/// earlier changes to any directory.
 #[derive(Debug)]
 pub(crate) struct FileTree {
     /// The entries visible to operations.
     names: Names,
-    /// The entries that survive a crash.
-    durable: Names,
-    /// The changes since `durable`, in order.
-    changes: Vec<Change>,
-    /// The number of changes that are no longer pending.
-    settled: u64,
+    log: EntryLog,
+    pub(super) background: Background,
+    /// The paths that disappeared in a crash and have not been created since.
+    undone: BTreeSet<PathBuf>,
+    /// The last ID of a directory or an open file.
+    last_id: u64,
+    model: SimulationModel,
 }
 
 impl FileTree {
     pub(super) const fn new() -> Self {
         Self {
             names: BTreeMap::new(),
-            durable: BTreeMap::new(),
-            changes: Vec::new(),
-            settled: 0,
+            log: EntryLog::new(),
+            background: Background::new(),
+            undone: BTreeSet::new(),
+            last_id: ROOT,
+            model: SimulationModel::V1,
         }
+    }
+
+    /// Prepares the tree for an operation at time `now` of a run under `model`.
+    pub(super) fn at(&mut self, now: u64, model: SimulationModel) -> &mut Self {
+        self.model = model;
+        self.background.advance(now);
+        self
+    }
+
+    /// Allocates an ID for a directory or an open file.
+    pub(super) const fn next_id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
+    }
+
+    /// Returns whether `path` disappeared in a crash because a directory was not synced.
+    pub(super) fn is_undone(&self, path: &Path) -> bool {
+        self.model >= SimulationModel::V2 && self.undone.contains(path)
     }
 
     pub(super) fn find(&self, path: &Path) -> Result<Entry, Errno> {
         if is_root(path) {
-            return Ok(Entry::Folder);
+            return Ok(Entry::Folder(ROOT));
         }
         if let Some(entry) = self.names.get(path) {
             return Ok(entry.clone());
@@ -111,12 +141,12 @@ impl FileTree {
         flags.check()?;
         let entry = match self.find(path) {
             Ok(_) if flags.create_new => return Err(Errno::EEXIST),
-            Ok(Entry::Folder) if flags.write || flags.append => return Err(Errno::EISDIR),
+            Ok(Entry::Folder(_)) if flags.write || flags.append => return Err(Errno::EISDIR),
             Ok(entry) => entry,
             Err(Errno::ENOENT) if flags.create || flags.create_new => {
                 self.check_parent(path)?;
                 let entry = Entry::File(Arc::new(Mutex::new(FileContent::empty())));
-                self.change(Change::Add(path.to_owned(), entry.clone()));
+                self.change(entry.clone(), None, Some(path));
                 entry
             }
             Err(error) => return Err(error),
@@ -132,7 +162,7 @@ impl FileTree {
             Ok(_) => Err(Errno::EEXIST),
             Err(Errno::ENOENT) => {
                 self.check_parent(path)?;
-                self.change(Change::Add(path.to_owned(), Entry::Folder));
+                self.add_folder(path);
                 Ok(())
             }
             Err(error) => Err(error),
@@ -146,13 +176,13 @@ impl FileTree {
             match self.names.get(folder) {
                 Some(Entry::File(_)) if folder == path => return Err(Errno::EEXIST),
                 Some(Entry::File(_)) => return Err(Errno::ENOTDIR),
-                Some(Entry::Folder) => break,
+                Some(Entry::Folder(_)) => break,
                 None if is_root(folder) => break,
                 None => missing.push(folder),
             }
         }
         for folder in missing.into_iter().rev() {
-            self.change(Change::Add(folder.to_owned(), Entry::Folder));
+            self.add_folder(folder);
         }
         Ok(())
     }
@@ -161,7 +191,7 @@ impl FileTree {
         if self.find(path)?.is_folder() {
             return Err(Errno::EISDIR);
         }
-        self.change(Change::Remove(path.to_owned()));
+        self.remove(path);
         Ok(())
     }
 
@@ -178,9 +208,9 @@ impl FileTree {
             return Err(Errno::ENOTEMPTY);
         }
         for path in below.into_iter().rev() {
-            self.change(Change::Remove(path));
+            self.remove(&path);
         }
-        self.change(Change::Remove(path.to_owned()));
+        self.remove(path);
         Ok(())
     }
 
@@ -196,17 +226,16 @@ impl FileTree {
             return Err(Errno::EINVAL);
         }
         match (self.find(to), moved.is_folder()) {
-            (Ok(Entry::Folder), false) => return Err(Errno::EISDIR),
+            (Ok(Entry::Folder(_)), false) => return Err(Errno::EISDIR),
             (Ok(Entry::File(_)), true) => return Err(Errno::ENOTDIR),
-            (Ok(Entry::Folder), true) if below(&self.names, to).next().is_some() => {
+            (Ok(Entry::Folder(_)), true) if below(&self.names, to).next().is_some() => {
                 return Err(Errno::ENOTEMPTY);
             }
             (Ok(_), _) => {}
             (Err(Errno::ENOENT), _) => self.check_parent(to)?,
             (Err(error), _) => return Err(error),
         }
-        let (from, to) = (from.to_owned(), to.to_owned());
-        self.change(Change::Rename { from, to, moved });
+        self.change(moved, Some(from), Some(to));
         Ok(())
     }
 
@@ -225,26 +254,21 @@ impl FileTree {
 
     /// Starts a sync that covers the changes so far.
     pub(super) fn begin_sync(&self, path: &Path, entry: &Entry) -> TreePoint {
-        let is_in = |changed: &Path| entry.is_folder() && changed.parent() == Some(path);
-        let concerned = |change: &Change| match change {
-            Change::Add(path, added) => entry.is(added) || is_in(path),
-            Change::Remove(path) => is_in(path),
-            Change::Rename { from, to, moved } => entry.is(moved) || is_in(from) || is_in(to),
-        };
-        let last = self.changes.iter().rposition(concerned);
         TreePoint {
-            names: last.map_or(0, |last| self.settled + last as u64 + 1),
+            names: match self.model {
+                SimulationModel::V1 => self.log.end_of(path, entry),
+                SimulationModel::V2 => self.log.end(),
+            },
             content: entry.content().ok().map(|content| content.begin_sync()),
         }
     }
 
     /// Completes a sync and returns the number of bytes made durable.
     pub(super) fn finish_sync(&mut self, entry: &Entry, point: TreePoint) -> u64 {
-        let count = point.names.saturating_sub(self.settled) as usize;
-        let count = count.min(self.changes.len());
-        self.settled += count as u64;
-        for change in self.changes.drain(..count) {
-            apply(&mut self.durable, change);
+        match (self.model, entry.folder()) {
+            (SimulationModel::V1, _) => self.log.sync_all(point.names),
+            (SimulationModel::V2, Some(folder)) => self.log.sync_folder(folder, point.names),
+            (SimulationModel::V2, None) => {}
         }
         match (entry.content(), point.content) {
             (Ok(mut content), Some(point)) => content.finish_sync(point),
@@ -259,22 +283,32 @@ impl FileTree {
         }
     }
 
-    /// Applies a crash; see [`Disk::crash`](super::disk::Disk::crash).
+    /// Discards unsynced changes, as in a crash. A `torn` key selects changes that survive.
     pub(super) fn crash(&mut self, torn: Option<Key>) -> Vec<Loss> {
+        self.background.advance(u64::MAX);
         let before = self.bytes();
-        let changes = std::mem::take(&mut self.changes);
-        self.settled += changes.len() as u64;
-        let key = torn.map(|key| key.with_text("/"));
-        let survivors = key.map_or(0, |key| key.below(changes.len() as u64 + 1) as usize);
-        for change in changes.into_iter().take(survivors) {
-            apply(&mut self.durable, change);
-        }
-        self.names.clone_from(&self.durable);
-        let mut in_part = BTreeSet::new();
+        let reorders = self.model >= SimulationModel::V2;
+        let survivors = |name: &str| match torn.map(|key| key.with_text(name)) {
+            None => Survivors::Nothing,
+            // Prefixes are rare among all subsets, but are the most common outcome on Linux.
+            Some(key) if reorders && key.with_text("order").chance(0.6) => Survivors::Subset(key),
+            Some(key) => Survivors::Prefix(key),
+        };
+        let (entries, unsynced) = (survivors("/"), self.log.unsynced());
+        let (names, created) = self.log.crash(|index| match entries {
+            Survivors::Nothing => false,
+            Survivors::Prefix(key) => index < key.below(unsynced + 1),
+            Survivors::Subset(key) => key.with(index).chance(0.5),
+        });
+        let paths = std::mem::replace(&mut self.names, names).into_keys();
+        self.undone.extend(paths);
+        self.undone.retain(|path| !self.names.contains_key(path));
+        // A new name that survives without its data also counts as torn.
+        let mut in_part = if reorders { created } else { BTreeSet::new() };
         for (path, entry) in &self.names {
-            let key = torn.map(|key| key.with_text(&path.to_string_lossy()));
-            let content = entry.content();
-            if content.is_ok_and(|mut content| content.crash(key).is_some_and(|(_, torn)| torn)) {
+            let survivors = survivors(&path.to_string_lossy());
+            let lost = entry.content().map(|mut content| content.crash(survivors));
+            if matches!(lost, Ok(Some((_, true)))) {
                 in_part.insert(path.clone());
             }
         }
@@ -293,11 +327,10 @@ impl FileTree {
 
     /// Deletes all files, synced or not. Returns whether there were any.
     pub(super) fn wipe(&mut self) -> bool {
-        let any = !self.names.is_empty() || !self.durable.is_empty();
-        self.settled += self.changes.len() as u64;
-        self.changes.clear();
+        let any = self.log.wipe() || !self.names.is_empty();
+        self.background = Background::new();
         self.names.clear();
-        self.durable.clear();
+        self.undone.clear();
         any
     }
 
@@ -312,18 +345,53 @@ impl FileTree {
         }
     }
 
-    fn change(&mut self, change: Change) {
-        let seen = match &change {
-            Change::Add(path, entry) => Change::Add(path.clone(), entry.clone()),
-            Change::Remove(path) => Change::Remove(path.clone()),
-            Change::Rename { from, to, moved } => Change::Rename {
-                from: from.clone(),
-                to: to.clone(),
-                moved: moved.clone(),
-            },
+    fn add_folder(&mut self, path: &Path) {
+        let folder = Entry::Folder(self.next_id());
+        self.change(folder, None, Some(path));
+    }
+
+    fn remove(&mut self, path: &Path) {
+        if let Ok(entry) = self.find(path) {
+            self.change(entry, Some(path), None);
+        }
+    }
+
+    /// Creates, removes or renames an entry. The caller has validated the paths.
+    fn change(&mut self, entry: Entry, from: Option<&Path>, to: Option<&Path>) {
+        let place = |path: &Path| Some((self.link(path)?, path.to_owned()));
+        let route = match (from.and_then(Path::parent), to.and_then(Path::parent)) {
+            (Some(old), Some(new)) if old != new => {
+                new.ancestors().filter_map(|path| self.link(path)).collect()
+            }
+            _ => Vec::new(),
         };
-        apply(&mut self.names, seen);
-        self.changes.push(change);
+        let removed = to.or(from).and_then(|path| self.names.get(path));
+        let change = Change {
+            entry: entry.clone(),
+            from: from.and_then(place),
+            to: to.and_then(place),
+            route,
+            emptied: removed.and_then(Entry::folder),
+        };
+        self.log.push(change);
+        if let Some(from) = from {
+            self.names.remove(from);
+        }
+        let Some(to) = to else { return };
+        self.undone.remove(to);
+        self.names.insert(to.to_owned(), entry);
+        let Some(from) = from else { return };
+        for old in below(&self.names, from).cloned().collect::<Vec<_>>() {
+            if let (Some(entry), Ok(rest)) = (self.names.remove(&old), old.strip_prefix(from)) {
+                self.names.insert(to.join(rest), entry);
+            }
+        }
+    }
+
+    /// Returns the directory and the name of a path other than the root.
+    fn link(&self, path: &Path) -> Option<Link> {
+        let folder = self.find(path.parent()?).ok()?.folder()?;
+        Some((folder, path.file_name()?.to_owned()))
     }
 
     fn bytes(&self) -> BTreeMap<PathBuf, Vec<u8>> {
@@ -363,30 +431,6 @@ fn below<'a>(names: &'a Names, folder: &'a Path) -> impl Iterator<Item = &'a Pat
     paths.take_while(move |path| path.starts_with(folder))
 }
 
-fn apply(names: &mut Names, change: Change) {
-    match change {
-        Change::Add(path, entry) => {
-            names.insert(path, entry);
-        }
-        Change::Remove(path) => {
-            names.remove(&path);
-        }
-        Change::Rename { from, to, .. } => {
-            let inside: Vec<_> = below(names, &from).cloned().collect();
-            for old in std::iter::once(from.clone()).chain(inside) {
-                let Some(entry) = names.remove(&old) else {
-                    continue;
-                };
-                let new = match old.strip_prefix(&from) {
-                    Ok(rest) if !rest.as_os_str().is_empty() => to.join(rest),
-                    _ => to.clone(),
-                };
-                names.insert(new, entry);
-            }
-        }
-    }
-}
-
 /// Converts a path to a file name for the trace, which allows only letters, digits, `.`,
 /// `_`, `-` and `/`.
 fn traced(path: &Path) -> FileName {
@@ -405,158 +449,4 @@ fn traced(path: &Path) -> FileName {
 
 fn lock(content: &Mutex<FileContent>) -> MutexGuard<'_, FileContent> {
     content.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const WRITE: OpenFlags = OpenFlags {
-        read: true,
-        write: true,
-        append: false,
-        truncate: false,
-        create: true,
-        create_new: false,
-    };
-
-    fn write(tree: &mut FileTree, path: &str, data: &[u8]) -> Entry {
-        let entry = tree.open(Path::new(path), WRITE).unwrap();
-        entry.content().unwrap().write(0, data);
-        entry
-    }
-
-    fn sync(tree: &mut FileTree, path: &str) {
-        let path = Path::new(path);
-        let entry = tree.find(path).unwrap();
-        let point = tree.begin_sync(path, &entry);
-        tree.finish_sync(&entry, point);
-    }
-
-    fn read(tree: &FileTree, path: &str) -> Option<String> {
-        let entry = tree.find(Path::new(path)).ok()?;
-        let bytes = entry.content().unwrap().read().unwrap().to_vec();
-        Some(String::from_utf8(bytes).unwrap())
-    }
-
-    #[test]
-    fn a_rename_is_undone_by_a_crash_until_the_file_or_its_folder_is_synced() {
-        for synced in [None, Some("/state"), Some("/")] {
-            let mut tree = FileTree::new();
-            write(&mut tree, "/state", b"old");
-            sync(&mut tree, "/state");
-            write(&mut tree, "/new", b"new");
-            sync(&mut tree, "/new");
-            tree.rename(Path::new("/new"), Path::new("/state")).unwrap();
-            assert_eq!(read(&tree, "/state").unwrap(), "new");
-            if let Some(synced) = synced {
-                sync(&mut tree, synced);
-            }
-            let losses = tree.crash(None);
-            let (state, new) = (read(&tree, "/state").unwrap(), read(&tree, "/new"));
-            match synced {
-                None => {
-                    assert_eq!((state.as_str(), new.as_deref()), ("old", Some("new")));
-                    assert_eq!((losses[0].file.as_str(), losses[0].len), ("state", 3));
-                }
-                Some(_) => {
-                    assert_eq!((state.as_str(), new), ("new", None));
-                    assert!(losses.is_empty());
-                }
-            }
-        }
-    }
-
-    #[test]
-    fn a_rename_may_survive_without_the_bytes() {
-        let mut seen = BTreeSet::new();
-        for seed in 0..200 {
-            let mut tree = FileTree::new();
-            write(&mut tree, "/state", b"old");
-            sync(&mut tree, "/state");
-            write(&mut tree, "/new", b"new");
-            tree.rename(Path::new("/new"), Path::new("/state")).unwrap();
-            tree.crash(Some(Key::new(seed, "crash")));
-            seen.insert(read(&tree, "/state").unwrap());
-        }
-        let seen: Vec<_> = seen.iter().map(String::as_str).collect();
-        assert_eq!(seen, ["", "n", "ne", "new", "old"]);
-    }
-
-    #[test]
-    fn names_become_durable_in_order() {
-        let mut tree = FileTree::new();
-        write(&mut tree, "/log", b"1");
-        sync(&mut tree, "/log");
-        tree.rename(Path::new("/log"), Path::new("/log.1")).unwrap();
-        write(&mut tree, "/log", b"2");
-        sync(&mut tree, "/log");
-        tree.crash(None);
-        assert_eq!(read(&tree, "/log.1").as_deref(), Some("1"));
-        assert_eq!(read(&tree, "/log").as_deref(), Some("2"));
-    }
-
-    #[test]
-    fn folders_move_with_what_is_in_them() {
-        let mut tree = FileTree::new();
-        tree.create_folders(Path::new("/a/b")).unwrap();
-        write(&mut tree, "/a/b/file", b"x");
-        tree.rename(Path::new("/a"), Path::new("/c")).unwrap();
-        assert_eq!(read(&tree, "/c/b/file").as_deref(), Some("x"));
-        assert!(matches!(tree.find(Path::new("/a/b")), Err(Errno::ENOENT)));
-        let names = tree.list(Path::new("/c")).unwrap();
-        assert_eq!(names.len(), 1);
-        assert_eq!(
-            tree.remove_folder(Path::new("/c"), false),
-            Err(Errno::ENOTEMPTY)
-        );
-        tree.remove_folder(Path::new("/c"), true).unwrap();
-        assert!(tree.list(Path::new("/")).unwrap().is_empty());
-    }
-
-    #[test]
-    fn errors_are_those_of_linux() {
-        let mut tree = FileTree::new();
-        let read_only = OpenFlags {
-            read: true,
-            ..OpenFlags::default()
-        };
-        let path = Path::new;
-        write(&mut tree, "/file", b"x");
-        tree.create_folder(path("/folder")).unwrap();
-        let open = |tree: &mut FileTree, at, flags| tree.open(path(at), flags).err();
-        assert_eq!(open(&mut tree, "/none", read_only), Some(Errno::ENOENT));
-        assert_eq!(open(&mut tree, "/none/x", WRITE), Some(Errno::ENOENT));
-        assert_eq!(open(&mut tree, "/file/x", WRITE), Some(Errno::ENOTDIR));
-        assert_eq!(open(&mut tree, "/folder", WRITE), Some(Errno::EISDIR));
-        assert_eq!(
-            open(&mut tree, "/file", OpenFlags::default()),
-            Some(Errno::EINVAL)
-        );
-        assert_eq!(tree.create_folder(path("/file")), Err(Errno::EEXIST));
-        assert_eq!(tree.remove_file(path("/folder")), Err(Errno::EISDIR));
-        assert_eq!(
-            tree.rename(path("/file"), path("/folder")),
-            Err(Errno::EISDIR)
-        );
-        assert_eq!(
-            tree.rename(path("/folder"), path("/folder/x")),
-            Err(Errno::EINVAL)
-        );
-    }
-
-    #[test]
-    fn paths_are_made_plain() {
-        let cases = [
-            ("a/b", "/a/b"),
-            ("/a/../b/./c", "/b/c"),
-            ("..", "/"),
-            ("", "/"),
-        ];
-        for (path, plain) in cases {
-            assert_eq!(absolute(Path::new(path)), Path::new(plain));
-        }
-        assert_eq!(traced(Path::new("/ä b/c")).as_str(), "__b/c");
-        assert_eq!(traced(Path::new(&"/x".repeat(300))).as_str().len(), 199);
-    }
 }

@@ -1,0 +1,53 @@
+//! File writes that have been submitted but have not yet reached the page cache.
+//!
+//! tokio performs a write on another thread, so other handles see the data at an unspecified
+//! later time. No task stands in for that thread here: each access to the disk first applies
+//! the writes that are due.
+
+use super::Entry;
+
+/// A write in progress.
+#[derive(Debug)]
+pub(in crate::runtime) struct Write {
+    /// The ID of the open file that submitted the write.
+    pub(in crate::runtime) handle: u64,
+    pub(in crate::runtime) entry: Entry,
+    /// The offset, or `None` to append.
+    pub(in crate::runtime) at: Option<usize>,
+    pub(in crate::runtime) data: Vec<u8>,
+    /// The time at which the write takes effect unless its handle waits for it.
+    pub(in crate::runtime) due: u64,
+}
+
+/// The writes in progress on one disk, in the order in which they are due.
+#[derive(Debug)]
+pub(in crate::runtime) struct Background(Vec<Write>);
+
+impl Background {
+    pub(super) const fn new() -> Self {
+        Self(Vec::new())
+    }
+
+    pub(in crate::runtime) fn submit(&mut self, write: Write) {
+        let index = self.0.partition_point(|other| other.due <= write.due);
+        self.0.insert(index, write);
+    }
+
+    /// Applies the writes of one handle, whether or not they are due.
+    pub(in crate::runtime) fn complete(&mut self, handle: u64) {
+        self.apply(|write| write.handle == handle);
+    }
+
+    /// Applies the writes that are due at `now`.
+    pub(super) fn advance(&mut self, now: u64) {
+        self.apply(|write| write.due <= now);
+    }
+
+    fn apply(&mut self, select: impl Fn(&Write) -> bool) {
+        for write in self.0.extract_if(.., |write| select(write)) {
+            if let Ok(mut content) = write.entry.content() {
+                content.write(write.at, &write.data);
+            }
+        }
+    }
+}

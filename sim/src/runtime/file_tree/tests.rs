@@ -1,0 +1,276 @@
+//! Tests of path operations and of the states that a crash can leave.
+
+use super::*;
+
+const WRITE: OpenFlags = OpenFlags {
+    read: true,
+    write: true,
+    append: false,
+    truncate: false,
+    create: true,
+    create_new: false,
+};
+
+fn write(tree: &mut FileTree, path: &str, data: &[u8]) -> Entry {
+    let entry = tree.open(Path::new(path), WRITE).unwrap();
+    entry.content().unwrap().write(Some(0), data);
+    entry
+}
+
+fn sync(tree: &mut FileTree, path: &str) {
+    let path = Path::new(path);
+    let entry = tree.find(path).unwrap();
+    let point = tree.begin_sync(path, &entry);
+    tree.finish_sync(&entry, point);
+}
+
+fn read(tree: &FileTree, path: &str) -> Option<String> {
+    let entry = tree.find(Path::new(path)).ok()?;
+    let bytes = entry.content().unwrap().read().unwrap().to_vec();
+    Some(String::from_utf8(bytes).unwrap())
+}
+
+#[test]
+fn v1_sync_of_the_file_or_its_directory_makes_a_rename_durable() {
+    for synced in [None, Some("/state"), Some("/")] {
+        let mut tree = FileTree::new();
+        write(&mut tree, "/state", b"old");
+        sync(&mut tree, "/state");
+        write(&mut tree, "/new", b"new");
+        sync(&mut tree, "/new");
+        tree.rename(Path::new("/new"), Path::new("/state")).unwrap();
+        assert_eq!(read(&tree, "/state").unwrap(), "new");
+        if let Some(synced) = synced {
+            sync(&mut tree, synced);
+        }
+        let losses = tree.crash(None);
+        let (state, new) = (read(&tree, "/state").unwrap(), read(&tree, "/new"));
+        match synced {
+            None => {
+                assert_eq!((state.as_str(), new.as_deref()), ("old", Some("new")));
+                assert_eq!((losses[0].file.as_str(), losses[0].len), ("state", 3));
+            }
+            Some(_) => {
+                assert_eq!((state.as_str(), new), ("new", None));
+                assert!(losses.is_empty());
+            }
+        }
+    }
+}
+
+#[test]
+fn v1_torn_crash_may_keep_a_rename_without_the_data() {
+    let mut seen = BTreeSet::new();
+    for seed in 0..200 {
+        let mut tree = FileTree::new();
+        write(&mut tree, "/state", b"old");
+        sync(&mut tree, "/state");
+        write(&mut tree, "/new", b"new");
+        tree.rename(Path::new("/new"), Path::new("/state")).unwrap();
+        tree.crash(Some(Key::new(seed, "crash")));
+        seen.insert(read(&tree, "/state").unwrap());
+    }
+    let seen: Vec<_> = seen.iter().map(String::as_str).collect();
+    assert_eq!(seen, ["", "n", "ne", "new", "old"]);
+}
+
+#[test]
+fn v1_entries_become_durable_in_order() {
+    let mut tree = FileTree::new();
+    write(&mut tree, "/log", b"1");
+    sync(&mut tree, "/log");
+    tree.rename(Path::new("/log"), Path::new("/log.1")).unwrap();
+    write(&mut tree, "/log", b"2");
+    sync(&mut tree, "/log");
+    tree.crash(None);
+    assert_eq!(read(&tree, "/log.1").as_deref(), Some("1"));
+    assert_eq!(read(&tree, "/log").as_deref(), Some("2"));
+}
+
+fn v2() -> FileTree {
+    let mut tree = FileTree::new();
+    tree.at(0, SimulationModel::V2);
+    tree
+}
+
+fn rename(tree: &mut FileTree, from: &str, to: &str) {
+    tree.rename(Path::new(from), Path::new(to)).unwrap();
+}
+
+fn paths(tree: &FileTree) -> String {
+    let paths = tree.names.keys().map(|path| path.to_str().unwrap());
+    paths.collect::<Vec<_>>().join(" ")
+}
+
+/// Returns the distinct states that torn crashes leave after `prepare`.
+fn outcomes(prepare: impl Fn(&mut FileTree), state: impl Fn(&FileTree) -> String) -> Vec<String> {
+    let states = (0..300).map(|seed| {
+        let mut tree = v2();
+        prepare(&mut tree);
+        tree.crash(Some(Key::new(seed, "crash")));
+        state(&tree)
+    });
+    states.collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+#[test]
+fn entry_survives_only_if_every_directory_on_its_path_is_synced() {
+    let cases: [(&[&str], _); 5] = [
+        (&["/a/file"], ""),
+        (&["/a/file", "/a"], ""),
+        (&["/a/file", "/"], "/a /b"),
+        (&["/b", "/"], "/a /b /b/file"),
+        (&["/", "/a"], "/a /a/file /b"),
+    ];
+    for (synced, expected) in cases {
+        let mut tree = v2();
+        for folder in ["/a", "/b"] {
+            tree.create_folder(Path::new(folder)).unwrap();
+            write(&mut tree, &format!("{folder}/file"), b"x");
+        }
+        synced.iter().for_each(|path| sync(&mut tree, path));
+        tree.crash(None);
+        assert_eq!(paths(&tree), expected, "{synced:?}");
+    }
+}
+
+#[test]
+fn directory_sync_covers_only_changes_made_before_it_started() {
+    let (mut tree, root) = (v2(), Entry::Folder(ROOT));
+    write(&mut tree, "/early", b"");
+    let point = tree.begin_sync(Path::new("/"), &root);
+    write(&mut tree, "/late", b"");
+    tree.finish_sync(&root, point);
+    tree.crash(None);
+    assert_eq!(paths(&tree), "/early");
+}
+
+#[test]
+fn synced_entries_follow_a_renamed_directory() {
+    let mut tree = v2();
+    tree.create_folder(Path::new("/old")).unwrap();
+    write(&mut tree, "/old/file", b"");
+    sync(&mut tree, "/");
+    rename(&mut tree, "/old", "/new");
+    sync(&mut tree, "/new");
+    tree.crash(None);
+    assert_eq!(paths(&tree), "/old /old/file");
+}
+
+#[test]
+fn torn_crash_reorders_changes_only_between_different_names() {
+    let prepare = |tree: &mut FileTree| {
+        write(tree, "/a", b"");
+        rename(tree, "/a", "/b");
+        write(tree, "/c", b"");
+    };
+    let expected = ["", "/a", "/a /c", "/b", "/b /c", "/c"];
+    assert_eq!(outcomes(prepare, paths), expected);
+}
+
+#[test]
+fn crash_never_loses_a_durable_file_that_is_being_moved() {
+    for synced in [None, Some("/"), Some("/new")] {
+        let prepare = |tree: &mut FileTree| {
+            tree.create_folder(Path::new("/old")).unwrap();
+            write(tree, "/old/file", b"");
+            sync(tree, "/old");
+            sync(tree, "/");
+            tree.create_folder(Path::new("/new")).unwrap();
+            rename(tree, "/old/file", "/new/file");
+            tree.remove_folder(Path::new("/old"), false).unwrap();
+            synced.iter().for_each(|path| sync(tree, path));
+        };
+        let copies = |tree: &FileTree| paths(tree).matches("file").count().to_string();
+        assert_eq!(outcomes(prepare, copies), ["1"], "{synced:?}");
+    }
+}
+
+#[test]
+fn torn_crash_keeps_any_subset_of_pages_and_all_synced_data() {
+    let prepare = |tree: &mut FileTree| {
+        let file = write(tree, "/file", &[b'o'; 3 * 4096]);
+        sync(tree, "/file");
+        sync(tree, "/");
+        file.content().unwrap().write(Some(4096), &[b'n'; 2 * 4096]);
+    };
+    let pages = |tree: &FileTree| read(tree, "/file").unwrap().chars().step_by(4096).collect();
+    assert_eq!(outcomes(prepare, pages), ["onn", "ono", "oon", "ooo"]);
+}
+
+#[test]
+fn torn_crash_never_mixes_data_from_before_and_after_a_truncation() {
+    let prepare = |tree: &mut FileTree| {
+        let file = write(tree, "/file", b"old");
+        sync(tree, "/file");
+        sync(tree, "/");
+        file.content().unwrap().resize(0);
+        file.content().unwrap().write(None, b"n");
+    };
+    let content = |tree: &FileTree| read(tree, "/file").unwrap();
+    assert_eq!(outcomes(prepare, content), ["", "\0", "n", "old"]);
+}
+
+#[test]
+fn folders_move_with_what_is_in_them() {
+    let mut tree = FileTree::new();
+    tree.create_folders(Path::new("/a/b")).unwrap();
+    write(&mut tree, "/a/b/file", b"x");
+    tree.rename(Path::new("/a"), Path::new("/c")).unwrap();
+    assert_eq!(read(&tree, "/c/b/file").as_deref(), Some("x"));
+    assert!(matches!(tree.find(Path::new("/a/b")), Err(Errno::ENOENT)));
+    let names = tree.list(Path::new("/c")).unwrap();
+    assert_eq!(names.len(), 1);
+    assert_eq!(
+        tree.remove_folder(Path::new("/c"), false),
+        Err(Errno::ENOTEMPTY)
+    );
+    tree.remove_folder(Path::new("/c"), true).unwrap();
+    assert!(tree.list(Path::new("/")).unwrap().is_empty());
+}
+
+#[test]
+fn errors_are_those_of_linux() {
+    let mut tree = FileTree::new();
+    let read_only = OpenFlags {
+        read: true,
+        ..OpenFlags::default()
+    };
+    let path = Path::new;
+    write(&mut tree, "/file", b"x");
+    tree.create_folder(path("/folder")).unwrap();
+    let open = |tree: &mut FileTree, at, flags| tree.open(path(at), flags).err();
+    assert_eq!(open(&mut tree, "/none", read_only), Some(Errno::ENOENT));
+    assert_eq!(open(&mut tree, "/none/x", WRITE), Some(Errno::ENOENT));
+    assert_eq!(open(&mut tree, "/file/x", WRITE), Some(Errno::ENOTDIR));
+    assert_eq!(open(&mut tree, "/folder", WRITE), Some(Errno::EISDIR));
+    assert_eq!(
+        open(&mut tree, "/file", OpenFlags::default()),
+        Some(Errno::EINVAL)
+    );
+    assert_eq!(tree.create_folder(path("/file")), Err(Errno::EEXIST));
+    assert_eq!(tree.remove_file(path("/folder")), Err(Errno::EISDIR));
+    assert_eq!(
+        tree.rename(path("/file"), path("/folder")),
+        Err(Errno::EISDIR)
+    );
+    assert_eq!(
+        tree.rename(path("/folder"), path("/folder/x")),
+        Err(Errno::EINVAL)
+    );
+}
+
+#[test]
+fn paths_are_made_plain() {
+    let cases = [
+        ("a/b", "/a/b"),
+        ("/a/../b/./c", "/b/c"),
+        ("..", "/"),
+        ("", "/"),
+    ];
+    for (path, plain) in cases {
+        assert_eq!(absolute(Path::new(path)), Path::new(plain));
+    }
+    assert_eq!(traced(Path::new("/ä b/c")).as_str(), "__b/c");
+    assert_eq!(traced(Path::new(&"/x".repeat(300))).as_str().len(), 199);
+}
