@@ -2,9 +2,10 @@
 //! directly.
 //!
 //! axum, tonic, hyper-util and tower call `tokio::spawn` and `tokio::time::sleep`, which
-//! need a runtime on the current thread. An incarnation gets one on request. It has no
-//! threads or sockets, its timers read simulated time, and a driver task on the node runs
-//! it whenever one of its tasks is woken.
+//! need a runtime on the current thread. An incarnation gets one on request or, with the
+//! `libraries` feature, before its program starts. It has no threads or sockets, its timers
+//! read simulated time, and a driver task on the node runs it whenever one of its tasks is
+//! woken.
 //!
 //! tokio does not expose its next timer deadline, or whether it has a timer at all, so the
 //! driver also polls it: every millisecond while the node is busy and a library uses the
@@ -19,9 +20,10 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeMetrics};
 
-use super::current::{exchange, run_on};
+use super::current::{current, exchange, run_on};
 use super::node_instance::{NodeInstance, SimRuntime};
 use super::sleep::WorldSleep;
+use crate::plan::SimulationModel;
 use crate::run::{contained, unseen_panic};
 
 /// The maximum timer lateness on a busy node, equal to tokio's own resolution.
@@ -49,6 +51,8 @@ pub(crate) struct TokioRuntime {
     looking: AtomicU64,
     /// The time until which the runtime counts as in use, even without tasks.
     used_until: AtomicU64,
+    /// Whether [`start`] has been called.
+    is_requested: AtomicBool,
 }
 
 impl TokioRuntime {
@@ -117,10 +121,37 @@ impl TokioRuntimes {
     }
 }
 
-/// Starts the incarnation's tokio runtime. Returns whether this call started it.
+/// Starts the incarnation's tokio runtime if necessary. Returns `true` for the first call.
 pub(super) fn start(instance: &Arc<NodeInstance>) -> bool {
+    create(instance);
+    let runtime = instance.tokio.get();
+    runtime.is_some_and(|runtime| !runtime.is_requested.swap(true, Ordering::Relaxed))
+}
+
+/// Starts the tokio runtime of an incarnation that runs plain tokio code, if the
+/// `libraries` feature is enabled.
+pub(super) fn start_for_program(instance: &Arc<NodeInstance>) {
+    if cfg!(feature = "libraries")
+        && instance.shared.real().is_none()
+        && instance.shared.lock().model >= SimulationModel::V2
+    {
+        create(instance);
+    }
+}
+
+/// Calls the function that creates a program's main future, which may already use a library.
+pub(crate) fn with_libraries<T>(main: impl FnOnce() -> T) -> T {
+    let instance = current().map(|runtime| runtime.0);
+    let _entered = instance.as_ref().and_then(|instance| {
+        start_for_program(instance);
+        Some(instance.tokio.get()?.handle.enter())
+    });
+    main()
+}
+
+fn create(instance: &Arc<NodeInstance>) {
     if instance.tokio.get().is_some() || !instance.is_alive() {
-        return false;
+        return;
     }
     let parked = Arc::new(Parked::default());
     let callback = parked.clone();
@@ -129,7 +160,7 @@ pub(super) fn start(instance: &Arc<NodeInstance>) -> bool {
         .on_thread_park(move || callback.now())
         .build();
     // Without threads and sockets, building needs no operating-system resources.
-    let Ok(runtime) = runtime else { return false };
+    let Ok(runtime) = runtime else { return };
     let shown = Arc::new(TokioRuntime {
         handle: runtime.handle().clone(),
         metrics: runtime.metrics(),
@@ -138,9 +169,10 @@ pub(super) fn start(instance: &Arc<NodeInstance>) -> bool {
         next_look: AtomicU64::new(0),
         looking: AtomicU64::new(0),
         used_until: AtomicU64::new(0),
+        is_requested: AtomicBool::new(false),
     });
     if instance.tokio.set(shown.clone()).is_err() {
-        return false;
+        return;
     }
     instance.shared.tokio.add(shown.clone());
     let driver = Driver {
@@ -153,7 +185,6 @@ pub(super) fn start(instance: &Arc<NodeInstance>) -> bool {
     };
     // Dropping madsim's handle detaches the task; it stops with the incarnation.
     drop(instance.handle.spawn(driver));
-    true
 }
 
 /// Runs `work` inside the incarnation's tokio runtime context, if it has one.

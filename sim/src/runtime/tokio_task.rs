@@ -23,6 +23,8 @@ use tokio::task::{Id, LocalSet};
 
 use super::node_instance::SimRuntime;
 use super::task::start_detached;
+use super::tokio_runtime::start_for_program;
+use crate::plan::SimulationModel;
 use crate::run::{text_of, unseen_panic};
 
 thread_local! {
@@ -47,6 +49,7 @@ pub fn spawn<F: Future, H>(
     spawn: impl FnOnce(&LocalSet, SimulatedFuture<F>) -> H,
     id: impl FnOnce(&H) -> Id,
 ) -> H {
+    start_for_program(&runtime.0);
     let shared = Rc::new(Shared {
         outer: RefCell::new(Waker::noop().clone()),
         inner: OnceCell::new(),
@@ -70,6 +73,12 @@ pub fn spawn<F: Future, H>(
 /// Marks a task's panic as observed.
 pub fn panic_is_seen(id: Id) {
     SEEN_PANICS.with_borrow_mut(|seen| seen.push(id));
+}
+
+/// Returns the model that the node runs under.
+#[must_use]
+pub fn model(runtime: &SimRuntime) -> SimulationModel {
+    runtime.0.shared.lock().model
 }
 
 /// State shared between a task and its future.

@@ -7,7 +7,8 @@ use std::task::Poll;
 use steadfast_sim::SimRuntime;
 
 /// Starts a tokio runtime on the current node. Await this before creating anything that may
-/// be passed to a library. Returns `true` on a simulated node.
+/// be passed to a library, because only hosts and clients have one from the start. Returns
+/// `true` on a simulated node.
 pub(crate) async fn prepare() -> bool {
     let Some(runtime) = SimRuntime::current() else {
         return false;

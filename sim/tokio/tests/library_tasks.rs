@@ -1,4 +1,4 @@
-//! Libraries that start tasks and timers by tokio itself.
+//! Libraries that spawn tasks and create timers directly through tokio.
 #![expect(
     clippy::disallowed_methods,
     reason = "the tests do what libraries do that know nothing of a simulator"
@@ -8,7 +8,7 @@ use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
 use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::{SimRuntime, Test, TestError, test};
+use steadfast_sim::{Test, TestError, test};
 use steadfast_tokio::time::{Instant, sleep};
 
 const MILLISECOND: Duration = Duration::from_millis(1);
@@ -17,18 +17,18 @@ fn quick(name: &'static str) -> Test {
     test(name).seeds(0..3).jobs(1)
 }
 
-/// What the first socket of a program does.
-async fn start_tokio() -> Result<(), TestError> {
-    let runtime = SimRuntime::current().ok_or("this is no simulated node")?;
-    assert!(runtime.start_tokio() && !runtime.start_tokio());
-    sleep(MILLISECOND).await;
-    Ok(())
+#[test]
+fn runtime_exists_before_the_first_poll_of_a_program() {
+    let program = || tokio::time::sleep(MILLISECOND);
+    quick("first_instruction")
+        .host("host", program)
+        .client("client", program)
+        .run_programs();
 }
 
 #[test]
 fn their_timers_are_in_simulated_time() {
     let client = || async {
-        start_tokio().await?;
         for length in [1, 30, 1500] {
             let (start, length) = (Instant::now(), MILLISECOND * length);
             tokio::spawn(tokio::time::sleep(length)).await?;
@@ -48,7 +48,6 @@ fn their_timers_are_in_simulated_time() {
 #[test]
 fn their_tasks_run_as_soon_as_they_are_woken() {
     let client = || async {
-        start_tokio().await?;
         let (sender, mut receiver) = tokio::sync::mpsc::channel::<Instant>(1);
         let receiving = tokio::spawn(async move {
             let mut longest = Duration::ZERO;
@@ -80,7 +79,6 @@ static START: LazyLock<Instant> = LazyLock::new(Instant::now);
 fn their_tasks_end_with_the_program() {
     let host = || async {
         LazyLock::force(&START);
-        start_tokio().await?;
         let incarnation = {
             let mut beats = BEATS.lock().unwrap();
             beats.push(Vec::new());
