@@ -8,38 +8,38 @@
 //! run time: to the simulator on a simulated node, and to tokio elsewhere. One test binary
 //! can use both.
 //!
-//! `tokio::process` is not provided, because a simulated node cannot run operating system
-//! processes.
+//! Do not deploy a build with `--cfg madsim`. It links the simulator, which replaces libc's
+//! clock, random number and thread functions for the whole process.
 
 #[cfg(not(madsim))]
 pub use tokio::*;
 
 #[cfg(all(madsim, feature = "axum"))]
 mod axum_listener;
-#[cfg(all(madsim, feature = "fs"))]
+#[cfg(madsim)]
 pub mod fs;
 #[cfg(madsim)]
 pub mod io;
 #[cfg(all(madsim, feature = "libraries"))]
 mod libraries;
-#[cfg(all(madsim, feature = "net"))]
+#[cfg(madsim)]
 pub mod net;
-#[cfg(all(madsim, feature = "rt"))]
+#[cfg(madsim)]
+mod node;
+#[cfg(madsim)]
+pub mod process;
+#[cfg(madsim)]
 pub mod runtime;
-#[cfg(all(madsim, feature = "signal"))]
+#[cfg(madsim)]
 pub mod signal;
-#[cfg(all(madsim, feature = "rt"))]
+#[cfg(madsim)]
 pub mod task;
-#[cfg(all(madsim, feature = "time"))]
+#[cfg(madsim)]
 pub mod time;
 #[cfg(feature = "tonic")]
 pub mod tonic;
 
-#[cfg(all(madsim, feature = "rt"))]
-pub use task::spawn;
-#[cfg(all(madsim, feature = "sync"))]
-pub use tokio::sync;
-#[cfg(all(madsim, feature = "macros"))]
-pub use tokio::{join, main, select, test, try_join};
 #[cfg(madsim)]
-pub use tokio::{pin, task_local};
+pub use task::spawn;
+#[cfg(madsim)]
+pub use tokio::{join, main, pin, select, sync, task_local, test, try_join};

@@ -1,13 +1,66 @@
 //! Signals from the simulated service manager or from the operating system.
 //!
-//! A simulated program receives one shutdown request, at the end of the run. It is
-//! delivered to `ctrl_c` and as `SIGTERM`, `SIGINT`, `SIGQUIT` and `SIGHUP`. No other
-//! signal is ever delivered.
+//! A simulated program receives one signal, at the end of the run: `SIGTERM` if it has ever
+//! listened for it, and otherwise `SIGINT`, which `ctrl_c` waits for. A program that listens
+//! for neither is terminated. No other signal is ever delivered.
 
+use std::collections::BTreeMap;
+use std::future::{Future, pending};
 use std::io;
+use std::sync::{Mutex, PoisonError};
 
+use steadfast::runtime::{Identity as _, Incarnation, NodeId};
 use steadfast_sim::__tokio::asked_to_end;
 use steadfast_sim::SimRuntime;
+
+use crate::node::is_v2;
+
+/// A signal that ends a simulated program.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Shutdown {
+    #[default]
+    Interrupt,
+    Terminate,
+}
+
+/// The shutdown signal of one incarnation.
+#[derive(Default)]
+struct Delivery {
+    signal: Shutdown,
+    is_delivered: bool,
+}
+
+/// The shutdown signals of all incarnations in a run.
+#[derive(Default)]
+struct Deliveries(Mutex<BTreeMap<(NodeId, Incarnation), Delivery>>);
+
+fn with_delivery<T>(node: &SimRuntime, work: impl FnOnce(&mut Delivery) -> T) -> T {
+    let all = node.shared_state::<Deliveries>();
+    let mut all = all.0.lock().unwrap_or_else(PoisonError::into_inner);
+    work(all.entry((node.node(), node.incarnation())).or_default())
+}
+
+/// Registers a listener and returns a future that completes when `signal` is delivered. As
+/// on tokio, a listener does not receive a signal that was delivered before it was created.
+fn listen(node: SimRuntime, signal: Shutdown) -> impl Future<Output = ()> + Send + Sync {
+    let is_exact = is_v2();
+    let is_late = with_delivery(&node, |delivery| {
+        if signal == Shutdown::Terminate && !delivery.is_delivered {
+            delivery.signal = signal;
+        }
+        delivery.is_delivered
+    });
+    async move {
+        asked_to_end(&node).await;
+        let receives = with_delivery(&node, |delivery| {
+            delivery.is_delivered |= delivery.signal == signal;
+            delivery.signal == signal && !is_late
+        });
+        if is_exact && !receives {
+            pending::<()>().await;
+        }
+    }
+}
 
 /// Waits for a Ctrl-C notification.
 ///
@@ -21,7 +74,7 @@ use steadfast_sim::SimRuntime;
 pub async fn ctrl_c() -> io::Result<()> {
     match SimRuntime::current() {
         Some(node) => {
-            asked_to_end(&node).await;
+            listen(node, Shutdown::Interrupt).await;
             Ok(())
         }
         None => tokio::signal::ctrl_c().await,
@@ -36,9 +89,10 @@ pub mod unix {
     use std::pin::Pin;
     use std::task::{Context, Poll, ready};
 
-    use steadfast_sim::__tokio::asked_to_end;
     use steadfast_sim::SimRuntime;
     pub use tokio::signal::unix::SignalKind;
+
+    use super::{Shutdown, is_v2, listen};
 
     /// Creates a listener for signals of the given kind.
     ///
@@ -49,15 +103,16 @@ pub mod unix {
         let Some(node) = SimRuntime::current() else {
             return tokio::signal::unix::signal(kind).map(|signal| Signal(Source::System(signal)));
         };
-        let asks = [
-            SignalKind::terminate(),
-            SignalKind::interrupt(),
-            SignalKind::quit(),
-            SignalKind::hangup(),
-        ];
-        let to_come = asks
-            .contains(&kind)
-            .then(|| Box::pin(asked_to_end(&node)) as _);
+        // Model V1 delivers the shutdown request as each of these signals too.
+        let others = [SignalKind::quit(), SignalKind::hangup()];
+        let shutdown = if kind == SignalKind::terminate() {
+            Some(Shutdown::Terminate)
+        } else if kind == SignalKind::interrupt() || (!is_v2() && others.contains(&kind)) {
+            Some(Shutdown::Interrupt)
+        } else {
+            None
+        };
+        let to_come = shutdown.map(|signal| Box::pin(listen(node, signal)) as _);
         Ok(Signal(Source::Simulated(to_come)))
     }
 

@@ -1,21 +1,26 @@
-//! Files on the disk of a simulated node, and on that of the operating system.
+//! Files on a simulated disk and on the real one, and the bugs that a simulated disk exposes.
 
 extern crate steadfast_tokio as tokio;
 
-use std::io::{ErrorKind, SeekFrom};
+use std::io::{ErrorKind, IoSlice, SeekFrom};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::{TestError, test};
+use steadfast_sim::{SimRuntime, Test, TestError, test};
 use tokio::fs::{self, File, OpenOptions};
 use tokio::io::{AsyncReadExt, AsyncSeekExt, AsyncWriteExt};
+use tokio::time::sleep;
 
-/// What programs do with files, in a folder that is there.
+const MILLISECOND: Duration = Duration::from_millis(1);
+
+/// Exercises the file API in an existing directory.
 async fn use_files(folder: PathBuf) -> Result<(), TestError> {
     let path = |name: &str| folder.join(name);
-    fs::create_dir_all(path("a/b")).await?;
+    let mut builder = fs::DirBuilder::new();
+    builder.recursive(true).create(path("a/b")).await?;
     fs::create_dir_all(path("a/b")).await?;
     fs::write(path("a/b/text"), "0123456789").await?;
     assert_eq!(fs::read_to_string(path("a/b/text")).await?, "0123456789");
@@ -42,9 +47,13 @@ async fn use_files(folder: PathBuf) -> Result<(), TestError> {
         .open(path("a/b/text"))
         .await?;
     log.write_all(b"+").await?;
-    log.write_all(b"+").await?;
+    let parts = [IoSlice::new(b"-"), IoSlice::new(b"+")];
+    assert_eq!(log.write_vectored(&parts).await?, 2);
     log.flush().await?;
-    assert_eq!(fs::read(path("a/b/text")).await?, b"012a++");
+    assert_eq!(fs::read(path("a/b/text")).await?, b"012a+-+");
+    let canonical = fs::canonicalize(path("a/b/../b")).await?;
+    assert!(canonical.is_absolute() && canonical.ends_with("a/b"));
+    assert!(!fs::metadata(canonical).await?.permissions().readonly());
 
     fs::rename(path("a/b/text"), path("a/moved")).await?;
     assert!(!fs::try_exists(path("a/b/text")).await?);
@@ -59,6 +68,8 @@ async fn use_files(folder: PathBuf) -> Result<(), TestError> {
     let kind = |error: std::io::Error| error.kind();
     let missing = File::open(path("none")).await.map_err(kind);
     assert_eq!(missing.err(), Some(ErrorKind::NotFound));
+    let empty = File::open("").await.map_err(kind);
+    assert_eq!(empty.err(), Some(ErrorKind::NotFound));
     let there = File::create_new(path("a/moved")).await.map_err(kind);
     assert_eq!(there.err(), Some(ErrorKind::AlreadyExists));
     let full = fs::remove_dir(path("a")).await.map_err(kind);
@@ -88,37 +99,202 @@ fn programs_use_files_of_a_simulated_node() {
         .run(|_| use_files(PathBuf::from("/")));
 }
 
-/// How often the program has started. A run has a process of its own.
-static STARTS: AtomicU32 = AtomicU32::new(0);
+/// The number of starts of a program.
+#[derive(Default)]
+struct Starts(AtomicU32);
 
-async fn program() -> Result<(), TestError> {
-    if STARTS.fetch_add(1, Ordering::Relaxed) == 0 {
-        let mut log = File::create("log").await?;
-        log.write_all(b"kept").await?;
-        log.sync_all().await?;
-        log.write_all(b" lost").await?;
-        log.flush().await?;
-        fs::write("new", "lost").await?;
-        fs::rename("log", "old log").await?;
-    } else {
-        assert_eq!(fs::read_to_string("log").await?, "kept");
-        assert!(!fs::try_exists("new").await?);
-        assert!(!fs::try_exists("old log").await?);
-    }
-    std::future::pending().await
+fn is_first_start() -> bool {
+    let node = SimRuntime::current().expect("the program runs on a node");
+    let starts = node.shared_state::<Starts>();
+    starts.0.fetch_add(1, Ordering::Relaxed) == 0
+}
+
+async fn sync_directory(path: &str) -> std::io::Result<()> {
+    File::open(path).await?.sync_all().await
+}
+
+/// Returns a test of a program that is restarted once, after a crash.
+fn restarted<F>(torn: bool, program: impl Fn() -> F + Send + Sync + 'static) -> Test
+where
+    F: Future<Output = Result<(), TestError>> + 'static,
+{
+    let during =
+        |fault, from, to| Episode::during(fault, Target::All, MILLISECOND * from..MILLISECOND * to);
+    let mut faults = vec![during(Fault::Crash { wipe_disk: false }, 100, 110)];
+    faults.extend(torn.then(|| during(Fault::TornTail, 0, 200)));
+    let host = move || {
+        let running = program();
+        async {
+            running.await.expect("the program succeeds");
+            std::future::pending::<()>().await;
+        }
+    };
+    test("restarted")
+        .host("program", host)
+        .client("observer", || async {
+            sleep(MILLISECOND * 200).await;
+            let node = SimRuntime::current().expect("the client runs on a host");
+            assert_eq!(node.shared_state::<Starts>().0.load(Ordering::Relaxed), 2);
+        })
+        .faults(move |_| faults.clone())
+}
+
+fn failure(test: Test) -> String {
+    let test = test.jobs(1).shrink(Duration::ZERO);
+    let panic = catch_unwind(AssertUnwindSafe(|| test.run_programs()));
+    let report = panic.expect_err("a seed fails").downcast::<String>();
+    *report.expect("the report is a string")
+}
+
+/// Asserts that a program fails with `symptom` within 100 seeds, and passes once corrected.
+fn assert_found(symptom: &str, test: impl Fn(bool) -> Test) {
+    let report = failure(test(false).seeds(0..100));
+    assert!(report.contains(symptom), "{report}");
+    test(true).seeds(0..20).jobs(1).run_programs();
 }
 
 #[test]
-fn a_crash_takes_what_was_not_synced() {
-    let crash = Fault::Crash { wipe_disk: false };
-    let time = Duration::from_secs(1)..Duration::from_secs(2);
-    test("a_crash_takes_what_was_not_synced")
-        .seeds(0..2)
-        .host("program", program)
-        .faults(move |_| vec![Episode::during(crash, Target::All, time.clone())])
-        .run(|world| async move {
-            world.sleep(Duration::from_secs(3)).await;
-            assert_eq!(STARTS.load(Ordering::Relaxed), 2);
-            Ok(())
-        });
+fn crash_without_torn_tail_loses_all_unsynced_changes() {
+    let program = || async {
+        if is_first_start() {
+            let mut log = File::create("log").await?;
+            log.write_all(b"kept").await?;
+            log.sync_all().await?;
+            sync_directory(".").await?;
+            log.write_all(b" lost").await?;
+            log.flush().await?;
+            fs::write("new", "lost").await?;
+            fs::rename("log", "old log").await?;
+        } else {
+            assert_eq!(fs::read_to_string("log").await?, "kept");
+            assert!(!fs::try_exists("new").await?);
+            assert!(!fs::try_exists("old log").await?);
+        }
+        Ok(())
+    };
+    restarted(false, program).seeds(0..4).run_programs();
+}
+
+async fn save_state(syncs_directories: bool) -> Result<(), TestError> {
+    if !is_first_start() {
+        assert_eq!(fs::read("data/wal/1").await?, b"x");
+        assert_eq!(fs::read("data/state").await?, b"new");
+        return Ok(());
+    }
+    fs::create_dir_all("data/wal").await?;
+    for (path, data) in [("data/wal/1", "x"), ("data/tmp", "new")] {
+        let mut file = File::create(path).await?;
+        file.write_all(data.as_bytes()).await?;
+        file.sync_data().await?;
+    }
+    fs::rename("data/tmp", "data/state").await?;
+    if syncs_directories {
+        for directory in ["data/wal", "data", "."] {
+            sync_directory(directory).await?;
+        }
+    }
+    // Syncing an unrelated file has no effect on the others.
+    fs::create_dir("other").await?;
+    Ok(File::create("other/log").await?.sync_data().await?)
+}
+
+#[test]
+fn missing_directory_sync_loses_synced_files() {
+    for torn in [false, true] {
+        let test = |is_correct| restarted(torn, move || save_state(is_correct));
+        assert_found("a directory on its path was not synced", test);
+    }
+}
+
+async fn commit(has_barrier: bool) -> Result<(), TestError> {
+    if !is_first_start() {
+        let bytes = fs::read("db").await?;
+        let is_consistent = bytes[0] == 0 || bytes[8192..12288] == [1; 4096];
+        assert!(is_consistent, "commit marker without data");
+        return Ok(());
+    }
+    let mut file = File::create("db").await?;
+    file.write_all(&[0; 16384]).await?;
+    file.sync_all().await?;
+    sync_directory(".").await?;
+    file.seek(SeekFrom::Start(8192)).await?;
+    file.write_all(&[1; 4096]).await?;
+    if has_barrier {
+        file.sync_data().await?;
+    }
+    file.rewind().await?;
+    file.write_all(&[1]).await?;
+    Ok(file.flush().await?)
+}
+
+#[test]
+fn commit_marker_without_a_barrier_may_persist_before_its_data() {
+    let test = |is_correct| restarted(true, move || commit(is_correct));
+    assert_found("commit marker without data", test);
+}
+
+async fn write_and_drop(flushes: bool) -> Result<(), TestError> {
+    let mut file = File::create("file").await?;
+    file.write_all(b"data").await?;
+    if flushes {
+        file.flush().await?;
+    }
+    drop(file);
+    let early = fs::read("file").await?;
+    sleep(MILLISECOND).await;
+    assert_eq!(fs::read("file").await?, b"data", "the write completes");
+    assert_eq!(early, b"data", "short file");
+    Ok(())
+}
+
+#[test]
+fn file_dropped_without_flush_is_briefly_short() {
+    let test = |is_correct| test("flush").client("client", move || write_and_drop(is_correct));
+    assert_found("short file", test);
+}
+
+async fn list_segments(sorts: bool) -> Result<(), TestError> {
+    let names = ["1", "2", "3"];
+    for name in names {
+        fs::write(name, "").await?;
+    }
+    let (mut entries, mut listed) = (fs::read_dir(".").await?, Vec::new());
+    while let Some(entry) = entries.next_entry().await? {
+        listed.push(entry.file_name());
+    }
+    if sorts {
+        listed.sort();
+    }
+    assert_eq!(listed, names, "segments out of order");
+    Ok(())
+}
+
+#[test]
+fn read_dir_order_is_arbitrary() {
+    let test = |is_correct| test("order").client("client", move || list_segments(is_correct));
+    assert_found("segments out of order", test);
+}
+
+#[test]
+fn determinism_check_compares_file_contents() {
+    let client = || fs::write("identity", format!("{:012}", std::process::id()));
+    let test = test("contents").seeds(0..1).client("client", client);
+    let report = failure(test.check_determinism());
+    assert!(report.contains("not deterministic"), "{report}");
+    assert!(report.contains("12 bytes to /identity"), "{report}");
+}
+
+#[test]
+fn real_temporary_directory_is_explained_and_can_be_recreated() {
+    let client = || async {
+        let directory = tempfile::tempdir()?;
+        let path = directory.path().join("file");
+        let error = fs::write(&path, "text").await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::NotFound);
+        assert!(error.to_string().contains("simulated disk"), "{error}");
+        fs::create_dir_all(directory.path()).await?;
+        fs::write(&path, "text").await
+    };
+    let test = test("temporary").seeds(0..1).client("client", client);
+    test.run_programs();
 }

@@ -1,8 +1,9 @@
 //! An open file.
 
 use std::fmt;
+use std::fs::Permissions;
 use std::future::Future;
-use std::io::{self, SeekFrom};
+use std::io::{self, IoSlice, SeekFrom};
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::{Mutex, PoisonError};
@@ -12,6 +13,9 @@ use steadfast_sim::files::SimFile;
 use tokio::io::{AsyncRead, AsyncSeek, AsyncWrite, ReadBuf};
 
 use super::{CHUNK, Metadata, OpenOptions};
+use crate::node::{is_v2, refuse, unsupported};
+
+const NO_DESCRIPTOR: &str = "its files have no file descriptors";
 
 /// An open file; see [`tokio::fs::File`].
 #[derive(Debug)]
@@ -61,6 +65,57 @@ impl File {
         OpenOptions::new()
     }
 
+    /// Converts a file of the standard library.
+    ///
+    /// # Panics
+    ///
+    /// Panics on a simulated node, because the file is on the real disk.
+    #[must_use]
+    #[track_caller]
+    pub fn from_std(file: std::fs::File) -> Self {
+        let reason = "the file is on the real disk; open it with `tokio::fs` instead";
+        if let Err(error) = refuse("File::from_std", reason) {
+            panic!("{error}");
+        }
+        Self::real(tokio::fs::File::from_std(file))
+    }
+
+    /// Waits for pending operations and converts to a file of the standard library.
+    ///
+    /// # Panics
+    ///
+    /// Panics for a simulated file.
+    pub async fn into_std(self) -> std::fs::File {
+        let Inner::Real(file) = self.0 else {
+            panic!("{}", unsupported("File::into_std", NO_DESCRIPTOR));
+        };
+        file.into_std().await
+    }
+
+    /// Returns another handle that shares the file's cursor.
+    ///
+    /// # Errors
+    ///
+    /// See [`tokio::fs::File::try_clone`]. Always fails for a simulated file.
+    pub async fn try_clone(&self) -> io::Result<Self> {
+        match &self.0 {
+            Inner::Real(file) => file.try_clone().await.map(Self::real),
+            Inner::Simulated(_) => Err(unsupported("File::try_clone", NO_DESCRIPTOR)),
+        }
+    }
+
+    /// Sets the file's permissions. A simulated disk does not store them.
+    ///
+    /// # Errors
+    ///
+    /// See [`tokio::fs::File::set_permissions`].
+    pub async fn set_permissions(&self, permissions: Permissions) -> io::Result<()> {
+        match &self.0 {
+            Inner::Real(file) => file.set_permissions(permissions).await,
+            Inner::Simulated(_) => Ok(()),
+        }
+    }
+
     pub(super) const fn real(file: tokio::fs::File) -> Self {
         Self(Inner::Real(file))
     }
@@ -73,7 +128,8 @@ impl File {
         }))
     }
 
-    /// Makes all written data and the file's directory entry durable.
+    /// Makes the contents of a file, or the entries of a directory, durable. To make the
+    /// file's name durable, also sync its directory.
     ///
     /// # Errors
     ///
@@ -123,6 +179,13 @@ impl File {
     }
 }
 
+impl From<std::fs::File> for File {
+    #[track_caller]
+    fn from(file: std::fs::File) -> Self {
+        Self::from_std(file)
+    }
+}
+
 type Work<T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send>>;
 
 /// The operation in progress on a file.
@@ -135,7 +198,7 @@ enum Busy {
 /// A file on a simulated node and its cursor position.
 ///
 /// As in tokio, a write returns once it is accepted, and `flush` waits for it to complete.
-/// A write error may therefore be returned by the next operation.
+/// Until then, other handles may not see the data, and a write error is not reported.
 struct Simulated {
     file: SimFile,
     place: u64,
@@ -192,7 +255,7 @@ impl Simulated {
         let data = data[..data.len().min(CHUNK)].to_vec();
         let (file, place, len) = (self.file.clone(), self.place, data.len());
         let mut write: Work<u64> = Box::pin(async move { file.write_at(place, &data).await });
-        // The first poll performs the write; later polls only simulate its latency.
+        // The first poll submits the write, which takes effect even if the file is dropped.
         match write.as_mut().poll(context) {
             Poll::Ready(written) => self.place = written?,
             Poll::Pending => *self.work() = Some(Busy::Writing(write)),
@@ -248,6 +311,33 @@ impl AsyncWrite for File {
         match &mut self.0 {
             Inner::Real(file) => Pin::new(file).poll_write(context, data),
             Inner::Simulated(file) => file.poll_write(context, data),
+        }
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let count = if self.is_write_vectored() {
+            parts.len()
+        } else {
+            1
+        };
+        match &mut self.0 {
+            Inner::Real(file) => Pin::new(file).poll_write_vectored(context, parts),
+            Inner::Simulated(file) => {
+                let parts = parts.iter().filter(|part| !part.is_empty()).take(count);
+                let bytes = parts.flat_map(|part| part.iter().copied());
+                file.poll_write(context, &bytes.take(CHUNK).collect::<Vec<_>>())
+            }
+        }
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        match &self.0 {
+            Inner::Real(file) => file.is_write_vectored(),
+            Inner::Simulated(_) => is_v2(),
         }
     }
 

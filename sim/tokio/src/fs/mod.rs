@@ -2,27 +2,48 @@
 //!
 //! A simulated disk is initially empty, and relative paths are resolved against `/`. A
 //! crash loses changes that were not synced with [`File::sync_all`] or [`File::sync_data`]:
-//! data, and also new directory entries, renames and removals. To make a rename durable,
-//! sync the file or its directory.
+//! data, and also new directory entries, renames and removals. Syncing a file does not make
+//! its name durable: open its directory with [`File::open`] and sync that too.
 
+mod dir_builder;
 mod file;
+mod links;
 mod metadata;
 mod open_options;
 mod read_dir;
 
+use std::fs::Permissions;
 use std::io;
 use std::path::Path;
 
 use steadfast_sim::SimRuntime;
 use steadfast_sim::files::OpenFlags;
 
+pub use dir_builder::DirBuilder;
 pub use file::File;
+#[cfg(unix)]
+pub use links::symlink;
+pub use links::{canonicalize, hard_link, read_link, symlink_metadata};
 pub use metadata::{FileType, Metadata};
 pub use open_options::OpenOptions;
 pub use read_dir::{DirEntry, ReadDir};
 
 /// Maximum size of a single read or write, in bytes.
 const CHUNK: usize = 1 << 16;
+
+/// Adds a hint to an error from creating a file or directory in a missing directory. The
+/// usual cause is that `std::fs` or `tempfile` created the directory on the real disk.
+fn explain_missing_parent(error: io::Error) -> io::Error {
+    if error.kind() != io::ErrorKind::NotFound || !crate::node::is_v2() {
+        return error;
+    }
+    let text = format!(
+        "{error}: the parent directory is not on the simulated disk, which starts empty and is \
+         separate from the disk of `std::fs` and `tempfile`; create it with \
+         `tokio::fs::create_dir_all`"
+    );
+    io::Error::new(error.kind(), text)
+}
 
 /// Reads a whole file.
 ///
@@ -77,7 +98,8 @@ pub async fn write(path: impl AsRef<Path>, contents: impl AsRef<[u8]>) -> io::Re
     };
     let mut flags = OpenFlags::default();
     (flags.write, flags.create, flags.truncate) = (true, true, true);
-    let file = runtime.files().open(path.as_ref(), flags).await?;
+    let file = runtime.files().open(path.as_ref(), flags).await;
+    let file = file.map_err(explain_missing_parent)?;
     file.write_at(0, contents.as_ref()).await.map(drop)
 }
 
@@ -149,10 +171,11 @@ pub async fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
 ///
 /// See [`tokio::fs::create_dir`].
 pub async fn create_dir(path: impl AsRef<Path>) -> io::Result<()> {
-    match SimRuntime::current() {
-        Some(runtime) => runtime.files().create_folder(path.as_ref(), false).await,
-        None => tokio::fs::create_dir(path).await,
-    }
+    let Some(runtime) = SimRuntime::current() else {
+        return tokio::fs::create_dir(path).await;
+    };
+    let created = runtime.files().create_folder(path.as_ref(), false).await;
+    created.map_err(explain_missing_parent)
 }
 
 /// Creates a directory and any missing parents.
@@ -167,8 +190,8 @@ pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     }
 }
 
-/// Returns a stream of the entries in a directory. On a simulated node, they are sorted by
-/// name.
+/// Returns a stream of the entries in a directory. On a simulated node, the seed chooses
+/// their order.
 ///
 /// # Errors
 ///
@@ -177,7 +200,7 @@ pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<ReadDir> {
     let path = path.as_ref();
     match SimRuntime::current() {
         Some(runtime) => {
-            let names = runtime.files().list(path).await?;
+            let names = runtime.files().list_unordered(path).await?;
             Ok(ReadDir::simulated(path, names))
         }
         None => tokio::fs::read_dir(path).await.map(ReadDir::real),
@@ -199,12 +222,27 @@ pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
     }
 }
 
+/// Sets the permissions of a file or directory. A simulated disk does not store them.
+///
+/// # Errors
+///
+/// See [`tokio::fs::set_permissions`].
+pub async fn set_permissions(path: impl AsRef<Path>, permissions: Permissions) -> io::Result<()> {
+    match SimRuntime::current() {
+        Some(_) => metadata(path).await.map(drop),
+        None => tokio::fs::set_permissions(path, permissions).await,
+    }
+}
+
 /// Returns `true` if the file or directory exists.
 ///
 /// # Errors
 ///
 /// See [`tokio::fs::try_exists`].
 pub async fn try_exists(path: impl AsRef<Path>) -> io::Result<bool> {
+    if SimRuntime::current().is_none() {
+        return tokio::fs::try_exists(path).await;
+    }
     match metadata(path).await {
         Ok(_) => Ok(true),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),

@@ -2,8 +2,10 @@
 
 use std::collections::VecDeque;
 use std::ffi::OsString;
+use std::future::poll_fn;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::task::{Context, Poll, ready};
 
 use steadfast_sim::files::FileStatus;
 
@@ -40,16 +42,24 @@ impl ReadDir {
     ///
     /// See [`tokio::fs::ReadDir::next_entry`].
     pub async fn next_entry(&mut self) -> io::Result<Option<DirEntry>> {
-        match &mut self.0 {
+        poll_fn(|context| self.poll_next_entry(context)).await
+    }
+
+    /// Polling version of [`next_entry`](Self::next_entry).
+    pub fn poll_next_entry(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Poll<io::Result<Option<DirEntry>>> {
+        Poll::Ready(match &mut self.0 {
             Names::Real(names) => {
-                let entry = names.next_entry().await?;
+                let entry = ready!(names.poll_next_entry(context))?;
                 Ok(entry.map(|entry| DirEntry(Entry::Real(entry))))
             }
             Names::Simulated { folder, names } => Ok(names.pop_front().map(|(name, status)| {
                 let path = folder.join(name);
                 DirEntry(Entry::Simulated { path, status })
             })),
-        }
+        })
     }
 }
 
@@ -100,6 +110,9 @@ impl DirEntry {
     ///
     /// See [`tokio::fs::DirEntry::file_type`].
     pub async fn file_type(&self) -> io::Result<FileType> {
-        self.metadata().await.map(|metadata| metadata.file_type())
+        match &self.0 {
+            Entry::Real(entry) => entry.file_type().await.map(FileType::real),
+            Entry::Simulated { status, .. } => Ok(Metadata::simulated(*status).file_type()),
+        }
     }
 }

@@ -17,6 +17,7 @@ macro_rules! settings {
         impl Builder {
             $(
                 $(#[$attribute])*
+                #[track_caller]
                 pub fn $name(&mut self, $($argument: $type)?) -> &mut Self {
                     self.0.$name($($argument)?);
                     self
@@ -32,8 +33,9 @@ settings! {
     /// Enables the time driver.
     enable_time();
     /// Enables the I/O driver.
-    #[cfg(feature = "net")]
     enable_io();
+    /// Sets the maximum number of I/O events processed per tick.
+    max_io_events_per_tick(events: usize);
     /// Sets the number of worker threads.
     worker_threads(threads: usize);
     /// Sets the maximum number of blocking threads.
@@ -71,7 +73,6 @@ impl Builder {
     }
 
     /// Returns a builder for a multi-thread runtime.
-    #[cfg(feature = "rt-multi-thread")]
     #[must_use]
     pub fn new_multi_thread() -> Self {
         Self(tokio::runtime::Builder::new_multi_thread())
@@ -84,7 +85,17 @@ impl Builder {
     /// Returns an error if a system call fails. Always fails on a simulated node, which
     /// already has a runtime: pass the test the async function that the new runtime would
     /// have run.
+    #[cfg_attr(
+        simulator_in_release,
+        deprecated = "this release build links the simulator: build for production with \
+                      `RUSTFLAGS=`, or set STEADFAST_ALLOW_RELEASE_SIMULATOR=1 for simulations"
+    )]
     pub fn build(&mut self) -> io::Result<Runtime> {
+        self.finish()
+    }
+
+    /// Implements [`build`](Self::build) without its warning; see `build.rs`.
+    pub(super) fn finish(&mut self) -> io::Result<Runtime> {
         if SimRuntime::current().is_some() {
             return Err(io::Error::new(
                 io::ErrorKind::Unsupported,

@@ -7,8 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 
 use steadfast_sim::SimRuntime;
-use tokio::runtime::{RuntimeFlavor, TryCurrentError};
+use tokio::runtime::{RuntimeFlavor, RuntimeMetrics, TryCurrentError};
 
+use crate::node::unsupported;
 use crate::task::{JoinHandle, spawn_blocking_on, spawn_on};
 
 /// A handle to a simulated node or a tokio runtime.
@@ -102,6 +103,21 @@ impl Handle {
             Kind::Simulated(_) => block_on_node(future),
             Kind::Tokio(handle) => handle.block_on(future),
         }
+    }
+
+    /// Returns the runtime's metrics.
+    ///
+    /// # Panics
+    ///
+    /// Panics for a simulated node, whose tasks are not scheduled by tokio.
+    #[must_use]
+    #[track_caller]
+    pub fn metrics(&self) -> RuntimeMetrics {
+        let Kind::Tokio(handle) = &self.0 else {
+            let reason = "its tasks are not scheduled by tokio";
+            panic!("{}", unsupported("Handle::metrics", reason));
+        };
+        handle.metrics()
     }
 
     /// Returns the runtime flavor. A simulated node reports `MultiThread`, because programs

@@ -10,7 +10,7 @@ use std::time::Duration;
 pub use builder::Builder;
 pub(crate) use handle::Kind;
 pub use handle::{EnterGuard, Handle};
-pub use tokio::runtime::{RuntimeFlavor, TryCurrentError};
+pub use tokio::runtime::{RuntimeFlavor, RuntimeMetrics, TryCurrentError};
 
 use crate::task::JoinHandle;
 
@@ -27,9 +27,13 @@ impl Runtime {
     /// # Errors
     ///
     /// See [`Builder::build`].
-    #[cfg(feature = "rt-multi-thread")]
+    #[cfg_attr(
+        simulator_in_release,
+        deprecated = "this release build links the simulator: build for production with \
+                      `RUSTFLAGS=`, or set STEADFAST_ALLOW_RELEASE_SIMULATOR=1 for simulations"
+    )]
     pub fn new() -> std::io::Result<Self> {
-        Builder::new_multi_thread().enable_all().build()
+        Builder::new_multi_thread().enable_all().finish()
     }
 
     fn of(runtime: tokio::runtime::Runtime) -> Self {
@@ -75,6 +79,12 @@ impl Runtime {
     /// Enters the runtime context on the current thread.
     pub fn enter(&self) -> EnterGuard<'_> {
         self.handle.enter()
+    }
+
+    /// Returns the runtime's metrics.
+    #[must_use]
+    pub fn metrics(&self) -> RuntimeMetrics {
+        self.runtime.metrics()
     }
 
     /// Shuts down the runtime, waiting at most `duration` for blocking tasks.

@@ -1,5 +1,6 @@
 //! Handles for joining tasks.
 
+use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -8,7 +9,6 @@ use steadfast_sim::__tokio::{Interest, panic_is_seen};
 use tokio::task::{AbortHandle, Id, JoinError};
 
 /// A handle for awaiting a task's result. Dropping it detaches the task.
-#[derive(Debug)]
 pub struct JoinHandle<T> {
     task: tokio::task::JoinHandle<T>,
     /// Held while a panic of the task can still be observed through this handle.
@@ -44,6 +44,12 @@ impl<T> JoinHandle<T> {
     #[must_use]
     pub fn id(&self) -> Id {
         self.task.id()
+    }
+}
+
+impl<T: fmt::Debug> fmt::Debug for JoinHandle<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.task.fmt(f)
     }
 }
 

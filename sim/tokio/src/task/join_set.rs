@@ -11,6 +11,7 @@ use tokio::task::{AbortHandle, Id, JoinError};
 
 use super::LocalSet;
 use super::join_handle::told;
+use super::local_context::check_spawn_local;
 use crate::runtime::{Handle, Kind};
 
 /// A collection of tasks that are joined in completion order. Dropping it aborts them.
@@ -84,6 +85,7 @@ impl<T: 'static> JoinSet<T> {
     where
         F: Future<Output = T> + 'static,
     {
+        check_spawn_local();
         self.tasks.spawn_local(task)
     }
 

@@ -1,19 +1,29 @@
 //! Tasks that stay on one thread. They run inside the task that polls their set, both in
-//! simulation and on tokio, so this module wraps tokio's set and only replaces the join
-//! handles.
+//! simulation and on tokio, so this module wraps tokio's set.
 
-use std::future::Future;
-use std::pin::Pin;
+use std::fmt;
+use std::future::{Future, poll_fn};
+use std::pin::{Pin, pin};
 use std::task::{Context, Poll};
 
-use tokio::task::LocalEnterGuard;
-
 use super::JoinHandle;
+use super::local_context::{Scope, check_spawn_local};
 use crate::runtime::Runtime;
 
 /// A set of tasks that run on the thread that polls the set.
-#[derive(Debug, Default)]
-pub struct LocalSet(tokio::task::LocalSet);
+#[derive(Default)]
+pub struct LocalSet {
+    set: tokio::task::LocalSet,
+    /// Set on drop. It outlives `set`, because the destructors of tasks run inside the set.
+    dropping: Option<Scope>,
+}
+
+/// A guard that keeps a [`LocalSet`] entered until it is dropped.
+#[derive(Debug)]
+pub struct LocalEnterGuard {
+    _guard: tokio::task::LocalEnterGuard,
+    _scope: Scope,
+}
 
 impl LocalSet {
     /// Creates an empty set.
@@ -25,13 +35,16 @@ impl LocalSet {
     /// Enters the set's context: [`spawn_local`] spawns on this set until the guard is
     /// dropped.
     pub fn enter(&self) -> LocalEnterGuard {
-        self.0.enter()
+        LocalEnterGuard {
+            _guard: self.set.enter(),
+            _scope: Scope::entered(),
+        }
     }
 
     /// Spawns a task on the set.
     #[track_caller]
     pub fn spawn_local<F: Future + 'static>(&self, future: F) -> JoinHandle<F::Output> {
-        JoinHandle::new(self.0.spawn_local(future), None)
+        JoinHandle::new(self.set.spawn_local(future), None)
     }
 
     /// Runs a future to completion on `runtime`, along with the tasks of the set.
@@ -46,11 +59,16 @@ impl LocalSet {
 
     /// Runs the tasks of the set until the future completes.
     pub async fn run_until<F: Future>(&self, future: F) -> F::Output {
-        self.0.run_until(future).await
+        let mut running = pin!(self.set.run_until(future));
+        poll_fn(|context| {
+            let _scope = Scope::running();
+            running.as_mut().poll(context)
+        })
+        .await
     }
 
     pub(super) const fn inner(&self) -> &tokio::task::LocalSet {
-        &self.0
+        &self.set
     }
 }
 
@@ -58,7 +76,20 @@ impl Future for LocalSet {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        Pin::new(&mut self.0).poll(context)
+        let _scope = Scope::running();
+        Pin::new(&mut self.set).poll(context)
+    }
+}
+
+impl Drop for LocalSet {
+    fn drop(&mut self) {
+        self.dropping = Some(Scope::running());
+    }
+}
+
+impl fmt::Debug for LocalSet {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.set.fmt(f)
     }
 }
 
@@ -66,13 +97,13 @@ impl Future for LocalSet {
 ///
 /// # Panics
 ///
-/// Panics if called outside a local set. On a simulated node, every task has an implicit
-/// set, whose tasks are dropped when that task exits.
+/// Panics if called outside a local set.
 #[track_caller]
 #[expect(
     clippy::disallowed_methods,
     reason = "programs under test start tasks as they like"
 )]
 pub fn spawn_local<F: Future + 'static>(future: F) -> JoinHandle<F::Output> {
+    check_spawn_local();
     JoinHandle::new(tokio::task::spawn_local(future), None)
 }

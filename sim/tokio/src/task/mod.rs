@@ -5,17 +5,14 @@
 
 mod join_handle;
 mod join_set;
+mod local_context;
 mod local_set;
 mod spawn;
 
 pub use join_handle::JoinHandle;
 pub use join_set::JoinSet;
-pub use local_set::{LocalSet, spawn_local};
-#[cfg(feature = "rt-multi-thread")]
-pub use spawn::block_in_place;
-pub use spawn::{spawn, spawn_blocking};
+pub use local_set::{LocalEnterGuard, LocalSet, spawn_local};
+pub use spawn::{block_in_place, spawn, spawn_blocking};
 pub(crate) use spawn::{spawn_blocking_on, spawn_on};
 pub use tokio::task::coop::{Unconstrained, consume_budget, unconstrained};
-pub use tokio::task::{
-    AbortHandle, Id, JoinError, LocalEnterGuard, LocalKey, coop, futures, id, try_id, yield_now,
-};
+pub use tokio::task::{AbortHandle, Id, JoinError, LocalKey, coop, futures, id, try_id, yield_now};

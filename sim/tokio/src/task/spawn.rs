@@ -11,6 +11,7 @@ use steadfast_sim::__tokio::{self as simulated, Interest};
 use steadfast_sim::SimRuntime;
 
 use super::JoinHandle;
+use super::local_context::check_block_in_place;
 
 /// Spawns a task.
 ///
@@ -50,11 +51,12 @@ where
 ///
 /// # Panics
 ///
-/// Panics if called on a tokio thread that must not block.
-#[cfg(feature = "rt-multi-thread")]
+/// Panics if called inside a [`LocalSet`](super::LocalSet) or on a current-thread runtime. A
+/// simulated node counts as a multi-thread runtime.
 #[track_caller]
 pub fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
     if SimRuntime::current().is_some() {
+        check_block_in_place();
         work()
     } else {
         tokio::task::block_in_place(work)

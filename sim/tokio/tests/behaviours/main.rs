@@ -15,6 +15,7 @@ extern crate steadfast_tokio as tokio;
 mod datagrams;
 mod intervals;
 mod join_sets;
+mod node_limits;
 mod seen;
 mod selects;
 mod streams;

@@ -1,0 +1,69 @@
+//! Hard and symbolic links. A simulated disk has none.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use steadfast_sim::SimRuntime;
+
+use super::{Metadata, metadata};
+use crate::node::refuse;
+
+const NO_LINKS: &str = "its disk has no links";
+
+/// Returns the absolute form of an existing path, with links, `.` and `..` resolved.
+///
+/// # Errors
+///
+/// See [`tokio::fs::canonicalize`].
+pub async fn canonicalize(path: impl AsRef<Path>) -> io::Result<PathBuf> {
+    match SimRuntime::current() {
+        Some(runtime) => runtime.files().canonicalize(path.as_ref()).await,
+        None => tokio::fs::canonicalize(path).await,
+    }
+}
+
+/// Returns the metadata of a path without following a symbolic link.
+///
+/// # Errors
+///
+/// See [`tokio::fs::symlink_metadata`].
+pub async fn symlink_metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
+    match SimRuntime::current() {
+        Some(_) => metadata(path).await,
+        None => tokio::fs::symlink_metadata(path).await.map(Metadata::real),
+    }
+}
+
+/// Returns the target of a symbolic link.
+///
+/// # Errors
+///
+/// See [`tokio::fs::read_link`]. Always fails on a simulated node, where no path is a link.
+pub async fn read_link(path: impl AsRef<Path>) -> io::Result<PathBuf> {
+    if SimRuntime::current().is_none() {
+        return tokio::fs::read_link(path).await;
+    }
+    metadata(path).await?;
+    Err(io::ErrorKind::InvalidInput.into())
+}
+
+/// Creates a hard link.
+///
+/// # Errors
+///
+/// See [`tokio::fs::hard_link`]. Always fails on a simulated node.
+pub async fn hard_link(original: impl AsRef<Path>, link: impl AsRef<Path>) -> io::Result<()> {
+    refuse("fs::hard_link", NO_LINKS)?;
+    tokio::fs::hard_link(original, link).await
+}
+
+/// Creates a symbolic link.
+///
+/// # Errors
+///
+/// See [`tokio::fs::symlink`]. Always fails on a simulated node.
+#[cfg(unix)]
+pub async fn symlink(original: impl AsRef<Path>, link: impl AsRef<Path>) -> io::Result<()> {
+    refuse("fs::symlink", NO_LINKS)?;
+    tokio::fs::symlink(original, link).await
+}
