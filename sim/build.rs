@@ -1,14 +1,16 @@
-//! Says first what is missing: without the flag a dependency does not compile either, and
-//! its errors tell nobody what to do.
+//! Reports a missing `--cfg madsim` first. Without the flag, a dependency also fails to
+//! compile, with errors that do not name the cause.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    // Cargo tells build scripts of every `--cfg` that the package is compiled with.
+    // Cargo passes every `--cfg` of the package to its build script.
     if std::env::var_os("CARGO_CFG_MADSIM").is_none() {
         println!(
-            "cargo::error=the simulator needs the flag `--cfg madsim`: put `[build]` and \
-             `rustflags = [\"--cfg\", \"madsim\"]` into .cargo/config.toml of your project. If the \
-             variable RUSTFLAGS is set, it takes the place of that line and needs the flag."
+            "cargo::error=the simulator needs the flag `--cfg madsim`: add `[build]` with \
+             `rustflags = [\"--cfg\", \"madsim\"]` to your project's .cargo/config.toml. The \
+             RUSTFLAGS variable and a matching `[target.*] rustflags` entry both override \
+             `[build]`, so add the flag there if you use either. `cargo doc` and doctests also \
+             need `rustdocflags = [\"--cfg\", \"madsim\"]`."
         );
     }
 }
