@@ -29,6 +29,10 @@ struct Testing;
 struct Tokio;
 
 #[cfg(doctest)]
+#[doc = include_str!("../../docs/simulated-disk.md")]
+struct SimulatedDisk;
+
+#[cfg(doctest)]
 #[doc = include_str!("../../docs/connections.md")]
 struct Connections;
 

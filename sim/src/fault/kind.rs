@@ -88,7 +88,8 @@ pub enum Fault {
         rate_ppm: i64,
     },
     /// If the node crashes, a prefix of each file's unsynced data survives (a torn tail).
-    /// Without this fault, all unsynced data is lost.
+    /// In [path-based files](crate::files), any subset of the unsynced pages and directory
+    /// entries may survive instead. Without this fault, all unsynced data is lost.
     TornTail,
     /// The node's disk operations fail at random.
     DiskError {

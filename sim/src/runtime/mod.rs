@@ -43,9 +43,10 @@ pub(crate) use slab::Slab;
 pub(crate) use sleep::WorldSleep;
 pub(crate) use state::{Act, Alarm, State, nanoseconds};
 pub(crate) use task::{announce as announce_task, announce_end, portable_path};
+pub(crate) use tokio_runtime::with_libraries;
 
 /// Support for running plain tokio code on a node.
 pub mod tokio_support {
     pub use super::program::asked_to_end;
-    pub use super::tokio_task::{Interest, SimulatedFuture, panic_is_seen, spawn};
+    pub use super::tokio_task::{Interest, SimulatedFuture, model, panic_is_seen, spawn};
 }

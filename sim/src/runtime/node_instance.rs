@@ -138,8 +138,9 @@ impl SimRuntime {
     }
 
     /// Starts a tokio runtime on this incarnation, for libraries that call `tokio::spawn`
-    /// or `tokio::time::sleep` directly. Returns whether this call started it, in which
-    /// case the calling task can only use it after it next yields.
+    /// or `tokio::time::sleep` directly. Returns `true` for the incarnation's first call,
+    /// after which the calling task must yield before it uses the runtime. With the
+    /// `libraries` feature, hosts and clients have the runtime from the start.
     ///
     /// The runtime's tasks stop with the incarnation and are not traced. Its timers fire at
     /// most 1 ms late while the node is busy, and 10 ms late while it is idle. The first

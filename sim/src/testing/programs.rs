@@ -50,7 +50,7 @@ impl Program {
         F: Future<Output: ProgramEnd> + 'static,
     {
         let main = move || -> Pin<Box<dyn Future<Output = Result<(), String>>>> {
-            let running = main();
+            let running = crate::runtime::with_libraries(&main);
             Box::pin(async move { running.await.into_error().map_or(Ok(()), Err) })
         };
         Self {
