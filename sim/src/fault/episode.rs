@@ -8,6 +8,7 @@ use steadfast::Label;
 use steadfast::runtime::NodeId;
 
 use super::kind::Fault;
+use super::trigger::Awaited;
 
 /// A fault interval: one fault that is active for some time. For each episode, a run
 /// reports whether it was armed, fired, was effective (changed something) and was healed.
@@ -20,7 +21,8 @@ pub struct Episode {
     pub target: Target,
     /// The time or event at which it starts.
     pub start: Start,
-    /// The duration. `None` means until the healing at the start of the liveness phase.
+    /// The duration. `None` makes the episode *permanent*: it lasts until the workload has
+    /// finished, and the liveness phase heals it only for a quorum of nodes.
     pub duration: Option<Duration>,
 }
 
@@ -249,6 +251,11 @@ impl Episode {
             start: Start::At(time.start),
             duration: Some(time.end.saturating_sub(time.start)),
         }
+    }
+
+    /// Returns whether neither a duration nor an event ends the episode.
+    pub(crate) fn is_permanent(&self) -> bool {
+        self.duration.is_none() && !matches!(Awaited::of(&self.start), Ok((_, Some(_))))
     }
 
     /// Returns whether the episode affects messages rather than nodes or disks.

@@ -69,6 +69,8 @@ pub fn describe_episode(episode: &Episode) -> String {
     text.push_str(&describe_start(&episode.start));
     if let Some(duration) = episode.duration {
         write!(text, " for {duration:?}").expect("writing to a String cannot fail");
+    } else if episode.is_permanent() {
+        text.push_str(", permanent");
     }
     text
 }

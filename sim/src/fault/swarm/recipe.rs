@@ -69,7 +69,7 @@ impl Swarm {
             triggers: Vec::new(),
             triggered: 0.3,
             correlated: 0.25,
-            unhealed: 0.1,
+            unhealed: 0.0,
             calm: 0.05,
             slow_disks: 0.0,
             events: Vec::new(),
@@ -149,16 +149,24 @@ impl Swarm {
         self
     }
 
-    /// Sets the probability, from 0 to 1, that an episode has no duration and lasts until
-    /// it is healed.
+    /// Sets the probability, from 0 to 1, that an episode is permanent. Defaults to 0. The
+    /// seed's other episodes are unaffected.
+    ///
+    /// A permanent episode lasts until the workload has finished, and the liveness phase
+    /// heals it only for a quorum. Use it to check that a quorum makes progress on its own,
+    /// with a workload that never waits for a particular node.
     #[must_use]
     pub const fn unhealed(mut self, probability: f64) -> Self {
         self.unhealed = probability;
         self
     }
 
-    /// Sets the probability, from 0 to 1, that a seed gets no episodes of the allowed
-    /// kinds.
+    /// Sets the probability, from 0 to 1, that a seed gets none of the episodes that
+    /// [`intensity`](Self::intensity) controls. Defaults to 0.05.
+    ///
+    /// The additional episodes of [`slow_disks`](Self::slow_disks),
+    /// [`on_events`](Self::on_events) and [`sequences`](Self::sequences) are drawn
+    /// independently, so `calm(1.0)` leaves only those.
     #[must_use]
     pub const fn calm(mut self, probability: f64) -> Self {
         self.calm = probability;

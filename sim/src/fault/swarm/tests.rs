@@ -135,6 +135,22 @@ fn some_episodes_come_together_and_some_do_not_end() {
 }
 
 #[test]
+fn episodes_are_permanent_only_on_request_and_nothing_else_changes() {
+    let mut permanent = 0;
+    for seed in 0..SEEDS {
+        let finite = draw(&everything().slow_disks(1.0), seed);
+        let mut mixed = draw(&everything().slow_disks(1.0).unhealed(0.1), seed);
+        for (episode, finite) in mixed.iter_mut().zip(&finite) {
+            assert!(!finite.is_permanent(), "seed {seed}");
+            permanent += usize::from(episode.is_permanent());
+            episode.duration = episode.duration.or(finite.duration);
+        }
+        assert_eq!(mixed, finite, "seed {seed}");
+    }
+    assert!(permanent > 0);
+}
+
+#[test]
 fn slow_disks_come_besides_what_is_drawn_without_them() {
     let is_of_disk = |episode: &Episode| episode.target.is_disk();
     let mut faults = BTreeSet::new();

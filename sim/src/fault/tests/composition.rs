@@ -176,6 +176,7 @@ fn every_kind_of_fault_at_once_gives_the_same_trace_twice() {
 #[test]
 fn any_swarm_gives_the_same_trace_twice_and_breaks_no_promise_of_the_world() {
     let swarm = Swarm::of(FaultKind::MESSAGES)
+        .unhealed(0.1)
         .and(FaultKind::NODES)
         .and(FaultKind::CLOCKS)
         .and(FaultKind::DISKS)
