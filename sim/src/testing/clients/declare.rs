@@ -18,7 +18,7 @@ use crate::scenario::{BoxFuture, ScenarioBuilder, TestError};
 use crate::world::World;
 
 /// The default timeout of an operation.
-const PATIENCE: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The default number of operations per run.
 const OPERATIONS: u32 = 200;
@@ -67,7 +67,9 @@ pub(super) type Means = dyn Fn(&str, Option<&Label>, &Value) -> Result<(), Strin
 /// - **failed** if the error is a [`NotDone`](crate::NotDone), or if the client could not
 ///   connect.
 ///
-/// A client reconnects after its node crashes.
+/// After an unknown outcome, the client drops its connection and reconnects, so that it
+/// cannot mistake a late response for the response to its next operation. See
+/// [`reuse_connections`](Self::reuse_connections).
 #[must_use = "pass the clients to `Test::run_clients` or `Test::clients`"]
 pub struct Clients<S> {
     means: Arc<Means>,
@@ -77,7 +79,8 @@ pub struct Clients<S> {
     keys: Option<Vec<Label>>,
     clients: Option<u16>,
     count: u32,
-    patience: Duration,
+    timeout: Duration,
+    reuses_connections: bool,
 }
 
 impl<S: Send + Sync + 'static> Clients<S> {
@@ -111,7 +114,8 @@ impl<S: Send + Sync + 'static> Clients<S> {
             keys: None,
             clients: None,
             count: OPERATIONS,
-            patience: PATIENCE,
+            timeout: TIMEOUT,
+            reuses_connections: false,
         }
     }
 
@@ -165,7 +169,15 @@ impl<S: Send + Sync + 'static> Clients<S> {
 
     /// Sets the timeout of an operation, in simulated time. Defaults to one second.
     pub const fn timeout(mut self, limit: Duration) -> Self {
-        self.patience = limit;
+        self.timeout = limit;
+        self
+    }
+
+    /// Keeps a client's connection after an error or a timeout, until its node crashes. Use
+    /// this to test a client library that must cope with cancelled requests, or if dropping
+    /// the connection changes the state, for example by releasing a lock.
+    pub const fn reuse_connections(mut self) -> Self {
+        self.reuses_connections = true;
         self
     }
 
@@ -204,7 +216,8 @@ impl<S: Send + Sync + 'static> Clients<S> {
             connect: self.connect,
             operations: self.operations,
             clients,
-            patience: self.patience,
+            timeout: self.timeout,
+            reuses_connections: self.reuses_connections,
             tally: tally.clone(),
         });
         Declared {

@@ -15,7 +15,7 @@ use super::declare::{Connect, Means, Perform, argument};
 use super::draw::client_of;
 use super::tally::{Answered, Tally};
 use crate::history::{HistoryRecorder, RecordedCall, Value};
-use crate::plan::Operation;
+use crate::plan::{Operation, SimulationModel};
 use crate::scenario::{BoxFuture, TestError};
 use crate::world::World;
 
@@ -28,7 +28,8 @@ pub(super) struct Driver<S> {
     pub(super) connect: Connect<S>,
     pub(super) operations: BTreeMap<&'static str, Perform<S>>,
     pub(super) clients: u16,
-    pub(super) patience: Duration,
+    pub(super) timeout: Duration,
+    pub(super) reuses_connections: bool,
     pub(super) tally: Option<Arc<Tally>>,
 }
 
@@ -175,7 +176,7 @@ impl<S: Send + Sync + 'static> Session<S> {
     fn limit(&self) -> Duration {
         let end = self.world.plan().limits.safety + LAST_ANSWER_MAX;
         self.driver
-            .patience
+            .timeout
             .min(end.saturating_sub(self.world.time()))
     }
 
@@ -187,6 +188,10 @@ impl<S: Send + Sync + 'static> Session<S> {
     fn unknown(&mut self, call: RecordedCall, error: &str) {
         self.answered.error = Some(error.to_owned());
         call.unknown_with(error);
+        let model = self.world.shared().lock().model;
+        if !self.driver.reuses_connections && model >= SimulationModel::V2 {
+            self.connected = None;
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! Clients ask for what the plan says, and their histories say what came of it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -185,6 +185,41 @@ fn clients_connect_again_after_a_crash_of_their_node() {
         .lines()
         .filter(|line| line.contains(r#""process":"c2","type":"ok""#));
     assert!(answers.count() > 3, "{trace}");
+}
+
+#[test]
+fn client_does_not_read_the_late_response_to_an_operation_that_timed_out() {
+    /// The register, and the responses that this connection has not yet delivered.
+    type Connection = (Arc<Mutex<Option<i64>>>, Mutex<VecDeque<Option<i64>>>);
+    async fn request(connection: Arc<Connection>, call: ClientCall, write: bool) -> Option<i64> {
+        {
+            let mut register = connection.0.lock().unwrap();
+            *register = write.then_some(call.number()).or(*register);
+            connection.1.lock().unwrap().push_back(*register);
+        }
+        if call.number() % 7 == 0 {
+            std::future::pending::<()>().await;
+        }
+        connection.1.lock().unwrap().pop_front().flatten()
+    }
+    let clients = || {
+        Clients::new(Register, |client| async move {
+            Ok((client.world().shared_state(), Mutex::default()))
+        })
+        .operation("read", |connection, call| async {
+            Ok(request(connection, call, false).await)
+        })
+        .operation("write", |connection, call| async {
+            request(connection, call, true).await;
+            Ok(())
+        })
+        .operations(60)
+        .timeout(Duration::from_millis(10))
+    };
+    let test = || test("late").seeds(0..2).shrink(Duration::ZERO);
+    test().run_clients(clients());
+    let text = failure(|| test().run_clients(clients().reuse_connections()));
+    assert!(text.contains("clients: linearizable"), "{text}");
 }
 
 #[test]
