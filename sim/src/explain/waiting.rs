@@ -23,7 +23,11 @@ enum Open<'a> {
     Lock(&'a str, u64),
     /// An entry in a lock's queue.
     Place(&'a str, u64),
+    /// A lock that a session holds.
+    Held(&'a str, u64),
     Election(&'a str, u64),
+    /// An election that a session leads.
+    Leading(&'a str, u64),
     Barrier(&'a str, u64),
     Consensus(&'a str, &'a str),
     Restart(ProcessId, &'a str),
@@ -34,37 +38,81 @@ enum Open<'a> {
     Pause,
 }
 
-impl Open<'_> {
-    /// Returns the remark for the record that started it.
-    const fn remark(&self) -> &'static str {
-        match self {
+/// The unfinished operations and states, each with its node and the position of its record.
+type Pending<'a> = BTreeMap<(Option<NodeId>, Open<'a>), usize>;
+
+impl<'a> Open<'a> {
+    /// Returns whether this operation is waiting for the state `other` to end.
+    fn waits_for(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Lock(name, session), Self::Held(held, by) | Self::Place(held, by))
+            | (Self::Election(name, session), Self::Leading(held, by)) => {
+                name == held && session != by
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns whether this state ends with the given session.
+    const fn ends_with(&self, session: u64) -> bool {
+        matches!(self, Self::Place(_, of) | Self::Held(_, of) | Self::Leading(_, of) if *of == session)
+    }
+
+    /// Returns the remark for the record that started it, or `None` if it is irrelevant.
+    fn remark(&self, pending: &Pending<'a>) -> Option<String> {
+        let is_awaited = || pending.keys().any(|(_, other)| other.waits_for(self));
+        let remark = match self {
+            Self::Lock(..) | Self::Election(..) => return Some(self.obstacle(pending)),
+            Self::Barrier(name, _) => {
+                let others = pending.keys();
+                let arrived =
+                    others.filter(|(_, it)| matches!(it, Self::Barrier(at, _) if at == name));
+                let arrived = arrived.count();
+                return Some(format!(
+                    "still waiting for the barrier to open, {arrived} waiting"
+                ));
+            }
+            Self::Held(..) => is_awaited().then_some("and never released")?,
+            Self::Leading(..) => is_awaited().then_some("and never resigned")?,
             Self::Down => "and never restarted",
             Self::Pause => "and never resumed",
             Self::Place(..) => "and its queue entry was never removed",
-            Self::Lock(..)
-            | Self::Election(..)
-            | Self::Barrier(..)
-            | Self::Consensus(..)
-            | Self::Restart(..)
-            | Self::ChildStop(..)
-            | Self::SupervisorStop(_)
-            | Self::Operation(_) => "still pending at the end",
-        }
+            Self::Consensus(..) => "still waiting for a decision",
+            Self::Restart(..) => "and the restart never happened",
+            Self::ChildStop(..) => "still waiting for the child to exit",
+            Self::SupervisorStop(_) => "still waiting for its children to exit",
+            Self::Operation(_) => "still waiting for a response",
+        };
+        Some(remark.to_owned())
+    }
+
+    /// Describes the session that a request for a lock or a leadership is waiting for.
+    fn obstacle(&self, pending: &Pending<'a>) -> String {
+        let obstacles = pending.keys().filter(|(_, other)| self.waits_for(other));
+        let obstacle = obstacles.min_by_key(|(_, other)| matches!(other, Self::Place(..)));
+        let (node, role, session) = match obstacle {
+            Some((node, Self::Held(_, session))) => (node, "the holder", session),
+            Some((node, Self::Leading(_, session))) => (node, "the leader", session),
+            Some((node, Self::Place(_, session))) => (node, "a stale queue entry", session),
+            _ => return "still waiting, with no holder on a running node".to_owned(),
+        };
+        let node = node.map(|node| format!(" on {node}")).unwrap_or_default();
+        format!("still waiting for {role}: session {session}{node}")
     }
 }
 
 /// Returns the positions of the records that started something unfinished, each with a
 /// remark.
-pub(super) fn waiting(records: &[Record]) -> BTreeMap<usize, &'static str> {
-    let mut open: BTreeMap<(Option<NodeId>, Open<'_>), usize> = BTreeMap::new();
-    let mut told: BTreeMap<NodeId, usize> = BTreeMap::new();
+pub(super) fn waiting(records: &[Record]) -> BTreeMap<usize, String> {
+    let mut open = Pending::new();
+    let mut received: BTreeMap<NodeId, usize> = BTreeMap::new();
     let mut lost: BTreeMap<NodeId, usize> = BTreeMap::new();
-    let mut spoken: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut last_events: BTreeMap<&str, usize> = BTreeMap::new();
     for (place, record) in records.iter().enumerate() {
         let node = record.node;
         match &record.event {
             TraceEvent::Net(NetEvent::Delivered { message, .. }) => {
-                told.insert(message.to, place);
+                received.insert(message.to, place);
             }
             TraceEvent::Net(NetEvent::Dropped { message, .. } | NetEvent::Refused { message }) => {
                 lost.insert(message.from, place);
@@ -72,16 +120,15 @@ pub(super) fn waiting(records: &[Record]) -> BTreeMap<usize, &'static str> {
             TraceEvent::Node(NodeEvent::Crashed { .. } | NodeEvent::Stopped { .. }) => {
                 open.retain(|(at, _), _| *at != node);
                 if let Some(node) = node {
-                    told.remove(&node);
+                    received.remove(&node);
                     lost.remove(&node);
                 }
                 open.insert((node, Open::Down), place);
             }
-            // A session's queue entries are removed with its lease.
             TraceEvent::Core(Event::Coordination(CoordinationEvent::Session(
                 SessionEvent::Ended { session, .. },
             ))) => {
-                open.retain(|(_, what), _| !matches!(what, Open::Place(_, of) if *of == session.0));
+                open.retain(|(_, what), _| !what.ends_with(session.0));
             }
             event @ (TraceEvent::Core(_)
             | TraceEvent::Run(_)
@@ -91,16 +138,10 @@ pub(super) fn waiting(records: &[Record]) -> BTreeMap<usize, &'static str> {
             | TraceEvent::Disk(_)
             | TraceEvent::Fault(_)) => {
                 if let Some(name) = shared(event) {
-                    spoken.insert(name, place);
+                    last_events.insert(name, place);
                 }
-                if let Some((what, begins)) = place_in_line(event) {
-                    if begins {
-                        open.insert((node, what), place);
-                    } else {
-                        open.remove(&(node, what));
-                    }
-                }
-                if let Some((what, begins)) = step(event) {
+                let steps = [place_in_line(event), holding(event), step(event)];
+                for (what, begins) in steps.into_iter().flatten() {
                     if begins {
                         open.entry((node, what)).or_insert(place);
                     } else {
@@ -113,17 +154,17 @@ pub(super) fn waiting(records: &[Record]) -> BTreeMap<usize, &'static str> {
     let mut waiting = BTreeMap::new();
     let end = records.last().map_or(0, |record| record.time);
     let silent = |place: &usize| end.saturating_sub(records[*place].time) > SILENCE;
-    for place in told.into_values().filter(silent) {
-        waiting.insert(place, "the last message to that node");
+    for place in received.into_values().filter(silent) {
+        waiting.insert(place, "the last message to that node".to_owned());
     }
     for place in lost.into_values().filter(silent) {
-        waiting.insert(place, "the last message lost from that node");
+        waiting.insert(place, "the last message lost from that node".to_owned());
     }
-    for place in spoken.into_values().filter(silent) {
-        waiting.insert(place, "the last event for that object");
+    for place in last_events.into_values().filter(silent) {
+        waiting.insert(place, "the last event for that object".to_owned());
     }
-    for ((_, what), place) in open {
-        waiting.insert(place, what.remark());
+    for ((_, what), place) in &open {
+        waiting.extend(what.remark(&open).map(|remark| (*place, remark)));
     }
     waiting
 }
@@ -147,6 +188,46 @@ fn place_in_line(event: &TraceEvent) -> Option<(Open<'_>, bool)> {
         | LockEvent::RevocationRequested { .. }
         | LockEvent::Lost { .. } => None,
     }
+}
+
+/// Returns the lock or leadership that an event grants (`true`) or takes away (`false`).
+fn holding(event: &TraceEvent) -> Option<(Open<'_>, bool)> {
+    use CoordinationEvent::{Election, Lock};
+    use ElectionEvent as E;
+    use LockEvent as L;
+    let TraceEvent::Core(Event::Coordination(event)) = event else {
+        return None;
+    };
+    if let Lock(
+        change @ (L::Granted { lock, session, .. }
+        | L::Released { lock, session, .. }
+        | L::Lost { lock, session, .. }),
+    ) = event
+    {
+        return Some((
+            Open::Held(lock, session.0),
+            matches!(change, L::Granted { .. }),
+        ));
+    }
+    let Election(
+        change @ (E::Elected {
+            election, session, ..
+        }
+        | E::Resumed {
+            election, session, ..
+        }
+        | E::Resigned {
+            election, session, ..
+        }
+        | E::Lost {
+            election, session, ..
+        }),
+    ) = event
+    else {
+        return None;
+    };
+    let leads = matches!(change, E::Elected { .. } | E::Resumed { .. });
+    Some((Open::Leading(election, session.0), leads))
 }
 
 /// Returns the name of the lock, election, barrier or consensus instance that an event
@@ -296,5 +377,48 @@ fn coordination(event: &CoordinationEvent) -> Option<(Open<'_>, bool)> {
             } => Some((Open::Consensus(instance, value), false)),
         },
         CoordinationEvent::Session(_) | CoordinationEvent::Counter(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use steadfast::coordination::{FencingToken, LockKind};
+    use steadfast::store::{LeaseId, Revision};
+
+    use super::*;
+
+    #[test]
+    fn pending_lock_request_names_the_holder_of_that_lock() {
+        let kind = LockKind::Mutex;
+        let granted = |lock: &str, session| LockEvent::Granted {
+            lock: lock.into(),
+            kind,
+            session: LeaseId(session),
+            token: FencingToken(Revision(session)),
+            waited: Duration::ZERO,
+            queue: 1,
+        };
+        let requested = LockEvent::Requested {
+            lock: "archive".into(),
+            kind,
+            session: LeaseId(3),
+        };
+        let events = [granted("other", 1), granted("archive", 2), requested];
+        let records = (1..).zip(events).map(|(node, event)| Record {
+            index: u64::from(node),
+            time: 0,
+            node: Some(NodeId(node)),
+            event: TraceEvent::Core(Event::Coordination(CoordinationEvent::Lock(event))),
+        });
+        let expected = [
+            (1, "and never released".to_owned()),
+            (
+                2,
+                "still waiting for the holder: session 2 on n2".to_owned(),
+            ),
+        ];
+        assert_eq!(waiting(&records.collect::<Vec<_>>()), expected.into());
     }
 }
