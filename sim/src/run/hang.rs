@@ -6,6 +6,9 @@
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeValLike as _;
+
 use crate::isolation::{IsolationError, Stopwatch, isolate_watched, wait_readable};
 use crate::runtime::Shared;
 
@@ -13,10 +16,14 @@ use crate::runtime::Shared;
 const STANDSTILL: Duration = Duration::from_secs(2);
 
 /// Extra time beyond the run's limit for producing the diagnosis on a loaded machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+const DIAGNOSIS_MAX: Duration = Duration::from_secs(30);
+
+/// The CPU time during a standstill below which the run is blocked rather than busy, in
+/// microseconds. The observer uses a fraction of it.
+const BLOCKED_CPU_MAX: i64 = 30_000;
 
 /// The sampling interval.
-const PACE: Duration = Duration::from_millis(20);
+const SAMPLING_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The world of this process, if it is being observed.
 static WATCHED: OnceLock<Mutex<Weak<Shared>>> = OnceLock::new();
@@ -34,24 +41,34 @@ pub(crate) fn busy_tasks(
     limit: Duration,
     run: impl FnOnce() + Send,
 ) -> Result<Vec<String>, IsolationError> {
-    let busy = isolate_watched(limit.saturating_add(PATIENCE), run, |has_ended| {
+    // The run may start before its observer does.
+    let run = || {
+        WATCHED.get_or_init(Mutex::default);
+        run();
+    };
+    let busy = isolate_watched(limit.saturating_add(DIAGNOSIS_MAX), run, |has_ended| {
         let watched = WATCHED.get_or_init(Mutex::default);
         let since = Stopwatch::start();
-        let (mut last, mut stands) = (0, Stopwatch::start());
+        let (mut last, mut stands, mut cpu) = (0, Stopwatch::start(), cpu_time());
         while !has_ended() {
             // With no file descriptors, this only sleeps.
-            drop(wait_readable(&[], Some(PACE)));
+            drop(wait_readable(&[], Some(SAMPLING_INTERVAL)));
             let world = watched.lock().unwrap_or_else(PoisonError::into_inner);
             let Some(world) = world.upgrade() else {
                 continue;
             };
             let now = world.now();
             if now != last {
-                (last, stands) = (now, Stopwatch::start());
+                (last, stands, cpu) = (now, Stopwatch::start(), cpu_time());
             }
-            let stands_still = stands.elapsed() > STANDSTILL;
-            if stands_still || since.elapsed() > limit {
-                return describe(&world, now, stands_still);
+            if stands.elapsed() > STANDSTILL {
+                let used = cpu_time().zip(cpu).map(|(now, before)| now - before);
+                let is_blocked = used.is_some_and(|used| used < BLOCKED_CPU_MAX);
+                return describe(&world, now, Some(if is_blocked { BLOCKED } else { BUSY }));
+            }
+            // Do not cut short the observation of a standstill.
+            if since.elapsed() > limit && stands.elapsed() < SAMPLING_INTERVAL {
+                return describe(&world, now, None);
             }
         }
         Vec::new()
@@ -59,12 +76,23 @@ pub(crate) fn busy_tasks(
     Ok(busy.unwrap_or_default())
 }
 
-fn describe(world: &Shared, now: u64, stands_still: bool) -> Vec<String> {
+const BUSY: &str = "a task runs without yielding";
+const BLOCKED: &str = "a task blocks the simulation's only thread. `spawn_blocking` closures run \
+                       on that thread too, so they must not wait for a channel, a lock or another \
+                       task: use an async task instead";
+
+/// Returns the CPU time of this process in microseconds.
+fn cpu_time() -> Option<i64> {
+    let usage = getrusage(UsageWho::RUSAGE_SELF).ok()?;
+    Some((usage.user_time() + usage.system_time()).num_microseconds())
+}
+
+/// Describes the state of the run. `cause` is set if simulated time is stuck.
+fn describe(world: &Shared, now: u64, cause: Option<&str>) -> Vec<String> {
     let seconds = format!("+{}.{:09}s", now / 1_000_000_000, now % 1_000_000_000);
-    let mut lines = vec![if stands_still {
-        format!("simulated time is stuck at {seconds}: a task runs without yielding")
-    } else {
-        format!("simulated time had reached {seconds}")
+    let mut lines = vec![match cause {
+        Some(cause) => format!("simulated time is stuck at {seconds}: {cause}"),
+        None => format!("simulated time had reached {seconds}"),
     }];
     let busy = world.try_lock().map(|state| state.polled_tasks());
     lines.extend(match busy {
@@ -107,6 +135,7 @@ mod tests {
         };
         assert_eq!(bound, "wall clock");
         assert!(live[0].contains("+3.0"), "{live:?}");
+        assert!(live[0].ends_with(BUSY), "{live:?}");
         assert!(live[1].starts_with("n2.1 main"), "{live:?}");
     }
 }

@@ -23,6 +23,10 @@ thread_local! {
 /// The number of recent panics kept for looking up their locations.
 const RECENT_MAX: usize = 100;
 
+const THREAD_REFUSED: &str = "the code spawns a thread, which the simulator does not support
+use a task instead, or replace this work in the test; MADSIM_ALLOW_SYSTEM_THREAD has no effect
+libraries spawn threads too: to resolve host names, and for `spawn_blocking` or `fs` of the real tokio";
+
 /// A caught panic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Caught {
@@ -34,10 +38,20 @@ pub(crate) struct Caught {
 impl From<Caught> for Outcome {
     fn from(caught: Caught) -> Self {
         Self::Panicked {
-            text: caught.text,
+            text: reason(&caught.text, caught.place.as_deref()).to_owned(),
             place: caught.place,
         }
     }
+}
+
+/// Returns the message of a panic. madsim refuses a thread by failing a call that the
+/// standard library asserts on, so that assertion is replaced by its reason.
+fn reason<'a>(text: &'a str, place: Option<&str>) -> &'a str {
+    let is_in_std = |place: &str| place.contains("/sys/thread/");
+    if place.is_some_and(is_in_std) && text.contains("left: -1") {
+        return THREAD_REFUSED;
+    }
+    text
 }
 
 /// A guard that makes this thread's panics be recorded instead of printed.
@@ -117,6 +131,7 @@ pub(crate) fn unseen_panic(text: &str, whose: &str) -> Outcome {
         let panic = recent.iter().rev().find(|panic| panic.text == text)?;
         panic.place.clone()
     });
+    let text = reason(text, place.as_deref());
     Outcome::Panicked {
         text: format!("{text}\nin {whose}"),
         place,
