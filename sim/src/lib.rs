@@ -87,7 +87,7 @@ pub mod files {
 }
 
 pub use build::Build;
-pub use capsule::{Capsule, CapsuleError, CapsuleFolder, CapsuleWriteError};
+pub use capsule::{Capsule, CapsuleError, CapsuleFolder, CapsuleOrigin, CapsuleWriteError};
 pub use explain::{Explanation, explain};
 /// Implementation detail of [`assert_trace_snapshot!`]; not public API.
 #[doc(hidden)]

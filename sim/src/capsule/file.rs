@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::error::CapsuleError;
+use super::origin::CapsuleOrigin;
 use crate::build::Build;
 use crate::plan::{Plan, SimulationModel};
 use crate::run_report::Run;
@@ -16,7 +17,7 @@ use crate::trace::file::DecodedText;
 
 /// A replay file: everything needed to repeat a run and verify that it is identical.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(from = "CapsuleFile")]
 pub struct Capsule {
     /// The format version; see [`Capsule::FORMAT_VERSION`].
     pub format_version: u32,
@@ -32,6 +33,34 @@ pub struct Capsule {
     pub plan: Plan,
     /// The digests of the first 256, 512, … records, used to locate a divergence.
     pub prefix_digests: Vec<Digest>,
+}
+
+/// The contents of a capsule file: the fields of [`Capsule`] and an optional origin.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, rename = "Capsule")]
+pub(crate) struct CapsuleFile {
+    format_version: u32,
+    build: Build,
+    outcome: String,
+    digest: Option<Digest>,
+    records: u64,
+    plan: Plan,
+    prefix_digests: Vec<Digest>,
+    pub(crate) origin: Option<CapsuleOrigin>,
+}
+
+impl From<CapsuleFile> for Capsule {
+    fn from(file: CapsuleFile) -> Self {
+        Self {
+            format_version: file.format_version,
+            build: file.build,
+            outcome: file.outcome,
+            digest: file.digest,
+            records: file.records,
+            plan: file.plan,
+            prefix_digests: file.prefix_digests,
+        }
+    }
 }
 
 /// The part of a capsule that is checked before the rest is decoded.
@@ -131,7 +160,24 @@ impl Capsule {
     /// Never panics in practice: every field can be represented in JSON.
     #[must_use]
     pub fn to_text(&self) -> String {
-        let mut text = serde_json::to_string_pretty(self)
+        self.to_text_with(None)
+    }
+
+    /// Serializes the capsule with its origin. Format 1 has no such section, so that the
+    /// release that introduced it can read the file.
+    pub(crate) fn to_text_with(&self, origin: Option<&CapsuleOrigin>) -> String {
+        #[derive(Serialize)]
+        struct Sections<'a> {
+            #[serde(flatten)]
+            capsule: &'a Capsule,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            origin: Option<&'a CapsuleOrigin>,
+        }
+        let sections = Sections {
+            capsule: self,
+            origin: origin.filter(|_| self.format_version > 1),
+        };
+        let mut text = serde_json::to_string_pretty(&sections)
             .expect("a capsule serializes to JSON because all map keys are strings");
         text.push('\n');
         text

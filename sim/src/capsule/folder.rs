@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::error::CapsuleWriteError;
 use super::file::Capsule;
+use super::origin::CapsuleOrigin;
 
 /// The maximum number of attempts to create a directory that is concurrently removed.
 const CREATE_TRIES_MAX: usize = 10;
@@ -46,7 +47,7 @@ impl CapsuleFolder {
     ///
     /// Returns a [`CapsuleWriteError`] if the file cannot be written or no name is free.
     pub fn write(&self, capsule: &Capsule) -> Result<PathBuf, CapsuleWriteError> {
-        self.write_as(capsule, "")
+        self.write_as(capsule, None, "")
     }
 
     /// Writes the capsule of a shrunk run next to the original, as
@@ -56,11 +57,30 @@ impl CapsuleFolder {
     ///
     /// Returns a [`CapsuleWriteError`] if the file cannot be written or no name is free.
     pub fn write_small(&self, capsule: &Capsule) -> Result<PathBuf, CapsuleWriteError> {
-        self.write_as(capsule, "-small")
+        self.write_as(capsule, None, "-small")
     }
 
-    fn write_as(&self, capsule: &Capsule, end: &str) -> Result<PathBuf, CapsuleWriteError> {
-        let text = capsule.to_text();
+    /// Writes the capsule of a shrunk run like [`CapsuleFolder::write_small`], together
+    /// with its origin. Prefer this for a capsule that may become a regression test.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`CapsuleWriteError`] if the file cannot be written or no name is free.
+    pub fn write_shrunk(
+        &self,
+        capsule: &Capsule,
+        origin: &CapsuleOrigin,
+    ) -> Result<PathBuf, CapsuleWriteError> {
+        self.write_as(capsule, Some(origin), "-small")
+    }
+
+    fn write_as(
+        &self,
+        capsule: &Capsule,
+        origin: Option<&CapsuleOrigin>,
+        end: &str,
+    ) -> Result<PathBuf, CapsuleWriteError> {
+        let text = capsule.to_text_with(origin);
         let stem = format!("{}-{}{end}", capsule.plan.scenario, capsule.plan.seed);
         let first = self.path.join(format!("{stem}.json"));
         for number in 1..=Capsule::SAME_NAME_MAX {
