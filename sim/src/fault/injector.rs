@@ -232,6 +232,12 @@ impl Injector {
         self.finish_all(now, left)
     }
 
+    /// Heals all remaining episodes.
+    pub(crate) fn heal_all(&mut self, now: u64) -> Vec<(u32, Duration)> {
+        self.freeze();
+        self.finish_all(now, (0..self.courses.len() as u32).collect())
+    }
+
     /// Returns the healed nodes in ascending order. Empty before the healing.
     pub(crate) fn core(&self) -> Vec<NodeId> {
         self.healed.iter().copied().collect()

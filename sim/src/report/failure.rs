@@ -5,10 +5,12 @@ use std::path::Path;
 
 use super::plan::{describe_episode, describe_plan};
 use super::promise::promise;
+use crate::fault::Fault;
 use crate::outcome::Outcome;
-use crate::plan::{Limits, Plan};
+use crate::plan::Plan;
 use crate::run_report::{EpisodeReport, RunReport};
-use crate::sweep::PlannedRun;
+use crate::runtime::WAITING_FOR;
+use crate::sweep::{PlannedRun, WALL_CLOCK};
 use crate::trace::Recorder;
 
 /// Maximum number of lines in a failure report.
@@ -96,7 +98,7 @@ fn failure(plan: &Plan, report: &RunReport) -> Vec<String> {
         plan.seed,
         report.outcome.word()
     );
-    let detail = detail(&report.outcome, &plan.limits);
+    let detail = detail(plan, report);
     let detail: Vec<_> = detail.iter().flat_map(|line| wrapped(line)).collect();
     let mut lines = vec![heading];
     lines.extend(capped(&detail, DETAIL_LINES_MAX, "  "));
@@ -150,8 +152,8 @@ const fn fate(episode: &EpisodeReport) -> &'static str {
 }
 
 /// Returns the detail lines of an outcome.
-fn detail(outcome: &Outcome, limits: &Limits) -> Vec<String> {
-    match outcome {
+fn detail(plan: &Plan, report: &RunReport) -> Vec<String> {
+    match &report.outcome {
         Outcome::Passed => Vec::new(),
         Outcome::Violated(violation) => {
             let mut lines = vec![format!("{}: {}", violation.checker, violation.invariant)];
@@ -159,9 +161,15 @@ fn detail(outcome: &Outcome, limits: &Limits) -> Vec<String> {
             lines.extend(violation.detail.lines().map(str::to_owned));
             lines
         }
+        Outcome::Stalled { bound, live } if bound == WALL_CLOCK => {
+            let killed = "the run was killed at its wall-clock timeout (`.watchdog(…)` in a test)";
+            let mut lines = vec![format!("bound: {bound}"), killed.to_owned()];
+            lines.extend(live.iter().cloned());
+            lines
+        }
         Outcome::Stalled { bound, live } => {
             let mut lines = vec![format!("bound: {bound}")];
-            lines.extend(remedy(bound, limits));
+            lines.extend(remedy(bound, plan, report));
             if !live.is_empty() {
                 let more = if live.len() < Outcome::TASKS_MAX {
                     ""
@@ -194,20 +202,22 @@ fn detail(outcome: &Outcome, limits: &Limits) -> Vec<String> {
 }
 
 /// Explains an exceeded plan limit and how to configure it.
-fn remedy(bound: &str, limits: &Limits) -> Vec<String> {
+fn remedy(bound: &str, plan: &Plan, report: &RunReport) -> Vec<String> {
+    let limits = &plan.limits;
     match bound {
-        "safety" => vec![
-            format!(
-                "the workload did not finish within {:?} of simulated time: plan.limits.safety",
-                limits.safety
-            ),
-            "in a test, set it with `.duration(…)`, or use `.endless()` if the workload need not \
-             finish"
-                .to_owned(),
-            "a call to a crashed node never completes: add a timeout with \
-             `World::within`"
-                .to_owned(),
-        ],
+        "safety" => {
+            let mut lines = vec![
+                format!(
+                    "the workload did not finish within {:?} of simulated time: plan.limits.safety",
+                    limits.safety
+                ),
+                "in a test, set it with `.duration(…)`, or use `.endless()` if the workload need \
+                 not finish"
+                    .to_owned(),
+            ];
+            lines.extend(obstacle(plan, report));
+            lines
+        }
         "liveness" => vec![format!(
             "the healed nodes had not converged after {:?} of simulated time: plan.limits.liveness",
             limits.liveness
@@ -222,6 +232,34 @@ fn remedy(bound: &str, limits: &Limits) -> Vec<String> {
         )],
         _ => Vec::new(),
     }
+}
+
+/// Describes the faults that may have kept the workload from finishing.
+fn obstacle(plan: &Plan, report: &RunReport) -> Option<String> {
+    let episodes = plan.episodes.iter().zip(&report.episodes).enumerate();
+    let (mut permanent, mut active, mut has_crash) = (Vec::new(), Vec::new(), false);
+    for (index, (episode, status)) in episodes.filter(|(_, (_, status))| status.effective) {
+        has_crash |= matches!(episode.fault, Fault::Crash { .. });
+        let name = format!("{index} ({})", status.fault);
+        if episode.is_permanent() {
+            permanent.push(name);
+        } else if !status.healed {
+            active.push(name);
+        }
+    }
+    if !permanent.is_empty() {
+        return Some(format!(
+            "permanent faults outlast the workload: {}; give them a duration, or do not wait for \
+             the affected nodes",
+            permanent.join(", ")
+        ));
+    }
+    if !active.is_empty() {
+        return Some(format!("faults that had not ended: {}", active.join(", ")));
+    }
+    let hint =
+        "a call to a crashed node may never complete: add a timeout, such as `World::within`";
+    has_crash.then(|| hint.to_owned())
 }
 
 /// Describes when the failure occurred, if known.
@@ -247,8 +285,10 @@ fn place(report: &RunReport) -> String {
     }
 }
 
-/// Lists the live tasks, one line per node. Tasks that have live descendants are omitted.
+/// Lists the live tasks: one line per task whose wait is known, then one line per node for
+/// the others, omitting those that have live descendants.
 fn tasks(live: &[String]) -> Vec<String> {
+    let (waiting, live): (Vec<_>, Vec<_>) = live.iter().partition(|it| it.contains(WAITING_FOR));
     let path = |task: &str| task.split(" (").next().unwrap_or(task).to_owned();
     let paths: Vec<String> = live.iter().map(|task| path(task)).collect();
     let mut nodes: Vec<(&str, Vec<&str>)> = Vec::new();
@@ -264,7 +304,8 @@ fn tasks(live: &[String]) -> Vec<String> {
         }
     }
     let line = |(node, names): (&str, Vec<&str>)| format!("  {node} {}", names.join(", "));
-    nodes.into_iter().map(line).collect()
+    let waiting = waiting.into_iter().map(|task| format!("  {task}"));
+    waiting.chain(nodes.into_iter().map(line)).collect()
 }
 
 /// Indents `lines`. If there are too many, keeps the first ones and the last one, which may

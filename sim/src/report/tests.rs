@@ -114,6 +114,7 @@ fn a_lost_run_is_told_without_a_trace() {
     insta::assert_snapshot!(text(&planned, None), @r"
     storm seed 17: stalled
       bound: wall clock
+      the run was killed at its wall-clock timeout (`.watchdog(…)` in a test)
       no trace is available: the run's process terminated
       plan: 3 nodes
     reproduce with:
@@ -214,6 +215,6 @@ fn an_episode_is_told_with_fault_target_start_and_length() {
     told.duration = None;
     assert_eq!(
         describe_episode(&told),
-        "drop between n1 and n2, n3 (probability 0.25) on restart 2"
+        "drop between n1 and n2, n3 (probability 0.25) on restart 2, permanent"
     );
 }

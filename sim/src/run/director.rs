@@ -13,10 +13,12 @@ use steadfast::runtime::NodeId;
 
 use super::hosted::{Boot, Workload};
 use super::panics::catch;
+use super::recovery::{self, outage, probe_programs};
 use crate::keyed::Key;
+use crate::plan::SimulationModel;
 use crate::runtime::{
-    Act, Due, NodeInstance, Shared, SimRuntime, State, end_detached, end_program, nanoseconds,
-    run_on,
+    Act, Due, NodeInstance, RECOVERY_MAX, Shared, SimRuntime, State, describe_outage, end_detached,
+    end_program, nanoseconds, recovering, run_on,
 };
 use crate::scenario::{BoxFuture, Scenario};
 use crate::trace::{NodeEvent, Phase, RunEvent, TraceEvent};
@@ -109,6 +111,7 @@ impl<'a> Director<'a> {
         self.boot().await?;
         self.safety().await?;
         self.liveness().await?;
+        self.recovery().await?;
         self.stop().await
     }
 
@@ -146,8 +149,7 @@ impl<'a> Director<'a> {
         if ended || !must_end {
             return Ok(());
         }
-        self.shared.lock().stall("safety");
-        Err(Over)
+        self.stall("safety")
     }
 
     async fn liveness(&self) -> Result<(), Over> {
@@ -161,7 +163,53 @@ impl<'a> Director<'a> {
         if self.answer("liveness", "the healed core converges")? {
             return Ok(());
         }
-        self.shared.lock().stall("liveness");
+        self.stall("liveness")
+    }
+
+    /// Checks that no program of a test is down with an error. If a program has yet to
+    /// recover, first heals all faults and waits for it. Otherwise leaves the trace as it is.
+    async fn recovery(&self) -> Result<(), Over> {
+        if self.shared.lock().model < SimulationModel::V2 {
+            return Ok(());
+        }
+        let mut deadline = None;
+        loop {
+            probe_programs(&self.shared);
+            self.check_programs()?;
+            let now = self.shared.now();
+            let Some(node) = recovering(&self.shared.lock(), now) else {
+                return Ok(());
+            };
+            let deadline = *deadline.get_or_insert_with(|| {
+                self.change(State::heal_all);
+                nanoseconds(self.after(RECOVERY_MAX))
+            });
+            if now >= deadline {
+                let mut state = self.shared.lock();
+                let outage = describe_outage(&state, node);
+                recovery::violate(&mut state, now, &outage);
+                return Err(Over);
+            }
+            let next = self.after(recovery::POLL_INTERVAL);
+            self.wait(next, |_| false).await?;
+        }
+    }
+
+    /// Ends the run if a program is down with an error and will not start again.
+    fn check_programs(&self) -> Result<(), Over> {
+        let now = self.shared.now();
+        let mut state = self.shared.lock();
+        let Some(outage) = outage(&state) else {
+            return Ok(());
+        };
+        recovery::violate(&mut state, now, &outage);
+        Err(Over)
+    }
+
+    /// Ends the run as stalled, unless the error of a program explains the stall.
+    fn stall(&self, bound: &str) -> Result<(), Over> {
+        self.check_programs()?;
+        self.shared.lock().stall(bound);
         Err(Over)
     }
 
@@ -236,7 +284,10 @@ impl<'a> Director<'a> {
         match state.workload.take() {
             None => Ok(false),
             Some(Ok(())) => Ok(true),
-            Some(Err(text)) => {
+            Some(Err(mut text)) => {
+                if let Some(outage) = outage(&state) {
+                    text = format!("{text}\n{outage}");
+                }
                 state.journal.violate(now, checker, invariant, text);
                 Err(Over)
             }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use super::panics::catch;
-use crate::runtime::{NodeInstance, boot_failed, run_on};
+use crate::runtime::{NodeInstance, WakerId, boot_failed, run_on};
 use crate::scenario::BoxFuture;
 
 type Answer = Result<(), String>;
@@ -67,7 +67,10 @@ impl Future for Workload {
         let polled = run_on(&this.host, || catch(|| this.future.as_mut().poll(context)));
         let mut state = this.host.shared.lock();
         match polled {
-            Ok(Poll::Pending) => return Poll::Pending,
+            Ok(Poll::Pending) => {
+                state.workload_waker = WakerId::of(context.waker());
+                return Poll::Pending;
+            }
             Ok(Poll::Ready(answer)) => state.workload = Some(answer),
             Err(caught) => state.journal.end(caught.into()),
         }

@@ -5,6 +5,7 @@ mod hang;
 mod hosted;
 mod panics;
 mod plan;
+mod recovery;
 mod reseed;
 #[cfg(test)]
 mod script;

@@ -1,5 +1,6 @@
 //! The lifecycle of programs on simulated nodes: start, termination signal and exit.
 
+use std::collections::BTreeMap;
 use std::future::{Future, poll_fn};
 use std::sync::Arc;
 use std::task::{Poll, Waker};
@@ -10,6 +11,7 @@ use steadfast::runtime::NodeId;
 
 use super::event_queue::Due;
 use super::node_instance::{NodeInstance, SimRuntime};
+use super::service::{Probe, Service, restart_or_fail};
 use super::sleep::WorldSleep;
 use super::state::{Remains, State, nanoseconds};
 use super::tokio_task::{Interest, spawn};
@@ -18,7 +20,7 @@ use crate::sockets::Kernel;
 use crate::trace::{NodeEvent, RunEvent, TaskEvent, TaskId, TraceEvent};
 
 /// The interval for polling whether a signaled program has exited, in nanoseconds.
-const LOOK: u64 = 1_000_000;
+const POLL_INTERVAL: u64 = 1_000_000;
 
 /// The state of a node's program.
 #[derive(Default)]
@@ -29,8 +31,40 @@ pub(crate) struct Program {
     listening: Vec<Waker>,
     /// Whether it was paused or blocked on a stalled disk.
     pub(super) was_blocked: bool,
-    /// Whether its boot failed and is to be retried.
-    pub(super) awaits_restart: bool,
+    /// The time at which it is to be started again.
+    pub(super) restart_at: Option<u64>,
+    /// Whether it has exited with an error that fails the test, and will not be restarted.
+    pub(super) has_failed: bool,
+    /// The number of restarts since the node last crashed.
+    pub(super) restarts: u32,
+    /// The most recent error since the node last crashed.
+    pub(crate) last_error: Option<String>,
+    /// The time at which it started or the node's faults last changed.
+    pub(crate) undisturbed_since: u64,
+    /// The test's settings for it. Scenarios have none.
+    pub(crate) service: Option<Service>,
+    pub(crate) probe: Option<Probe>,
+    /// The names of the host or the clients, by the ordinals of their main tasks.
+    pub(super) main_tasks: BTreeMap<u64, Label>,
+}
+
+impl Program {
+    /// Resets the state for a new incarnation, keeping the history of its failures.
+    pub(super) fn begin(&mut self, now: u64) {
+        *self = Self {
+            restarts: self.restarts,
+            last_error: self.last_error.take(),
+            undisturbed_since: now,
+            ..Self::default()
+        };
+    }
+}
+
+/// Names the most recently spawned task of a node after the program that it runs.
+pub(crate) fn name_main_task(runtime: &SimRuntime, name: Label) {
+    let mut state = runtime.0.shared.lock();
+    let node = state.node_mut(runtime.0.node);
+    node.program.main_tasks.insert(node.tasks_started, name);
 }
 
 /// Runs a program's main future on a node. The program exits when the future completes.
@@ -42,6 +76,7 @@ pub(crate) fn run_program(
 ) {
     let instance = runtime.0.clone();
     let mut main = Box::pin(main);
+    let task_name = name.clone();
     let program = async move {
         let ended = poll_fn(|context| match catch(|| main.as_mut().poll(context)) {
             Ok(Poll::Pending) => Poll::Pending,
@@ -70,6 +105,7 @@ pub(crate) fn run_program(
         |set, program| set.spawn_local(program),
         tokio::task::JoinHandle::id,
     ));
+    name_main_task(runtime, task_name);
 }
 
 /// Waits until the node's program receives the termination signal, as from a service
@@ -110,13 +146,13 @@ pub(crate) async fn end_program(instance: &Arc<NodeInstance>, limit: Duration) -
     let limit = nanoseconds(limit);
     let deadline = shared.now().saturating_add(limit);
     while instance.is_alive() && shared.now() < deadline {
-        WorldSleep::new(shared.clone(), shared.now() + LOOK).await;
+        WorldSleep::new(shared.clone(), shared.now() + POLL_INTERVAL).await;
     }
     !instance.is_alive()
 }
 
-/// Handles the return of a program's main function. An error fails the run if no fault can
-/// have caused it.
+/// Handles the return of a program's main function. If `fails` is set, because no fault can
+/// have caused an error, a program that stays down fails the run at once.
 fn program_ended(
     state: &mut State,
     now: u64,
@@ -125,20 +161,32 @@ fn program_ended(
     answer: Result<(), String>,
     fails: bool,
 ) {
-    let text = match &answer {
-        Ok(()) => format!("{name} has ended"),
-        Err(error) => format!("{name} has ended with an error: {error}"),
-    };
-    let event = TraceEvent::Run(RunEvent::Note { text: text.into() });
-    state.record(now, Some(node), event);
+    record_exit(state, now, node, name, answer.as_ref().err());
     if let Err(error) = answer
-        && fails
         && !state.is_stopping
+        && restart_or_fail(state, now, node, &error)
+        && fails
     {
         let detail = format!("{name} on {node}: {error}");
         let invariant = "without faults no program ends with an error";
         state.journal.violate(now, "host", invariant, detail);
     }
+}
+
+/// Terminates a program whose [`Probe`] has returned an error.
+pub(crate) fn program_failed(state: &mut State, now: u64, node: NodeId, error: String) {
+    state.node_mut(node).program.probe = None;
+    program_ended(state, now, node, &"the system".into(), Err(error), false);
+}
+
+/// Records that a program has exited, and schedules the end of its incarnation.
+fn record_exit(state: &mut State, now: u64, node: NodeId, name: &str, error: Option<&String>) {
+    let text = match error {
+        None => format!("{name} has ended"),
+        Some(error) => format!("{name} has ended with an error: {error}"),
+    };
+    let event = TraceEvent::Run(RunEvent::Note { text: text.into() });
+    state.record(now, Some(node), event);
     state.event_queue.push(now, now, Due::ProgramEnd(node));
     state.event_queue.wake_pump();
 }
@@ -150,8 +198,8 @@ pub(crate) fn boot_failed(state: &mut State, now: u64, instance: &NodeInstance, 
     let node = instance.node;
     let program = &mut state.node_mut(node).program;
     if program.was_blocked {
-        program.awaits_restart = true;
-        program_ended(state, now, node, &"the boot".into(), Err(error), false);
+        program.restart_at = Some(now);
+        record_exit(state, now, node, "the boot", Some(&error));
     } else {
         let detail = format!("{node}.{}: {error}", instance.incarnation);
         state

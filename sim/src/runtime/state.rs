@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::task::{Wake, Waker};
 use std::time::Duration;
 
@@ -19,11 +18,12 @@ use super::disk::Disk;
 use super::event_queue::{Due, Entry, EventQueue};
 use super::journal::Journal;
 use super::links::Links;
+use super::live_tasks::{self, WakerId, live_tasks};
 use super::node_clock::NodeClock;
 use super::node_instance::{NodeInstance, SimRuntime};
 use super::program::{Program, end_of_program};
 use super::shared::Shared;
-use super::task::{LiveTask, Places, TaskPanic, describe};
+use super::task::{LiveTask, Places, TaskPanic};
 use crate::fault::{Change, Condition, Episode, Fault, Injector};
 use crate::keyed::Key;
 use crate::outcome::Outcome;
@@ -85,6 +85,8 @@ pub(crate) struct State {
     panics: Vec<TaskPanic>,
     /// The result of the current phase's workload.
     pub(crate) workload: Option<Result<(), String>>,
+    /// The waker that the workload was last polled with.
+    pub(crate) workload_waker: WakerId,
     /// A reusable buffer for the wakers of fired timers.
     pub(crate) fired: Vec<Waker>,
     /// Wakers of tasks whose disk has recovered, to be woken by the pump.
@@ -137,6 +139,7 @@ impl State {
             ignores_lost_panics: false,
             panics: Vec::new(),
             workload: None,
+            workload_waker: WakerId::default(),
             fired: Vec::new(),
             released: Vec::new(),
             is_stopping: false,
@@ -254,7 +257,13 @@ impl State {
 
     /// Ends the run as stalled.
     pub(crate) fn stall(&mut self, bound: &str) {
-        let live = self.live_tasks();
+        let mut live = live_tasks(self);
+        if bound == "safety"
+            && let Some(workload) = live_tasks::workload(self)
+        {
+            live.insert(0, workload);
+            live.truncate(Outcome::TASKS_MAX);
+        }
         let bound = bound.to_owned();
         self.journal.end(Outcome::Stalled { bound, live });
         self.call_attention();
@@ -302,7 +311,7 @@ impl State {
         if self.concluded.is_none() {
             self.end_on_unseen_panic();
             self.concluded = Some(now);
-            self.last_tasks = self.live_tasks();
+            self.last_tasks = live_tasks(self);
             self.journal.conclude(now);
         }
     }
@@ -314,36 +323,9 @@ impl State {
         std::mem::replace(&mut self.journal, closed)
     }
 
-    /// Returns one line per live task, by node and in spawn order.
-    pub(crate) fn live_tasks(&self) -> Vec<String> {
-        let nodes = (1..).map(NodeId).zip(&self.nodes);
-        let tasks = nodes.flat_map(|(id, node)| {
-            let boot = node
-                .booting
-                .then(|| format!("{id}.{} boot", node.incarnation));
-            let tasks = node.tasks.values();
-            let tasks = tasks.map(move |task| describe(id, node.incarnation, task));
-            boot.into_iter().chain(tasks)
-        });
-        tasks.take(Outcome::TASKS_MAX).collect()
-    }
-
     /// Returns one line per task being polled or, if there is none, per booting node.
     pub(crate) fn polled_tasks(&self) -> Vec<String> {
-        let nodes = (1..).map(NodeId).zip(&self.nodes);
-        let polled = nodes.clone().filter_map(|(id, node)| {
-            let polled = node.instance.as_ref()?.polled.load(Ordering::Relaxed);
-            let task = node.tasks.get(&polled)?;
-            Some(describe(id, node.incarnation, task))
-        });
-        let polled: Vec<_> = polled.collect();
-        if !polled.is_empty() {
-            return polled;
-        }
-        let booting = nodes.filter(|(_, node)| node.booting);
-        booting
-            .map(|(id, node)| format!("{id}.{} boot", node.incarnation))
-            .collect()
+        live_tasks::polled_tasks(self)
     }
 
     /// Allocates the next incarnation of a node. The caller creates and installs its
@@ -361,7 +343,7 @@ impl State {
             .below(3_600_000_000_000);
         state.clock = NodeClock::new(now, epoch);
         state.tasks_started = 0;
-        state.program = Program::default();
+        state.program.begin(now);
         state.booting = true;
         Incarnation(incarnation)
     }
@@ -534,6 +516,18 @@ impl State {
         self.over(now, &healed, acts);
     }
 
+    /// Heals the remaining faults, including crashes, and makes the pending restarts due.
+    pub(crate) fn heal_all(&mut self, now: u64, acts: &mut Vec<Act>) {
+        let healed = self.injector.heal_all(now);
+        self.over(now, &healed, acts);
+        for node in self.ids() {
+            if let Some(due) = &mut self.node_mut(node).program.restart_at {
+                *due = now;
+            }
+            self.restart_if_due(now, node, acts);
+        }
+    }
+
     /// Returns whether the node must be paused as soon as it starts, and records the pause
     /// if so.
     pub(crate) fn pauses_at_start(&mut self, now: u64, node: NodeId) -> bool {
@@ -652,11 +646,12 @@ impl State {
                 continue;
             }
             let last = std::mem::replace(&mut self.node_mut(node).condition, next);
+            self.node_mut(node).program.undisturbed_since = now;
             let next = &self.node(node).condition;
             let starts = !last.crash.is_empty() && next.crash.is_empty();
             let (was_paused, is_paused) = (!last.pause.is_empty(), !next.pause.is_empty());
-            let answers_again = !last.disk_stall.is_empty() && next.disk_stall.is_empty();
-            if answers_again {
+            let disk_recovers = !last.disk_stall.is_empty() && next.disk_stall.is_empty();
+            if disk_recovers {
                 let mut waiting = std::mem::take(&mut self.node_mut(node).disk_waiting);
                 self.released.append(&mut waiting);
                 self.event_queue.wake_pump();
@@ -676,22 +671,22 @@ impl State {
                     (false, false) | (true, true) => {}
                 }
             } else if starts {
-                self.node_mut(node).program.awaits_restart = false;
+                self.node_mut(node).program = Program::default();
                 acts.push(Act::Start(node));
             } else {
-                self.restart_after_failed_boot(node, acts);
+                self.restart_if_due(now, node, acts);
             }
         }
     }
 
-    /// Restarts a node whose boot failed, once its disk is no longer stalled.
-    fn restart_after_failed_boot(&mut self, node: NodeId, acts: &mut Vec<Act>) {
-        let NodeState {
-            condition, program, ..
-        } = self.node_mut(node);
-        let can_start = condition.crash.is_empty() && condition.disk_stall.is_empty();
-        if can_start && std::mem::take(&mut program.awaits_restart) {
-            acts.push(Act::Start(node));
+    /// Starts a program whose restart is due, unless a crash or a stalled disk prevents it.
+    fn restart_if_due(&mut self, now: u64, id: NodeId, acts: &mut Vec<Act>) {
+        let is_stopping = self.is_stopping;
+        let node = self.node_mut(id);
+        let is_blocked = !node.condition.crash.is_empty() || !node.condition.disk_stall.is_empty();
+        let can_start = node.instance.is_none() && !is_blocked && !is_stopping;
+        if can_start && node.program.restart_at.take_if(|due| *due <= now).is_some() {
+            acts.push(Act::Start(id));
         }
     }
 
@@ -726,12 +721,17 @@ impl State {
                 Due::Socket(slot) => Kernel::new(self, now, wakers).tick(slot, entry.sequence),
                 Due::EpisodeStart(episode) => self.begin_episode(now, episode, acts),
                 Due::EpisodeEnd(episode) => self.end_episode(now, episode, acts),
-                Due::Attention => self.attention = true,
+                Due::Attention => {
+                    self.attention = true;
+                    for node in self.ids() {
+                        self.restart_if_due(now, node, acts);
+                    }
+                }
                 Due::ProgramEnd(node) => {
                     if let Some(remains) = end_of_program(self, now, node) {
                         let remains = Box::new(remains);
                         acts.push(Act::Kill { node, remains });
-                        self.restart_after_failed_boot(node, acts);
+                        self.restart_if_due(now, node, acts);
                     }
                 }
             }

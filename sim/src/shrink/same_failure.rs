@@ -48,7 +48,10 @@ impl Failure {
 /// Returns whether the violation is an error returned by the scenario. All errors of one
 /// scenario function share the same checker and invariant.
 fn is_told_by_scenario(violation: &Violation) -> bool {
-    matches!(violation.checker.as_str(), "workload" | "liveness" | "boot")
+    matches!(
+        violation.checker.as_str(),
+        "workload" | "liveness" | "boot" | "host"
+    )
 }
 
 /// Returns the words of the first line. Numbers are omitted, because their values and count

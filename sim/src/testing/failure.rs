@@ -6,9 +6,9 @@ use std::time::Duration;
 use super::command::{Names, plain};
 use super::failure_folder::FailureFolder;
 use crate::build::Build;
-use crate::capsule::Capsule;
+use crate::capsule::{Capsule, CapsuleOrigin};
 use crate::isolation::Separation;
-use crate::outcome::Outcome;
+use crate::plan::Plan;
 use crate::report::FailureReport;
 use crate::scenario::Scenario;
 use crate::shrink::{ShrinkLimits, shrink};
@@ -20,9 +20,12 @@ use crate::view::html;
 pub(super) struct Failure<'a> {
     pub(super) scenario: &'a dyn Scenario,
     pub(super) planned: PlannedRun,
+    /// The original plan of a kept failure.
+    pub(super) original: Option<&'a Plan>,
     pub(super) command: String,
     pub(super) names: &'a Names,
-    pub(super) machines: Option<&'a str>,
+    /// Additional lines for the report.
+    pub(super) remarks: Vec<String>,
     pub(super) shrink: Duration,
     pub(super) watchdog: Watchdog,
 }
@@ -31,7 +34,7 @@ pub(super) struct Failure<'a> {
 /// command that reproduces the failure.
 pub(super) fn describe(failure: &Failure<'_>) -> String {
     let mut planned = failure.planned.clone();
-    let mut more: Vec<_> = failure.machines.into_iter().map(str::to_owned).collect();
+    let mut more = failure.remarks.clone();
     // A property test does its own shrinking and fails many times in the process.
     if failure.watchdog.separation == Separation::Process {
         if !failure.shrink.is_zero() {
@@ -50,7 +53,6 @@ pub(super) fn describe(failure: &Failure<'_>) -> String {
                 Err(error) => more.push(format!("shrinking failed: {error}")),
             }
         }
-        more.extend(hint(&planned.run.report.outcome).map(str::to_owned));
         more.extend(write_files(failure, &planned));
     }
     failure_text(&planned, &more, &failure.command)
@@ -74,14 +76,22 @@ fn write_files(failure: &Failure<'_>, planned: &PlannedRun) -> Vec<String> {
         let build = Build::current()?;
         let capsule = Capsule::new(build, planned.plan.clone(), &planned.run)
             .with_model(failure.watchdog.model);
+        // A run that was killed or crashed has no trace, and would take as long again.
+        let traced = planned.run.report.known_digest().map(|_| {
+            let source = Source::Plan(&planned.plan);
+            run_isolated(failure.scenario, source, Keep::Trace, failure.watchdog)
+        });
+        let run = traced.as_ref().and_then(|traced| traced.as_ref().ok());
+        let original = failure.original.unwrap_or(&failure.planned.plan);
+        let origin = CapsuleOrigin::of_run(original.clone(), &run.unwrap_or(planned).run);
         let stem = format!("{}-{}", plain(&planned.plan.scenario), planned.plan.seed);
-        let files = folder.files(&stem, &capsule.to_text())?;
+        let files = folder.files(&stem, &capsule.to_text_with(Some(&origin)))?;
         let mut lines = vec![format!("capsule: {}", files.capsule().display())];
-        let source = Source::Plan(&planned.plan);
-        let traced = run_isolated(failure.scenario, source, Keep::Trace, failure.watchdog)
-            .map_err(io::Error::other)?;
-        if !traced.run.trace.is_empty() {
-            let path = files.write("txt", |out| write_trace(out, &traced))?;
+        if let Some(Err(error)) = &traced {
+            lines.push(format!("cannot capture the full trace: {error}"));
+        }
+        if let Some(traced) = run.filter(|traced| !traced.run.trace.is_empty()) {
+            let path = files.write("txt", |out| write_trace(out, traced))?;
             lines.push(format!("full trace: {}", path.display()));
             let outcome = &traced.run.report.outcome;
             let page = files.write("html", |out| {
@@ -101,23 +111,6 @@ fn write_files(failure: &Failure<'_>, planned: &PlannedRun) -> Vec<String> {
         Ok(lines)
     });
     written.unwrap_or_else(|error| vec![format!("no files were written: {error}")])
-}
-
-/// Returns a hint for a panic that originates below the code under test.
-fn hint(outcome: &Outcome) -> Option<&'static str> {
-    match outcome {
-        Outcome::Panicked {
-            place: Some(place), ..
-        } if place.contains("/sys/thread/") => Some(
-            "the code spawns a thread, which the simulator does not support: start a process \
-             instead, or replace this work in the test",
-        ),
-        Outcome::Passed
-        | Outcome::Violated(_)
-        | Outcome::Stalled { .. }
-        | Outcome::Diverged { .. }
-        | Outcome::Panicked { .. } => None,
-    }
 }
 
 /// Writes one line per record, prefixed with its index.

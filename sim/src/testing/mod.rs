@@ -9,9 +9,15 @@ mod failure;
 mod failure_folder;
 #[cfg(test)]
 mod failure_tests;
+mod kept;
+#[cfg(test)]
+mod kept_tests;
 mod programs;
+#[cfg(test)]
+mod recovery_tests;
 mod replay;
 mod runs;
+mod services;
 mod snapshot;
 mod stored_plan;
 mod summary;

@@ -5,6 +5,7 @@ use std::future::Future;
 use std::panic::resume_unwind;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use steadfast::runtime::Identity as _;
 use tokio::task::{AbortHandle, JoinHandle};
@@ -12,7 +13,7 @@ use tokio::task::{AbortHandle, JoinHandle};
 use super::clients::both;
 use super::test::Test;
 use crate::runtime::tokio_support::{Interest, panic_is_seen, spawn};
-use crate::runtime::{SimRuntime, run_program};
+use crate::runtime::{RestartPolicy, SimRuntime, name_main_task, run_program};
 use crate::scenario::{BoxFuture, TestError};
 use crate::sockets::name_host;
 
@@ -73,6 +74,10 @@ impl Programs {
         self.hosts.len() as u32
     }
 
+    pub(super) fn host_names(&self) -> Vec<&'static str> {
+        self.hosts.iter().map(|host| host.name).collect()
+    }
+
     /// Returns a report line that maps node names to programs, or `None` if there are no
     /// programs.
     pub(super) fn machines(&self) -> Option<String> {
@@ -80,7 +85,8 @@ impl Programs {
         let hosts = hosts.map(|(node, host)| format!("n{node} is {}", host.name));
         let clients = self.clients.iter().map(|client| client.name);
         let clients = clients.collect::<Vec<_>>().join(", ");
-        let clients = (!clients.is_empty()).then(|| format!("workload is {clients}"));
+        let clients =
+            (!clients.is_empty()).then(|| format!("workload (\"world\" in events) is {clients}"));
         let machines: Vec<_> = hosts.chain(clients).collect();
         (!machines.is_empty()).then(|| format!("machines: {}", machines.join("; ")))
     }
@@ -127,6 +133,7 @@ fn run_client(client: Program) -> BoxFuture<'static, Result<(), TestError>> {
         let interest = Interest::default();
         let start = |set: &tokio::task::LocalSet, main| set.spawn_local(main);
         let handle = spawn(&runtime, &interest, main(), start, JoinHandle::id);
+        name_main_task(&runtime, name.into());
         let _running = Running(handle.abort_handle());
         match handle.await {
             Ok(Ok(())) => Ok(()),
@@ -174,10 +181,15 @@ impl Test {
     /// # Program exit
     ///
     /// When the future completes, the program exits: its node goes down with all tasks and
-    /// connections, but keeps its files. It restarts after the node's next crash. An error
-    /// is recorded in the trace, and fails the run if the test has no faults. At the end of
-    /// a run, programs receive a termination signal through `tokio::signal`, as they would
-    /// from a service manager.
+    /// connections, but keeps its files. It restarts after the node's next crash. At the end
+    /// of a run, programs receive a termination signal through `tokio::signal`, as they
+    /// would from a service manager.
+    ///
+    /// A host that exits with an error fails the run: at once if the test has no faults, and
+    /// otherwise if it is still down after the faults have healed. Before the run ends,
+    /// crashed hosts are restarted and must run for two seconds. See
+    /// [`restart_on_failure`](Self::restart_on_failure) and
+    /// [`allow_failure`](Self::allow_failure).
     ///
     /// A panic fails the run, whether in the program itself or in a task whose handle was
     /// dropped; see [`ignore_lost_panics`](Self::ignore_lost_panics).
@@ -190,6 +202,36 @@ impl Test {
         F: Future<Output: ProgramEnd> + 'static,
     {
         self.programs.hosts.push(Program::new(name, main));
+        self
+    }
+
+    /// Restarts a [host](Self::host) `delay` after it exits with an error, as a service
+    /// manager would, at most `limit` times between two crashes of its node. Its files are
+    /// kept. A host that has used up its restarts stays down, which fails the run.
+    ///
+    /// By default, hosts are not restarted, and a [system](Self::system) that has given up
+    /// is restarted three times, one second apart.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// # async fn server() {}
+    /// steadfast_sim::test("crash_only")
+    ///     .seeds(0..3)
+    ///     .host("server", server)
+    ///     .restart_on_failure(50, Duration::from_millis(100))
+    ///     .run_programs();
+    /// ```
+    pub const fn restart_on_failure(mut self, limit: u32, delay: Duration) -> Self {
+        self.services.restart = Some(RestartPolicy { limit, delay });
+        self
+    }
+
+    /// Allows a [host](Self::host) or a [system](Self::system) to stay down with an error.
+    /// `name` is the name of a host, or of a node such as `n2`. Running the test panics if
+    /// it is neither.
+    pub fn allow_failure(mut self, name: &'static str) -> Self {
+        self.services.may_fail.push(name);
         self
     }
 

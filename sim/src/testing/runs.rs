@@ -9,17 +9,14 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::clients::Tally;
 use super::failure::{Failure, describe};
+use super::kept::{Kept, run_kept};
 use super::stored_plan::StoredPlan;
 use super::summary::Summary;
 use crate::isolation::Separation;
 use crate::outcome::Outcome;
-use crate::plan::Plan;
 use crate::run::{Quiet, catch};
 use crate::scenario::Scenario;
-use crate::sweep::{Keep, PlannedRun, Seeds, Source, Sweep, Watchdog, run_isolated, run_seed};
-
-/// The number of trace lines in a failure report.
-const TAIL_LINES: usize = 24;
+use crate::sweep::{PlannedRun, Seeds, Sweep, Watchdog, run_seed};
 
 /// The runs of a test and their settings.
 pub(super) struct Runs {
@@ -58,23 +55,27 @@ impl Runs {
     pub(super) fn perform(&self, separation: Separation) -> Result<Ended, String> {
         let watchdog = Watchdog::new(self.limit).with(separation);
         let mut summary = Summary::new(self.scenario.name(), separation);
-        for StoredPlan { plan, model } in &self.stored {
-            let watchdog = watchdog.with_model(*model);
-            let planned = run_stored(&*self.scenario, plan, |plan| {
-                let source = Source::Plan(plan);
-                run_isolated(&*self.scenario, source, Keep::Tail(TAIL_LINES), watchdog)
-                    .map_err(|error| error.to_string())
-            })?;
-            summary.add(&planned.run.report);
-            if planned.run.report.outcome != Outcome::Passed {
-                return Ok(self.failed(planned, None, watchdog));
+        for stored in &self.stored {
+            match run_kept(&*self.scenario, stored, watchdog)? {
+                Kept::Passed { reports, warning } => {
+                    reports.iter().for_each(|report| summary.add(report));
+                    summary.warnings.extend(warning);
+                }
+                Kept::Failed { planned, remark } => {
+                    let mut failure =
+                        self.failure(*planned, None, watchdog.with_model(stored.model));
+                    failure.original = stored.origin.as_ref().map(|origin| &origin.plan);
+                    failure.remarks.extend(remark);
+                    return Ok(Ended::Failed(describe(&failure)));
+                }
             }
         }
         if let Some(seeds) = self.seeds
             && let Some(planned) = self.first_failure(seeds, watchdog, &mut summary)?
         {
             let seed = planned.plan.seed;
-            return Ok(self.failed(planned, Some(seed), watchdog));
+            let failure = self.failure(planned, Some(seed), watchdog);
+            return Ok(Ended::Failed(describe(&failure)));
         }
         if let Some(tally) = &self.tally {
             summary.answered = tally.sums();
@@ -137,38 +138,18 @@ impl Runs {
         Ok(())
     }
 
-    fn failed(&self, planned: PlannedRun, seed: Option<u64>, watchdog: Watchdog) -> Ended {
-        Ended::Failed(describe(&Failure {
+    fn failure(&self, planned: PlannedRun, seed: Option<u64>, watchdog: Watchdog) -> Failure<'_> {
+        Failure {
             scenario: &*self.scenario,
             planned,
+            original: None,
             command: self.names.command(seed),
             names: &self.names,
-            machines: self.machines.as_deref(),
+            remarks: self.machines.iter().cloned().collect(),
             shrink: self.shrink,
             watchdog,
-        }))
+        }
     }
-}
-
-/// Runs a stored plan. Shrinking cut its duration to what the failure needed, so if the run
-/// stalls on that limit, it is repeated with the scenario's full duration.
-pub(super) fn run_stored(
-    scenario: &dyn Scenario,
-    plan: &Plan,
-    run: impl Fn(&Plan) -> Result<PlannedRun, String>,
-) -> Result<PlannedRun, String> {
-    let planned = run(plan)?;
-    let outcome = &planned.run.report.outcome;
-    if !matches!(outcome, Outcome::Stalled { bound, .. } if bound == "safety") {
-        return Ok(planned);
-    }
-    let time = scenario.plan(plan.seed).limits.safety;
-    if time <= plan.limits.safety {
-        return Ok(planned);
-    }
-    let mut longer = plan.clone();
-    longer.limits.safety = time;
-    run(&longer)
 }
 
 /// Returns a digest of the seed's plan.

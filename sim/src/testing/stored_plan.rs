@@ -9,7 +9,8 @@ use serde_json::Value;
 
 use super::command::variable;
 use super::test::CAPSULE_VARIABLE;
-use crate::capsule::Capsule;
+use crate::capsule::{Capsule, CapsuleFile, CapsuleOrigin};
+use crate::outcome::Outcome;
 use crate::plan::{Plan, SimulationModel};
 
 /// A stored plan and the model that it runs under.
@@ -17,26 +18,52 @@ use crate::plan::{Plan, SimulationModel};
 pub(super) struct StoredPlan {
     pub(super) plan: Plan,
     pub(super) model: SimulationModel,
+    pub(super) origin: Option<CapsuleOrigin>,
+    /// Whether it is a kept failure, whose original plan and nearby schedules also run.
+    pub(super) is_failure: bool,
+}
+
+impl StoredPlan {
+    /// Creates a stored plan that runs alone, under the latest model.
+    pub(super) fn bare(plan: Plan) -> Self {
+        Self {
+            plan,
+            model: SimulationModel::default(),
+            origin: None,
+            is_failure: false,
+        }
+    }
 }
 
 /// Parses the plan from a capsule or from a bare plan.
 pub(super) fn parse(text: &str) -> Result<StoredPlan, String> {
     let value: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
-    let (model, plan) = match value.get("format_version") {
+    let stored = match value.get("format_version") {
         Some(version) if Capsule::is_readable(version) => {
-            let capsule: Capsule = decode(&value)?;
-            (capsule.model(), capsule.plan)
+            let mut file: CapsuleFile = decode(&value)?;
+            let origin = file.origin.take();
+            let capsule = Capsule::from(file);
+            StoredPlan {
+                model: capsule.model(),
+                origin,
+                is_failure: capsule.outcome != Outcome::Passed.key(),
+                plan: capsule.plan,
+            }
         }
         Some(version) => {
             let known = Capsule::FORMAT_VERSION;
             return Err(format!(
-                "format_version is {version}, and this build reads {known}"
+                "format_version is {version}, and this build reads 1 to {known}"
             ));
         }
-        None => (SimulationModel::default(), decode(&value)?),
+        None => StoredPlan::bare(decode(&value)?),
     };
-    plan.validate().map_err(|error| error.to_string())?;
-    Ok(StoredPlan { plan, model })
+    stored.plan.validate().map_err(|error| error.to_string())?;
+    if let Some(origin) = &stored.origin {
+        let valid = origin.plan.validate();
+        valid.map_err(|error| format!("origin.plan: {error}"))?;
+    }
+    Ok(stored)
 }
 
 fn decode<'de, T: Deserialize<'de>>(value: &'de Value) -> Result<T, String> {
@@ -45,6 +72,7 @@ fn decode<'de, T: Deserialize<'de>>(value: &'de Value) -> Result<T, String> {
 }
 
 /// Returns the plan of the capsule named in the environment, if it belongs to this test.
+/// It runs alone, because the user is debugging that run.
 ///
 /// # Panics
 ///
@@ -62,7 +90,11 @@ pub(super) fn named(test: &str) -> Option<StoredPlan> {
         .and_then(|text| parse(&text))
         .unwrap_or_else(|error| panic!("{CAPSULE_VARIABLE}: {}: {error}", path.display()));
     if stored.plan.scenario == test {
-        return Some(stored);
+        return Some(StoredPlan {
+            origin: None,
+            is_failure: false,
+            ..stored
+        });
     }
     // A failed write does not affect the test.
     drop(writeln!(

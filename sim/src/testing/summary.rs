@@ -23,6 +23,8 @@ pub(super) struct Summary {
     /// Whether these are all of the test's runs, so that warnings are meaningful.
     whole: bool,
     pub(super) answered: Answered,
+    /// Warnings about kept failures that may no longer test their bugs.
+    pub(super) warnings: Vec<String>,
 }
 
 impl Summary {
@@ -56,15 +58,14 @@ impl Summary {
             println!("{self}");
         }
         for doubt in self.doubts().iter().filter(|_| judged) {
-            // A failed write does not fail the test.
-            drop(writeln!(io::stderr(), "warning: {doubt}"));
+            warn(doubt);
         }
     }
 
     /// Returns warnings that suggest the test exercised nothing.
     pub(super) fn doubts(&self) -> Vec<String> {
         let (name, planned) = (&self.name, self.planned);
-        let mut doubts = Vec::new();
+        let mut doubts = self.warnings.clone();
         if !self.whole {
             return doubts;
         }
@@ -84,6 +85,12 @@ impl Summary {
         }
         doubts
     }
+}
+
+/// Prints a warning directly to stderr, which the test harness does not capture.
+pub(super) fn warn(text: &str) {
+    // A failed write does not fail the test.
+    drop(writeln!(io::stderr(), "warning: {text}"));
 }
 
 impl fmt::Display for Summary {

@@ -1,7 +1,9 @@
 //! Complete systems in a simulated test, configured as in production.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use steadfast::process::Node;
@@ -9,7 +11,7 @@ use steadfast::runtime::{Clock as _, Identity as _, Incarnation, NodeId};
 use steadfast::{System, SystemBuilder, SystemError};
 
 use crate::plan::Plan;
-use crate::runtime::SimRuntime;
+use crate::runtime::{Recovered, SimRuntime};
 use crate::scenario::TestError;
 use crate::world::World;
 
@@ -21,6 +23,18 @@ pub(super) type Service = dyn Fn(SystemBuilder) -> SystemBuilder + Send + Sync;
 /// The most recently started system of each node in a run.
 #[derive(Default)]
 struct Systems(Mutex<BTreeMap<NodeId, (Incarnation, System)>>);
+
+impl Systems {
+    fn insert(&self, runtime: &SimRuntime, system: System) {
+        let mut systems = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        systems.insert(runtime.node(), (runtime.incarnation(), system));
+    }
+
+    fn get(&self, node: NodeId) -> Option<(Incarnation, System)> {
+        let systems = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        systems.get(&node).cloned()
+    }
+}
 
 /// Starts a node's system as described in [`Test::system`](super::Test::system).
 pub(super) async fn start(
@@ -38,16 +52,48 @@ pub(super) async fn start(
         match service(builder).start_on(&node).await {
             Ok(system) => {
                 let systems = runtime.shared_state::<Systems>();
-                let mut systems = systems.0.lock().unwrap_or_else(PoisonError::into_inner);
-                systems.insert(runtime.node(), (runtime.incarnation(), system));
+                systems.insert(runtime, system);
+                if !plan.episodes.is_empty() {
+                    watch(runtime, &systems);
+                }
                 return Ok(());
             }
             Err(error @ SystemError::Start { .. }) if !plan.episodes.is_empty() => {
                 runtime.note(format!("{} is started again: {error}", runtime.node()));
+                // The debug format includes the causes.
+                let error = Some(format!("{error:?}"));
+                runtime
+                    .0
+                    .shared
+                    .lock()
+                    .node_mut(runtime.node())
+                    .program
+                    .last_error = error;
                 runtime.sleep(RESTART_DELAY).await;
             }
             Err(error) => return Err(error.into()),
         }
+    }
+}
+
+/// Lets the recovery check detect that the node's system has given up.
+fn watch(runtime: &SimRuntime, systems: &Arc<Systems>) {
+    let (node, systems) = (runtime.node(), Arc::downgrade(systems));
+    let probe = move || {
+        let (_, system) = systems.upgrade()?.get(node)?;
+        let ended = pin!(system.ended()).poll(&mut Context::from_waker(Waker::noop()));
+        match ended {
+            Poll::Ready(Err(error)) => Some(format!("{error:?}")),
+            Poll::Ready(Ok(())) | Poll::Pending => None,
+        }
+    };
+    let now = runtime.0.shared.now();
+    let mut state = runtime.0.shared.lock();
+    let program = &mut state.node_mut(node).program;
+    let service = program.service.as_ref();
+    if service.is_some_and(|it| !it.may_fail && it.recovered == Recovered::BootedAndRunning) {
+        program.undisturbed_since = now;
+        program.probe = Some(Arc::new(probe));
     }
 }
 
@@ -64,11 +110,7 @@ impl World {
     pub async fn system(&self, node: NodeId) -> System {
         let systems = self.shared_state::<Systems>();
         loop {
-            let started = {
-                let systems = systems.0.lock().unwrap_or_else(PoisonError::into_inner);
-                systems.get(&node).cloned()
-            };
-            if let Some((incarnation, system)) = started
+            if let Some((incarnation, system)) = systems.get(node)
                 && self.is_up(node)
                 && self.incarnation(node) == Some(incarnation)
             {

@@ -16,6 +16,7 @@ use super::determinism::first_difference;
 use super::failure::failure_text;
 use super::programs::Programs;
 use super::runs::{Ended, Runs, digest};
+use super::services::{Boot, Services};
 use super::stored_plan::{self, StoredPlan};
 use super::systems::{Service, start};
 use crate::check::Checker;
@@ -63,6 +64,7 @@ pub struct Test {
     /// `None` means three nodes, or one per host if there are hosts.
     nodes: Option<u32>,
     pub(super) programs: Programs,
+    pub(super) services: Services,
     duration: Option<Duration>,
     faults: Option<Box<FaultsFn>>,
     swarm: Option<Swarm>,
@@ -123,6 +125,7 @@ pub fn test(name: &'static str) -> Test {
         scenario: ScenarioBuilder::new(name, "a test").drive_must_end(true),
         nodes: None,
         programs: Programs::default(),
+        services: Services::default(),
         duration: None,
         faults: None,
         swarm: None,
@@ -151,8 +154,8 @@ impl Test {
     /// Returns the configured number of nodes, but at least one per host.
     fn node_count(&self) -> u32 {
         let hosts = self.programs.nodes();
-        let unsaid = if hosts == 0 { NODES } else { hosts };
-        self.nodes.unwrap_or(unsaid).max(hosts)
+        let default = if hosts == 0 { NODES } else { hosts };
+        self.nodes.unwrap_or(default).max(hosts)
     }
 
     /// Sets the duration of the test in simulated time. Defaults to 10 seconds. The closure
@@ -228,6 +231,7 @@ impl Test {
         F: Future<Output = Result<(), TestError>> + Send + 'static,
     {
         self.scenario = self.scenario.boot(move |node, _plan| boot(node));
+        self.services.boot = Boot::Function;
         self
     }
 
@@ -305,6 +309,12 @@ impl Test {
     /// unreachable. The start is then retried after one second, as a service manager would
     /// do, and the error is recorded as a note in the trace. A failed start fails the test
     /// if the [plan](Self::plan) has no faults or the configuration is invalid.
+    ///
+    /// After the faults have healed, a node that crashed or failed to start must start
+    /// within 90 seconds. A system whose supervision tree has given up is then restarted,
+    /// and fails the test if it keeps giving up. See
+    /// [`restart_on_failure`](Self::restart_on_failure) and
+    /// [`allow_failure`](Self::allow_failure).
     pub fn system(
         mut self,
         service: impl Fn(SystemBuilder) -> SystemBuilder + Send + Sync + 'static,
@@ -312,6 +322,7 @@ impl Test {
         let service: Arc<Service> = Arc::new(service);
         let boot = move |node, plan| start(node, plan, service.clone());
         self.scenario = self.scenario.boot(boot);
+        self.services.boot = Boot::System;
         self
     }
 
@@ -396,6 +407,10 @@ impl Test {
     /// steadfast_sim::test("writes").replay(LOST_WRITE).run(|_world| async { Ok(()) });
     /// # }
     /// ```
+    ///
+    /// The capsule of a failure also runs its original plan and five nearby schedules, and
+    /// prints a warning if the events that the failure depended on no longer occur. The text
+    /// of a [`Plan`] runs alone.
     ///
     /// # Panics
     ///
@@ -586,7 +601,8 @@ impl Test {
     }
 
     #[track_caller]
-    fn trace_seed(self, seed: u64) -> String {
+    fn trace_seed(mut self, seed: u64) -> String {
+        self.services.is_snapshot = true;
         let (limit, shown, stable) = (self.limit, self.shown, self.stable.clone());
         let command = Names::of(self.place).command(Some(seed));
         let scenario = self.into_scenario();
@@ -635,11 +651,13 @@ impl Test {
                 change(plan);
             }
         };
-        let mut scenario = self.scenario.plan(plan);
-        if hosts > 0 {
-            scenario = scenario.nodes_min(hosts).after_boot(start);
-        }
-        scenario.build()
+        let install = self.services.installer(self.programs.host_names(), nodes);
+        let scenario = self.scenario.plan(plan).nodes_min(hosts.max(1));
+        let prepare = move |runtime: &SimRuntime| {
+            install(runtime);
+            start(runtime)
+        };
+        scenario.after_boot(prepare).build()
     }
 }
 

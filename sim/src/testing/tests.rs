@@ -24,9 +24,9 @@ use crate::world::World;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// The text that a test panics with.
-fn failure(run: impl FnOnce() + std::panic::UnwindSafe) -> String {
-    let payload = catch_unwind(run).unwrap_err();
+/// Returns the message that a test panics with.
+pub(super) fn failure(run: impl FnOnce()) -> String {
+    let payload = catch_unwind(AssertUnwindSafe(run)).unwrap_err();
     payload.downcast_ref::<String>().unwrap().trim().to_owned()
 }
 
@@ -164,7 +164,13 @@ fn a_closure_that_has_not_ended_fails_and_names_the_limit() {
     for (name, limit, text) in limits {
         assert!(text.starts_with(name), "{text}");
         let after = format!("did not finish within {limit} of simulated time: plan.limits.safety");
-        for part in ["bound: safety", &after, ".duration(", ".endless()"] {
+        for part in [
+            "bound: safety",
+            &after,
+            ".duration(",
+            ".endless()",
+            "the test body is waiting for",
+        ] {
             assert!(text.contains(part), "{part}: {text}");
         }
     }
@@ -337,8 +343,11 @@ fn beside(how: Panics) -> Option<String> {
 #[test]
 fn a_panic_that_nobody_learns_of_fails_the_test_with_its_place() {
     let whose = [
-        (Panics::Process, "(request), a process that nobody"),
-        (Panics::ProcessAtStop, "(request), a process that nobody"),
+        (Panics::Process, "(request), a process that is neither"),
+        (
+            Panics::ProcessAtStop,
+            "(request), a process that is neither",
+        ),
         (Panics::Bare, "(request), which was never joined"),
     ];
     for (how, whose) in whose {

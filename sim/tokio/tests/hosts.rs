@@ -15,11 +15,14 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
+use steadfast::runtime::Identity as _;
 use steadfast::runtime::NodeId;
-use steadfast_sim::fault::{Episode, Fault, Target};
+use steadfast_sim::fault::{Episode, Fault, FaultKind, Swarm, Target};
 use steadfast_sim::{SimRuntime, Test, test};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -93,9 +96,9 @@ fn an_error_of_a_host_fails_a_test_without_faults() {
 }
 
 #[test]
-fn an_error_under_faults_ends_the_host_and_is_told() {
+fn host_that_is_allowed_to_fail_goes_down_and_its_error_is_traced() {
     quick("gives_up")
-        .faults(|_seed| crash(3 * SECOND, 4 * SECOND))
+        .allow_failure("server")
         .host("server", || async {
             sleep(SECOND).await;
             Err::<(), _>("the disk is gone")
@@ -108,12 +111,164 @@ fn an_error_under_faults_ends_the_host_and_is_told() {
             Ok(())
         });
     let story = quick("gives_up")
+        .allow_failure("server")
         .faults(|_seed| crash(3 * SECOND, 4 * SECOND))
         .host("server", || async { Err::<(), _>("the disk is gone") })
         .event_log(0);
     assert!(
         story.contains("server has ended with an error: the disk is gone"),
         "{story}"
+    );
+}
+
+/// A server that fails 100 ms after each start in `broken`.
+async fn fails_in(broken: std::ops::Range<u32>) -> Result<(), &'static str> {
+    sleep(SECOND / 10).await;
+    if broken.contains(&node().incarnation().0) {
+        return Err("the state file is damaged");
+    }
+    pending().await
+}
+
+#[test]
+fn host_that_cannot_start_after_a_crash_fails_the_test_with_its_error() {
+    // The client finishes after the restart, during the crash, or not in time.
+    let cases = [
+        (Some(SECOND), 4 * SECOND),
+        (Some(SECOND), 3 * SECOND / 2),
+        (None, 3 * SECOND),
+        (Some(SECOND), 60 * SECOND),
+    ];
+    for (duration, client) in cases {
+        // Some of these seeds leave the host outside the healed quorum.
+        for seed in 0..4 {
+            let mut episodes = crash(SECOND, 2 * SECOND);
+            episodes[0].duration = duration;
+            let text = failure(|| {
+                quick("dead")
+                    .nodes(3)
+                    .seeds(seed..seed + 1)
+                    .faults(move |_| episodes.clone())
+                    .host("server", || fails_in(2..u32::MAX))
+                    .client("client", move || sleep(client))
+                    .run_programs();
+            });
+            let expected = "server on n1 exited with an error and stayed down: the state file";
+            assert!(text.contains(expected), "{text}");
+        }
+    }
+}
+
+#[test]
+fn failed_host_is_restarted_up_to_the_limit() {
+    let restarted = |limit| {
+        quick("restarted")
+            .faults(|_| crash(SECOND, 2 * SECOND))
+            .host("server", || fails_in(2..5))
+            .client("client", || sleep(2 * SECOND))
+            .restart_on_failure(limit, SECOND / 2)
+            .run_programs();
+    };
+    restarted(3);
+    let text = failure(|| restarted(2));
+    assert!(text.contains("used up its restarts (2)"), "{text}");
+}
+
+async fn sevens() -> io::Result<()> {
+    let listener = TcpListener::bind("0.0.0.0:80").await?;
+    loop {
+        drop(listener.accept().await?.0.write_u8(7).await);
+    }
+}
+
+async fn retries_until_served() {
+    for _ in 0..10 {
+        let request = || async { TcpStream::connect("server:80").await?.read_u8().await };
+        while !matches!(timeout(SECOND, request()).await, Ok(Ok(7))) {
+            sleep(SECOND / 10).await;
+        }
+        sleep(SECOND).await;
+    }
+}
+
+#[test]
+fn client_that_retries_outlasts_a_swarm_unless_a_fault_is_permanent() {
+    let swarm = Swarm::of(FaultKind::MESSAGES).and(FaultKind::NODES);
+    let run = |swarm| {
+        quick("retries")
+            .seeds(0..20)
+            .duration(60 * SECOND)
+            .swarm(swarm)
+            .host("server", sevens)
+            .client("client", retries_until_served)
+            .run_programs();
+    };
+    run(swarm.clone());
+    let text = failure(|| run(swarm.unhealed(0.1)));
+    assert!(
+        text.contains("permanent faults outlast the workload"),
+        "{text}"
+    );
+}
+
+#[test]
+fn stall_names_each_waiting_program_and_what_it_waits_for() {
+    let text = failure(|| {
+        quick("stalls")
+            .host("server", || async {
+                let listener = TcpListener::bind("0.0.0.0:80").await?;
+                let _silent = listener.accept().await?;
+                listener.accept().await
+            })
+            .client("quick", || sleep(SECOND))
+            .client("stuck", pending::<()>)
+            .client("sleeper", || sleep(60 * SECOND))
+            .client("reader", || async {
+                TcpStream::connect("server:80").await?.read_u8().await
+            })
+            .run_programs();
+    });
+    for line in [
+        r#"client "stuck" is waiting for a channel, a lock, a signal or another task"#,
+        r#"client "sleeper" is waiting for a timer due at +60.00"#,
+        r#"client "reader" is waiting for data from n1:80"#,
+        r#"n1.1 host "server" is waiting for a connection on port 80"#,
+    ] {
+        assert!(text.contains(line), "{line}: {text}");
+    }
+    assert!(
+        !text.contains(r#""quick""#) && !text.contains("n2.1"),
+        "{text}"
+    );
+}
+
+#[test]
+fn blocked_worker_is_reported_with_its_location() {
+    let text = failure(|| {
+        let client = || async {
+            let (_sender, mut queue) = tokio::sync::mpsc::channel::<()>(1);
+            tokio::task::spawn_blocking(move || queue.blocking_recv()).await
+        };
+        let test = quick("blocks").seeds(0..1).watchdog(SECOND / 2);
+        test.client("client", client).run_programs();
+    });
+    for part in ["blocks the simulation's only thread", "tests/hosts.rs:"] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}
+
+#[test]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the program under test spawns a thread"
+)]
+fn refused_thread_is_reported_by_its_reason_first() {
+    let client = || async { std::thread::spawn(|| {}).join().unwrap() };
+    let text = failure(|| quick("thread").client("client", client).run_programs());
+    let start = "thread seed 0: panicked\n  the code spawns a thread";
+    assert!(
+        text.starts_with(start) && !text.contains("left: -1"),
+        "{text}"
     );
 }
 

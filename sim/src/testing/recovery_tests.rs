@@ -1,0 +1,106 @@
+//! Systems and boot functions that do not start again after a crash fail their test.
+
+use std::future::pending;
+use std::time::Duration;
+
+use steadfast::process::{Context, ExitReason};
+use steadfast::runtime::{Clock as _, Identity as _, NodeId};
+use steadfast::supervision::ChildSpec;
+use steadfast::{SystemBuilder, SystemError};
+
+use super::tests::failure;
+use super::{Test, test};
+use crate::fault::{Episode, Fault, Target};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// A test of two seconds in which n1 is down from 500 ms until `end`.
+fn with_crash_until(end: Duration) -> Test {
+    let crash = Fault::Crash { wipe_disk: false };
+    let crash = Episode::during(crash, Target::Node(NodeId(1)), SECOND / 2..end);
+    let test = test("recovery").nodes(1).seeds(0..1).duration(2 * SECOND);
+    test.shrink(Duration::ZERO)
+        .faults(move |_| vec![crash.clone()])
+}
+
+/// Returns a worker that fails to start after a crash of its node.
+fn fragile_worker() -> ChildSpec {
+    let worker = ChildSpec::worker("worker", |context: Context| async move {
+        if context.id().incarnation.0 > 1 {
+            return ExitReason::failed("damaged");
+        }
+        context.ready();
+        pending().await
+    });
+    worker.acknowledged(SECOND)
+}
+
+#[test]
+fn system_that_never_starts_again_fails_with_its_error() {
+    let service = |system: SystemBuilder| system.child(fragile_worker());
+    let test = || with_crash_until(SECOND).system(service);
+    let text = failure(|| test().run(|_| async { Ok(()) }));
+    for part in ["the system on n1 had not recovered", "error: damaged"] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+    test().allow_failure("n1").run(|_| async { Ok(()) });
+}
+
+#[test]
+fn system_that_gave_up_is_restarted_and_fails_only_if_it_keeps_giving_up() {
+    let run = |broken: std::ops::Range<u32>| {
+        let service = move |system: SystemBuilder| {
+            let broken = broken.clone();
+            system.worker("worker", move |context: Context| {
+                let is_broken = broken.contains(&context.id().incarnation.0);
+                async move {
+                    context.sleep(SECOND / 100).await;
+                    if is_broken {
+                        return Err(SystemError::NoSystem);
+                    }
+                    pending::<Result<(), SystemError>>().await
+                }
+            })
+        };
+        with_crash_until(SECOND)
+            .system(service)
+            .run(|_| async { Ok(()) });
+    };
+    run(2..3);
+    let text = failure(|| run(2..u32::MAX));
+    for part in ["used up its restarts (3)", "gave up"] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}
+
+#[test]
+fn boot_that_fails_after_a_crash_that_outlasts_the_test_is_found() {
+    let text = failure(|| {
+        let test = with_crash_until(60 * SECOND).boot(|node| async move {
+            node.runtime().sleep(SECOND / 10).await;
+            match node.runtime().incarnation().0 {
+                1 => Ok(()),
+                _ => Err("the state file is damaged".into()),
+            }
+        });
+        test.run(|_| async { Ok(()) });
+    });
+    assert!(text.contains("n1.2: the state file is damaged"), "{text}");
+}
+
+#[test]
+fn node_whose_disk_is_wiped_while_it_is_down_may_restart_without_its_vote() {
+    let wipe = Fault::Crash { wipe_disk: true };
+    let wipe = Episode::during(wipe, Target::Node(NodeId(1)), SECOND..2 * SECOND);
+    with_crash_until(2 * SECOND)
+        .nodes(3)
+        .plan(move |plan| plan.episodes.push(wipe.clone()))
+        .system(SystemBuilder::store)
+        .run(|_| async { Ok(()) });
+}
+
+#[test]
+#[should_panic(expected = "names no host or node")]
+fn allowed_failure_of_an_unknown_host_is_rejected() {
+    test("typo").allow_failure("sever").run_programs();
+}

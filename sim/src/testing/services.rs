@@ -1,0 +1,95 @@
+//! The settings of a test for programs that fail: restarts and allowed failures.
+
+use std::time::Duration;
+
+use steadfast::runtime::{Identity as _, NodeId};
+
+use crate::fault::Fault;
+use crate::plan::Plan;
+use crate::runtime::{Recovered, RestartPolicy, Service, SimRuntime};
+
+/// The default policy for a system whose supervision tree has given up. Such a system
+/// relies on its service manager by design.
+const SYSTEM_RESTARTS: RestartPolicy = RestartPolicy {
+    limit: 3,
+    delay: Duration::from_secs(1),
+};
+
+/// The code that every node of a test runs when it starts.
+#[derive(Clone, Copy, Default)]
+pub(super) enum Boot {
+    #[default]
+    Nothing,
+    Function,
+    System,
+}
+
+/// The settings of the service manager for all nodes.
+#[derive(Clone, Default)]
+pub(super) struct Services {
+    pub(super) boot: Boot,
+    pub(super) restart: Option<RestartPolicy>,
+    /// The names of the hosts and nodes that may stay down with an error.
+    pub(super) may_fail: Vec<&'static str>,
+    /// Whether the run's trace is a snapshot, which must not include the recovery check.
+    pub(super) is_snapshot: bool,
+}
+
+impl Services {
+    /// Returns a function that passes a starting node its settings. `hosts` holds the names
+    /// of the first nodes.
+    ///
+    /// # Panics
+    ///
+    /// Panics if an allowed failure names no host or node.
+    pub(super) fn installer(
+        self,
+        hosts: Vec<&'static str>,
+        nodes: u32,
+    ) -> impl Fn(&SimRuntime) + Send + Sync + use<> {
+        for name in &self.may_fail {
+            let is_node = (1..=nodes).any(|node| NodeId(node).to_string() == *name);
+            assert!(
+                is_node || hosts.contains(name),
+                "`allow_failure({name:?})` names no host or node: the hosts are {hosts:?}, and \
+                 the nodes are n1 to n{nodes}"
+            );
+        }
+        move |runtime| {
+            let (node, shared) = (runtime.node(), &runtime.0.shared);
+            let host = hosts.get(node.0 as usize - 1).copied();
+            let service = self.of(node, host, &shared.plan);
+            shared.lock().node_mut(node).program.service = service;
+        }
+    }
+
+    fn of(&self, node: NodeId, host: Option<&'static str>, plan: &Plan) -> Option<Service> {
+        let mut episodes = plan.episodes.iter();
+        let wipe = Fault::Crash { wipe_disk: true };
+        let wipes = episodes.clone().any(|episode| episode.fault == wipe);
+        let removes_node =
+            episodes.any(|it| matches!(it.fault, Fault::Crash { .. }) && it.is_permanent());
+        let (name, recovered) = match (host, self.boot) {
+            (None, Boot::Nothing) => return None,
+            (Some(host), Boot::Nothing | Boot::Function) => (host, Recovered::Running),
+            // The function need not support a restart that the plan does not contain.
+            (None, Boot::Function) if removes_node => ("the boot", Recovered::Immediately),
+            (None, Boot::Function) => ("the boot", Recovered::Booted),
+            // A store that has lost too many disks refuses to start, which is correct.
+            (_, Boot::System) if wipes => (host.unwrap_or("the system"), Recovered::Running),
+            (_, Boot::System) => (host.unwrap_or("the system"), Recovered::BootedAndRunning),
+        };
+        let names = [host.map(str::to_owned), Some(node.to_string())];
+        let mut names = names.iter().flatten();
+        Some(Service {
+            name: name.into(),
+            may_fail: names.any(|name| self.may_fail.contains(&name.as_str())),
+            restart: self.restart.or(host.is_none().then_some(SYSTEM_RESTARTS)),
+            recovered: if self.is_snapshot {
+                Recovered::Immediately
+            } else {
+                recovered
+            },
+        })
+    }
+}
