@@ -69,8 +69,13 @@ const OF_MEMBERS: [&str; 8] = [
     "message.sent",
 ];
 
-/// Generates the episodes for a plan's seed.
+/// Generates the episodes for a plan's seed. One in ten is permanent, so that the liveness
+/// phase must make progress with only a quorum.
 pub(crate) fn draw(swarm: &Swarm, plan: &Plan) -> Vec<Episode> {
+    draw_exactly(&swarm.clone().unhealed(0.1), plan)
+}
+
+fn draw_exactly(swarm: &Swarm, plan: &Plan) -> Vec<Episode> {
     if is_uniform() {
         return swarm.clone().uniform().draw(plan.seed, &plan.topology);
     }
@@ -265,11 +270,8 @@ pub(crate) fn of_restarts(plan: &Plan) -> Vec<Episode> {
     let mut episodes = draw(&Swarm::of(&kinds).intensity(3.0), plan);
     // Shorter than any timeout.
     let (shortest, longest) = (Duration::from_millis(5), Duration::from_millis(100));
-    let disks = Swarm::of(&[])
-        .slow_disks(1.0)
-        .lengths(shortest, longest)
-        .unhealed(0.0);
-    episodes.extend(draw(&disks, plan));
+    let disks = Swarm::of(&[]).slow_disks(1.0).lengths(shortest, longest);
+    episodes.extend(draw_exactly(&disks, plan));
     episodes
 }
 

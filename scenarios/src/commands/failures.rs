@@ -6,7 +6,9 @@ use std::sync::Arc;
 use steadfast_sim::report::FailureReport;
 use steadfast_sim::shrink::{ShrinkLimits, shrink};
 use steadfast_sim::sweep::{PlannedRun, Watchdog};
-use steadfast_sim::{Build, Capsule, CapsuleFolder, CapsuleWriteError, Outcome, Scenario};
+use steadfast_sim::{
+    Build, Capsule, CapsuleFolder, CapsuleOrigin, CapsuleWriteError, Outcome, Scenario,
+};
 
 use super::kinds::{FailedRun, Kind, Kinds, SmallRun};
 use super::progress;
@@ -145,7 +147,10 @@ impl<'a> Failures<'a> {
         let watchdog = Watchdog::new(self.arguments.watchdog.limit());
         let shrunk = shrink(scenario, planned, limits, watchdog)
             .map_err(|error| CommandError::internal("cannot shrink a failure", &error))?;
-        let capsule = self.write(&shrunk.planned, CapsuleFolder::write_small);
+        let origin = CapsuleOrigin::new(scenario, planned.plan.clone(), &shrunk.planned, watchdog);
+        let capsule = self.write(&shrunk.planned, |folder, capsule| {
+            folder.write_shrunk(capsule, &origin)
+        });
         let test = capsule.as_deref();
         Ok(Some(SmallRun {
             seed: planned.plan.seed,
@@ -159,7 +164,7 @@ impl<'a> Failures<'a> {
     fn write(
         &mut self,
         planned: &PlannedRun,
-        write: fn(&CapsuleFolder, &Capsule) -> Result<PathBuf, CapsuleWriteError>,
+        write: impl FnOnce(&CapsuleFolder, &Capsule) -> Result<PathBuf, CapsuleWriteError>,
     ) -> Option<PathBuf> {
         let build = match &self.build {
             Some(build) => Ok(build.clone()),

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use steadfast_sim::report::FailureReport;
 use steadfast_sim::shrink::{ShrinkLimits, Shrunk, shrink as make_small, test_source};
 use steadfast_sim::sweep::{Keep, PlannedRun, Source, Watchdog, compare, run_isolated};
-use steadfast_sim::{Capsule, CapsuleFolder, Outcome, Scenario};
+use steadfast_sim::{Capsule, CapsuleFolder, CapsuleOrigin, Outcome, Scenario};
 
 use super::failures::{capsule_command, current_build, unwritable};
 use super::target::{Target, source};
@@ -49,7 +49,8 @@ pub(super) fn shrink(
         .map_err(|error| CommandError::internal("cannot execute a run", &error))?;
     let PlannedRun { plan, run } = &shrunk.planned;
     let capsule = Capsule::new(current_build()?, plan.clone(), run).with_model(target.model());
-    let capsule = folder.write_small(&capsule);
+    let origin = CapsuleOrigin::new(scenario, failed.plan.clone(), &shrunk.planned, watchdog);
+    let capsule = folder.write_shrunk(&capsule, &origin);
     let capsule = capsule.map_err(|error| unwritable(&error))?;
     tell(&shrunk, &capsule, output)?;
     Ok(ExitCode::of(outcome))

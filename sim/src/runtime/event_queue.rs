@@ -356,6 +356,13 @@ impl EventQueue {
         moved
     }
 
+    /// Returns the waker and the due time of each pending timer.
+    pub(crate) fn timers(&self) -> impl Iterator<Item = (&Waker, u64)> {
+        self.timers
+            .iter()
+            .map(|(_, timer)| (&timer.waker, timer.due))
+    }
+
     fn slots_of(&self, node: NodeId) -> impl Iterator<Item = u32> {
         let timers = self.timers.iter();
         timers.filter_map(move |(slot, timer)| (timer.node == Some(node)).then_some(slot))

@@ -14,12 +14,14 @@ mod file_tree;
 mod files;
 mod journal;
 mod links;
+mod live_tasks;
 mod message_faults;
 mod network;
 mod node_clock;
 mod node_instance;
 mod plugin;
 mod program;
+mod service;
 mod shared;
 mod slab;
 mod sleep;
@@ -33,11 +35,17 @@ pub(crate) use current::run_on;
 pub(crate) use event_queue::Due;
 pub use files::{FileStatus, OpenFlags, SimFile, SimFiles};
 pub(crate) use journal::Journal;
+pub(crate) use live_tasks::{WAITING_FOR, WakerId};
 pub(crate) use message_faults::delay_time;
 pub(crate) use node_instance::NodeInstance;
 pub use node_instance::SimRuntime;
 pub(crate) use plugin::WorldSimulator;
-pub(crate) use program::{boot_failed, end_detached, end_program, run_program};
+pub(crate) use program::{
+    boot_failed, end_detached, end_program, name_main_task, program_failed, run_program,
+};
+pub(crate) use service::{
+    RECOVERY_MAX, Recovered, RestartPolicy, Service, describe_outage, failed, recovering,
+};
 pub(crate) use shared::Shared;
 pub(crate) use slab::Slab;
 pub(crate) use sleep::WorldSleep;

@@ -13,6 +13,7 @@ use steadfast::runtime::{
 };
 
 use super::current::{exchange, run_on};
+use super::live_tasks::WakerId;
 use super::node_instance::{NodeInstance, SimRuntime};
 use super::tokio_runtime::{task_waker, within};
 use crate::trace::{TaskEvent, TaskId};
@@ -32,6 +33,8 @@ pub(crate) struct LiveTask {
     pub(crate) place: Label,
     /// Whether the task has no owner. It then stops with its node at the latest.
     pub(crate) is_detached: bool,
+    /// The waker that the task was last polled with.
+    pub(crate) waker: WakerId,
 }
 
 impl Spawner for SimRuntime {
@@ -112,6 +115,7 @@ fn run<F>(
         is_seen: Some(is_seen),
         task: Some(task),
         waker: None,
+        known_waker: WakerId::default(),
     };
     // Dropping madsim's handle detaches the task.
     drop(instance.handle.spawn(task));
@@ -135,6 +139,7 @@ pub(crate) fn announce(
         name: name.clone(),
         place: place.clone(),
         is_detached,
+        waker: WakerId::default(),
     };
     node.tasks.insert(ordinal, live);
     state.note_wanted(now, instance.node);
@@ -178,6 +183,8 @@ struct SimTask<F, S: Fn() -> bool + Send + 'static> {
     task: Option<F>,
     /// See [`task_waker`].
     waker: Option<Waker>,
+    /// The value of [`LiveTask::waker`].
+    known_waker: WakerId,
 }
 
 impl<F, S: Fn() -> bool + Send + 'static> SimTask<F, S> {
@@ -238,6 +245,13 @@ where
         instance.shared.release_time(outer_time);
         instance.polled.store(outer, Ordering::Relaxed);
         let Poll::Ready(end) = polled else {
+            let waker = WakerId::of(context.waker());
+            if std::mem::replace(&mut this.known_waker, waker) != waker && instance.is_alive() {
+                let mut state = instance.shared.lock();
+                if let Some(live) = state.node_mut(instance.node).tasks.get_mut(&this.ordinal) {
+                    live.waker = waker;
+                }
+            }
             return Poll::Pending;
         };
         this.task = None;

@@ -111,6 +111,36 @@ impl Sockets {
         end.filter(|end| end.number == id.number)
     }
 
+    /// Describes the socket events that a task is waiting for.
+    pub(crate) fn waits(&self, is_task: &dyn Fn(&Waker) -> bool, workload: NodeId) -> Vec<String> {
+        let mut waits = Vec::new();
+        for (_, end) in self.ends.iter() {
+            let peer = || match end.peer_host {
+                host if host == workload => format!("workload:{}", end.remote.port()),
+                host => format!("{host}:{}", end.remote.port()),
+            };
+            if end.readers.any(is_task) {
+                waits.push(format!("data from {}", peer()));
+            }
+            if end.writers.any(is_task) {
+                waits.push(match end.connection.is_open() {
+                    true => format!("{} to read", peer()),
+                    false => format!("a connection to {}", peer()),
+                });
+            }
+        }
+        for host in &self.hosts {
+            let tcp = host
+                .listeners
+                .iter()
+                .filter(|(_, it)| it.waiting.any(is_task));
+            waits.extend(tcp.map(|((port, _), _)| format!("a connection on port {port}")));
+            let udp = host.udp.iter().filter(|(_, it)| it.readers.any(is_task));
+            waits.extend(udp.map(|((port, _), _)| format!("a datagram on port {port}")));
+        }
+        waits
+    }
+
     pub(super) fn next_number(&mut self) -> u64 {
         self.made += 1;
         self.made

@@ -24,6 +24,11 @@ impl Waiters {
         self.0.push(waker.clone());
     }
 
+    /// Returns whether any waker satisfies the predicate.
+    pub(super) fn any(&self, is_task: impl Fn(&Waker) -> bool) -> bool {
+        self.0.iter().any(is_task)
+    }
+
     /// Moves all wakers to `wakers`. The caller wakes them outside the world's lock.
     pub(super) fn wake(&mut self, wakers: &mut Vec<Waker>) {
         wakers.append(&mut self.0);

@@ -241,9 +241,12 @@ impl Checker for RaftLogs {
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let (node, event) = match Step::of(record) {
             Some(Step::Fact(node, event)) => (node, event),
-            Some(Step::Wiped(node)) => {
+            Some(Step::Wiped(target)) => {
                 for log in self.logs.values_mut() {
-                    log.lost.extend(log.disks.remove_entry(&node));
+                    log.lost.extend(
+                        log.disks
+                            .extract_if(.., |node, _| target.covers_node(*node)),
+                    );
                 }
                 return;
             }

@@ -3,23 +3,31 @@
 use steadfast::event::{Event, StoreEvent};
 use steadfast::runtime::NodeId;
 
-use crate::trace::{NodeEvent, Record, TraceEvent};
+use crate::fault::{Fault, Target};
+use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
 
 /// A record that is relevant to Raft.
 pub(super) enum Step<'a> {
     /// A node emitted a store event.
     Fact(NodeId, &'a StoreEvent),
-    /// A node lost its disk.
-    Wiped(NodeId),
+    /// These nodes lost their disks.
+    Wiped(Target),
 }
 
 impl<'a> Step<'a> {
     /// Converts a record. Returns `None` if it is unrelated to Raft.
     pub(super) fn of(record: &'a Record) -> Option<Self> {
-        let node = record.node?;
         match &record.event {
-            TraceEvent::Core(Event::Store(event)) => Some(Self::Fact(node, event)),
-            TraceEvent::Node(NodeEvent::Crashed { wiped: true, .. }) => Some(Self::Wiped(node)),
+            TraceEvent::Core(Event::Store(event)) => Some(Self::Fact(record.node?, event)),
+            TraceEvent::Node(NodeEvent::Crashed { wiped: true, .. }) => {
+                Some(Self::Wiped(Target::Node(record.node?)))
+            }
+            // A node that is already down loses its disk without another crash.
+            TraceEvent::Fault(FaultEvent::Fired {
+                fault: Fault::Crash { wipe_disk: true },
+                target,
+                ..
+            }) => Some(Self::Wiped(target.clone())),
             TraceEvent::Core(_)
             | TraceEvent::Run(_)
             | TraceEvent::Node(_)

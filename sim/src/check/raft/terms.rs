@@ -139,9 +139,9 @@ impl Checker for RaftTerms {
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         let (node, event) = match Step::of(record) {
             Some(Step::Fact(node, event)) => (node, event),
-            Some(Step::Wiped(node)) => {
+            Some(Step::Wiped(target)) => {
                 for votes in self.stores.values_mut() {
-                    votes.last.remove(&node);
+                    votes.last.retain(|node, _| !target.covers_node(*node));
                 }
                 return;
             }
