@@ -1,5 +1,6 @@
 //! The network of a simulated node.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Waker;
 
 use steadfast::runtime::{
@@ -14,7 +15,20 @@ use super::node_instance::SimRuntime;
 use super::state::State;
 use crate::fault::Fault;
 use crate::sockets::{Kernel, SocketPacket};
-use crate::trace::{DropCause, MessageId, NetEvent};
+use crate::trace::{DropCause, MessageId, NetEvent, RunEvent, TraceEvent};
+
+/// Whether the runs of this process note the socket payloads that a trace otherwise omits.
+static NOTES_PAYLOADS: AtomicBool = AtomicBool::new(false);
+
+/// Runs `work` such that its runs note every socket payload in their traces, so that their
+/// digests cover it. The setting is inherited by forks, and the process must not run other
+/// tests meanwhile.
+pub(crate) fn noting_payloads<T>(work: impl FnOnce() -> T) -> T {
+    NOTES_PAYLOADS.store(true, Ordering::Relaxed);
+    let result = work();
+    NOTES_PAYLOADS.store(false, Ordering::Relaxed);
+    result
+}
 
 impl Network for SimRuntime {
     fn payload_len_max(&self) -> usize {
@@ -147,12 +161,28 @@ impl State {
                 hash: xxh3_64(bytes),
             };
             self.record_message(now, from, event);
+        } else if NOTES_PAYLOADS.load(Ordering::Relaxed)
+            && let Some((port, bytes)) = packet.content()
+        {
+            let (from, to) = (self.host_name(from), self.host_name(to));
+            let (len, hash) = (bytes.len(), xxh3_64(bytes));
+            let text = format!("{from} sent {len} bytes to {to}:{port}, hash {hash:016x}").into();
+            self.record(now, None, TraceEvent::Run(RunEvent::Note { text }));
         }
         let due = now
             .saturating_add(self.slowed(now, from, delay))
             .max(not_before);
         self.depart(now, due, id, Packet::Socket(Box::new(packet)), effect);
         due
+    }
+
+    /// Returns the name of a host in traces.
+    pub(crate) fn host_name(&self, host: NodeId) -> String {
+        if host == self.workload_host() {
+            "workload".to_owned()
+        } else {
+            host.to_string()
+        }
     }
 
     /// Scales a send delay by the node's slowdown factor.
@@ -216,10 +246,9 @@ impl State {
             id, copy, packet, ..
         } = message;
         let receiver = self.node(id.to);
+        let is_crashed = !receiver.condition.crash.is_empty();
         let answers = || {
-            matches!(packet, Packet::Socket(_))
-                && receiver.condition.crash.is_empty()
-                && self.sockets.outlive_program(id.to)
+            matches!(packet, Packet::Socket(_)) && self.sockets.outlive_program(id.to, is_crashed)
         };
         if receiver.instance.is_none() && !answers() {
             self.lose(now, id.to, id, &packet, DropCause::NodeDown);

@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use nix::errno::Errno;
 
+use super::variation::Variation;
+
 /// A TCP segment. Offsets count the bytes of a stream from 0, and the end of the stream
 /// counts as one extra byte.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -82,9 +84,11 @@ impl Connection {
     const ACKNOWLEDGE_AFTER: u64 = 40 * MILLISECOND;
     const RETRANSMIT_FIRST: u64 = 1_000 * MILLISECOND;
     const RETRANSMIT_MIN: u64 = 200 * MILLISECOND;
-    /// Linux backs off up to two minutes, but a run lasts seconds, and a stream must resume
-    /// soon after its link heals.
-    const RETRANSMIT_MAX: u64 = 1_000 * MILLISECOND;
+    /// The idle time before the first keepalive probe, the interval between probes and
+    /// their number, as on Linux.
+    const KEEPALIVE_IDLE: u64 = 7_200_000 * MILLISECOND;
+    const KEEPALIVE_INTERVAL: u64 = 75_000 * MILLISECOND;
+    const KEEPALIVE_PROBES: u32 = 9;
     /// The connect timeout, as on Linux.
     const CONNECT_MAX: u64 = 127_000 * MILLISECOND;
     /// The time after which retransmission gives up, as on Linux.
@@ -99,6 +103,9 @@ const MILLISECOND: u64 = 1_000_000;
 #[derive(Debug)]
 pub(crate) struct Connection {
     status: Status,
+    variation: Variation,
+    /// If keepalive is on, the time of the next probe and the number of unanswered ones.
+    keepalive: Option<(u64, u32)>,
     /// The error that aborted the connection, until it is reported to the program.
     error: Option<Errno>,
     /// Whether a reset must be sent to the peer.
@@ -136,6 +143,8 @@ pub(crate) struct Connection {
     /// Bytes received in order and not yet read.
     unread: VecDeque<u8>,
     received: u64,
+    /// The offset up to which a peek has returned data. Reads do not stop short of it.
+    peeked: u64,
     /// Segments received out of order.
     early: BTreeMap<u64, Vec<u8>>,
     /// The end offset of the peer's stream, once known.
@@ -149,9 +158,11 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    fn new(now: u64, status: Status) -> Self {
+    fn new(now: u64, status: Status, variation: Variation) -> Self {
         Self {
             status,
+            variation,
+            keepalive: None,
             error: None,
             owes_reset: false,
             released: false,
@@ -173,6 +184,7 @@ impl Connection {
             round_trip: None,
             unread: VecDeque::new(),
             received: 0,
+            peeked: 0,
             early: BTreeMap::new(),
             end: None,
             announced: 0,
@@ -183,13 +195,13 @@ impl Connection {
     }
 
     /// Creates the endpoint that initiates a connection.
-    pub(crate) fn connecting(now: u64) -> Self {
-        Self::new(now, Status::Connecting)
+    pub(crate) fn connecting(now: u64, variation: Variation) -> Self {
+        Self::new(now, Status::Connecting, variation)
     }
 
     /// Creates the endpoint that responds to `syn`.
-    pub(crate) fn accepting(now: u64, syn: &Segment) -> Self {
-        let mut connection = Self::new(now, Status::Accepting);
+    pub(crate) fn accepting(now: u64, syn: &Segment, variation: Variation) -> Self {
+        let mut connection = Self::new(now, Status::Accepting, variation);
         connection.window_end = syn.window_end;
         connection.echo = syn.time;
         connection
@@ -201,6 +213,16 @@ impl Connection {
 
     pub(crate) fn is_broken(&self) -> bool {
         self.status == Status::Broken
+    }
+
+    /// Returns whether the program has closed the socket.
+    pub(crate) const fn is_released(&self) -> bool {
+        self.released
+    }
+
+    /// Turns keepalive probes on or off.
+    pub(crate) fn set_keepalive(&mut self, now: u64, is_on: bool) {
+        self.keepalive = (is_on && !self.is_broken()).then_some((now + Self::KEEPALIVE_IDLE, 0));
     }
 
     /// Returns the number of bytes that the program has written.
@@ -272,6 +294,13 @@ impl Connection {
                 }
                 None => self.is_broken().then_some(Ok(0)),
             };
+        }
+        let offset = self.received - self.unread.len() as u64;
+        let mut max = max.min(self.unread.len());
+        if keep {
+            self.peeked = self.peeked.max(offset + max as u64);
+        } else if offset >= self.peeked {
+            max = self.variation.read_len(offset, max);
         }
         let (first, second) = self.unread.as_slices();
         let first = &first[..first.len().min(max)];
@@ -391,6 +420,7 @@ impl Connection {
             self.measure(now, segment.echo);
         }
         self.echo = segment.time;
+        self.set_keepalive(now, self.keepalive.is_some());
         self.hear(now, segment);
         if !segment.bytes.is_empty() || segment.ends || segment.kind == SegmentKind::Probe {
             self.take_in(now, segment);
@@ -408,6 +438,14 @@ impl Connection {
 
     /// Handles the expiry of [`deadline`](Self::deadline).
     pub(crate) fn tick(&mut self, now: u64) {
+        if let Some((_, probes)) = self.keepalive.filter(|(at, _)| *at <= now) {
+            if probes == Self::KEEPALIVE_PROBES {
+                self.break_off(Errno::ETIMEDOUT);
+                return;
+            }
+            self.keepalive = Some((now + Self::KEEPALIVE_INTERVAL, probes + 1));
+            self.probe = true;
+        }
         if self.retransmit_at.is_none_or(|at| at > now) {
             return;
         }
@@ -433,7 +471,13 @@ impl Connection {
 
     /// Returns the time at which [`tick`](Self::tick) must next be called.
     pub(crate) fn deadline(&self) -> Option<u64> {
-        let times = [self.retransmit_at, self.acknowledge_at, self.forget_at];
+        let probe_at = self.keepalive.map(|(at, _)| at);
+        let times = [
+            self.retransmit_at,
+            self.acknowledge_at,
+            self.forget_at,
+            probe_at,
+        ];
         times.into_iter().flatten().min()
     }
 
@@ -462,7 +506,8 @@ impl Connection {
         let until = self.written.min(self.window_end);
         let has_end_to_tell = self.write_ended && self.sent == self.written;
         if self.sent < until || has_end_to_tell {
-            return Some(self.data(now, self.sent, until.max(self.sent)));
+            let until = until.clamp(self.sent, self.sent + self.variation.segment_max as u64);
+            return Some(self.data(now, self.sent, until));
         }
         if self.sent < self.written && self.retransmit_at.is_none() {
             // The window is closed, and the update that reopens it may be lost.
@@ -628,8 +673,8 @@ impl Connection {
             .map_or(Self::RETRANSMIT_FIRST, |(mean, deviation)| {
                 (mean + 4 * deviation).max(Self::RETRANSMIT_MIN)
             });
-        let backed_off = healthy << self.attempts.min(8);
-        backed_off.min(healthy.max(Self::RETRANSMIT_MAX))
+        let backed_off = healthy << self.attempts.min(10);
+        backed_off.min(healthy.max(self.variation.retransmit_max))
     }
 
     fn own_window_end(&self) -> u64 {
@@ -650,6 +695,7 @@ impl Connection {
         self.error = Some(error);
         self.unacknowledged = VecDeque::new();
         self.early.clear();
+        self.keepalive = None;
         (self.retransmit_at, self.acknowledge_at) = (None, None);
     }
 }

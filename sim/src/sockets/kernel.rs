@@ -1,10 +1,11 @@
 //! The socket layer of the simulated hosts' operating systems.
 //!
-//! It keeps running while a node is paused, and stops when the node crashes.
+//! It keeps running while a node is paused, and after its program exits or is killed. It
+//! stops when the node loses power.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::Ordering;
 use std::task::Waker;
 
@@ -12,10 +13,14 @@ use nix::errno::Errno;
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
+use super::binding::{Bound, bound_at, has_port, is_in_use, overlap, reported};
 use super::connection::{Connection, Segment, SegmentKind};
 use super::packet::{Destination, EndId, SocketPacket, TcpPacket};
 use super::udp::BoundUdp;
+use super::variation::Variation;
 use super::waiters::Waiters;
+use crate::keyed::Key;
+use crate::plan::SimulationModel;
 use crate::runtime::{Due, SimRuntime, Slab, State};
 use crate::trace::{RunEvent, TraceEvent};
 
@@ -35,15 +40,18 @@ pub(super) struct HostSockets {
     /// Whether the program has exited while the operating system still runs and refuses
     /// connections.
     outlives_program: bool,
+    /// Whether the last crash killed only the program, so that the operating system runs
+    /// while the crash lasts.
+    survived_crash: bool,
+    /// The bindings of TCP sockets that were bound explicitly, by socket number, and whether
+    /// they have `SO_REUSEADDR`.
+    pub(super) reserved: BTreeMap<u64, (Bound, bool)>,
     listeners: BTreeMap<Bound, Listener>,
     pub(super) udp: BTreeMap<Bound, BoundUdp>,
     /// The local ports of outgoing connections.
     ports: BTreeSet<u16>,
     last_port: u16,
 }
-
-/// A socket's binding: a port and either one address of its host or the wildcard.
-pub(super) type Bound = (u16, IpAddr);
 
 struct Listener {
     number: u64,
@@ -69,6 +77,10 @@ pub(super) struct End {
     task: Label,
     /// Whether the port was allocated for this endpoint rather than shared with a listener.
     owns_port: bool,
+    /// Whether closing the socket resets the connection (`SO_LINGER` of zero).
+    pub(super) resets_on_close: bool,
+    /// Whether the program was killed while it held the socket.
+    is_orphan: bool,
     /// The listener that owns the endpoint until it is accepted.
     listener: Option<(Bound, u64)>,
     pub(super) readers: Waiters,
@@ -99,10 +111,11 @@ impl Sockets {
         &mut self.hosts[host.0 as usize - 1]
     }
 
-    /// Returns whether the host's operating system still handles packets after its program
-    /// exited.
-    pub(crate) fn outlive_program(&self, host: NodeId) -> bool {
-        self.hosts[host.0 as usize - 1].outlives_program
+    /// Returns whether the operating system of a host without a running program handles
+    /// packets.
+    pub(crate) fn outlive_program(&self, host: NodeId, is_crashed: bool) -> bool {
+        let host = &self.hosts[host.0 as usize - 1];
+        host.outlives_program && (!is_crashed || host.survived_crash)
     }
 
     /// Returns the endpoint, if it still exists.
@@ -147,18 +160,9 @@ impl Sockets {
     }
 
     /// Returns the binding of the listener that accepts connections to `to`.
-    fn listener_at(&self, host: NodeId, to: SocketAddr) -> Option<Bound> {
-        let listeners = &self.hosts[host.0 as usize - 1].listeners;
-        bound_at(to, |bound| listeners.contains_key(&bound))
+    fn listener_at(&self, model: SimulationModel, host: NodeId, to: SocketAddr) -> Option<Bound> {
+        bound_at(model, &self.hosts[host.0 as usize - 1].listeners, to)
     }
-}
-
-/// Returns the binding that matches an address, either exactly or by wildcard.
-pub(super) fn bound_at(to: SocketAddr, is_bound: impl Fn(Bound) -> bool) -> Option<Bound> {
-    let all = [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()];
-    let addresses = [to.ip().to_canonical(), all[0], all[1]];
-    let mut bounds = addresses.map(|address| (to.port(), address)).into_iter();
-    bounds.find(|bound| is_bound(*bound))
 }
 
 impl HostSockets {
@@ -180,25 +184,26 @@ impl HostSockets {
     }
 
     fn is_tcp_port_taken(&self, port: u16) -> bool {
-        self.ports.contains(&port) || has_port(&self.listeners, port)
+        self.ports.contains(&port) || has_port(&self.listeners, port) || self.is_reserved(port)
     }
-}
 
-/// Returns whether any socket is bound to the port.
-pub(super) fn has_port<T>(bound: &BTreeMap<Bound, T>, port: u16) -> bool {
-    let least: Bound = (port, Ipv4Addr::UNSPECIFIED.into());
-    let first = bound.range(least..).next();
-    first.is_some_and(|((first, _), _)| *first == port)
-}
+    fn is_reserved(&self, port: u16) -> bool {
+        self.reserved.values().any(|(bound, _)| bound.0 == port)
+    }
 
-/// Returns whether the binding `new` conflicts with an existing one.
-pub(super) fn is_in_use<T>(bound: &BTreeMap<Bound, T>, new: Bound) -> bool {
-    let least: Bound = (new.0, Ipv4Addr::UNSPECIFIED.into());
-    let of_port = bound.range(least..);
-    let mut of_port = of_port.take_while(|((port, _), _)| *port == new.0);
-    of_port.any(|((_, address), _)| {
-        *address == new.1 || address.is_unspecified() || new.1.is_unspecified()
-    })
+    /// Chooses the port for binding a TCP socket, which has `SO_REUSEADDR` if `reuses` is set.
+    fn tcp_port(&mut self, model: SimulationModel, new: Bound, reuses: bool) -> io::Result<u16> {
+        if new.0 == 0 {
+            return self.free_port(Self::is_tcp_port_taken);
+        }
+        let conflicts = |(bound, other_reuses): &(Bound, bool)| {
+            overlap(model, *bound, new) && !(reuses && *other_reuses)
+        };
+        if is_in_use(model, &self.listeners, new) || self.reserved.values().any(conflicts) {
+            return Err(Errno::EADDRINUSE.into());
+        }
+        Ok(new.0)
+    }
 }
 
 /// The socket layer at one instant. The collected wakers must be woken outside the world's
@@ -241,6 +246,33 @@ impl<'a> Kernel<'a> {
             .ok_or_else(|| Errno::EADDRNOTAVAIL.into())
     }
 
+    /// Binds a TCP socket that neither listens nor is connected yet. Returns its address and
+    /// number.
+    pub(super) fn reserve(
+        &mut self,
+        host: NodeId,
+        address: SocketAddr,
+        reuses: bool,
+    ) -> io::Result<(SocketAddr, u64)> {
+        let ip = self.check_bindable(host, address)?;
+        let (model, number) = (self.state.model, self.state.sockets.next_number());
+        let sockets = self.state.sockets.host(host);
+        let port = sockets.tcp_port(model, (address.port(), ip), reuses)?;
+        if model >= SimulationModel::V2 {
+            // This includes closed connections in `TIME_WAIT`.
+            let holds_port = |end: &End| {
+                let local = (end.local.port(), end.local.ip().to_canonical());
+                end.host == host && overlap(model, local, (address.port(), ip))
+            };
+            if !reuses && !self.select(holds_port).is_empty() {
+                return Err(Errno::EADDRINUSE.into());
+            }
+            let sockets = self.state.sockets.host(host);
+            sockets.reserved.insert(number, ((port, ip), reuses));
+        }
+        Ok((SocketAddr::new(address.ip(), port), number))
+    }
+
     pub(super) fn listen(
         &mut self,
         host: NodeId,
@@ -248,15 +280,9 @@ impl<'a> Kernel<'a> {
         backlog: u32,
     ) -> io::Result<(SocketAddr, u64)> {
         let ip = self.check_bindable(host, address)?;
-        let number = self.state.sockets.next_number();
+        let (model, number) = (self.state.model, self.state.sockets.next_number());
         let sockets = self.state.sockets.host(host);
-        let port = match address.port() {
-            0 => sockets.free_port(HostSockets::is_tcp_port_taken)?,
-            port if is_in_use(&sockets.listeners, (port, ip)) => {
-                return Err(Errno::EADDRINUSE.into());
-            }
-            port => port,
-        };
+        let port = sockets.tcp_port(model, (address.port(), ip), true)?;
         let listener = Listener {
             number,
             backlog: backlog.max(1) as usize,
@@ -318,7 +344,7 @@ impl<'a> Kernel<'a> {
         to: SocketAddr,
     ) -> io::Result<EndId> {
         let sockets = &self.state.sockets;
-        let listens = |node| sockets.listener_at(node, to).is_some();
+        let listens = |node| sockets.listener_at(self.state.model, node, to).is_some();
         let peer_host = self.state.host_at(host, to, listens)?;
         let ip = match from {
             Some(from) if !from.ip().is_unspecified() => {
@@ -332,20 +358,34 @@ impl<'a> Kernel<'a> {
         let sockets = self.state.sockets.host(host);
         let port = match from.map_or(0, |from| from.port()) {
             0 => sockets.free_port(HostSockets::is_tcp_port_taken)?,
+            port if sockets.is_reserved(port) => {
+                // The port may be shared, but not by two open connections to one peer.
+                let is_same = |end: &End| {
+                    (end.host, end.local.port(), end.remote) == (host, port, to)
+                        && !end.connection.is_released()
+                };
+                if !self.select(is_same).is_empty() {
+                    return Err(Errno::EADDRNOTAVAIL.into());
+                }
+                port
+            }
             port if sockets.is_tcp_port_taken(port) => return Err(Errno::EADDRINUSE.into()),
             port => port,
         };
-        sockets.ports.insert(port);
+        self.state.sockets.host(host).ports.insert(port);
+        let variation = self.variation((host, port), (peer_host, to.port()));
         let id = self.insert(End {
             task: self.state.polled_task(host),
             owns_port: true,
+            resets_on_close: false,
+            is_orphan: false,
             number,
             host,
             peer_host,
             peer: None,
             local: SocketAddr::new(ip, port),
             remote: to,
-            connection: Connection::connecting(self.now),
+            connection: Connection::connecting(self.now, variation),
             listener: None,
             readers: Waiters::default(),
             writers: Waiters::default(),
@@ -354,6 +394,16 @@ impl<'a> Kernel<'a> {
         });
         self.flush(id);
         Ok(id)
+    }
+
+    /// Chooses the behavior of an endpoint from the hosts and ports of its connection.
+    fn variation(&self, local: (NodeId, u16), remote: (NodeId, u16)) -> Variation {
+        if self.state.model == SimulationModel::V1 || local.0 == remote.0 {
+            return Variation::NONE;
+        }
+        let coordinates = [local.0.0, local.1.into(), remote.0.0, remote.1.into()];
+        let coordinates = coordinates.into_iter().map(u64::from);
+        Variation::choose(coordinates.fold(Key::new(self.state.seed, "tcp"), Key::with))
     }
 
     fn insert(&mut self, end: End) -> EndId {
@@ -524,7 +574,8 @@ impl<'a> Kernel<'a> {
         (remote, local): (SocketAddr, SocketAddr),
         segment: &Segment,
     ) {
-        let Some(bound) = self.state.sockets.listener_at(host, local) else {
+        let model = self.state.model;
+        let Some(bound) = self.state.sockets.listener_at(model, host, local) else {
             let nobody = EndId {
                 slot: u32::MAX,
                 number: 0,
@@ -543,16 +594,19 @@ impl<'a> Kernel<'a> {
         }
         listener.opening += 1;
         let listener = Some((bound, listener.number));
+        let variation = self.variation((host, local.port()), (from, remote.port()));
         let id = self.insert(End {
             task: Label::from(""),
             owns_port: false,
+            resets_on_close: false,
+            is_orphan: false,
             number,
             host,
             peer_host: from,
             peer: Some(peer),
-            local,
-            remote,
-            connection: Connection::accepting(self.now, segment),
+            local: reported(model, bound, local),
+            remote: reported(model, bound, remote),
+            connection: Connection::accepting(self.now, segment, variation),
             listener,
             readers: Waiters::default(),
             writers: Waiters::default(),
@@ -574,32 +628,61 @@ impl<'a> Kernel<'a> {
         self.state.transmit(self.now, host, to_host, packet, 0);
     }
 
-    /// Handles a host crash. Peers are sent resets, which may be lost.
+    /// Handles a crash. The seed chooses between a killed process, whose sockets the
+    /// operating system closes, and a power failure, which sends nothing. Under model V1,
+    /// peers are sent resets.
     pub(crate) fn crash(&mut self, host: NodeId) {
-        self.exit(host, true);
+        let key = Key::new(self.state.seed, "killed")
+            .with(u64::from(host.0))
+            .with(u64::from(self.state.node(host).incarnation));
+        if self.state.model == SimulationModel::V1 {
+            self.exit(host, true);
+        } else if self.state.concluded.is_none() && key.chance(0.5) {
+            self.exit(host, true);
+            self.state.sockets.host(host).survived_crash = true;
+            return;
+        } else {
+            self.unbind(host);
+        }
         let sockets = std::mem::take(self.state.sockets.host(host));
         self.state.sockets.host(host).last_port = sockets.last_port;
         let left = self.select(|end| end.host == host);
         left.into_iter().for_each(|id| self.forget(id));
     }
 
-    /// Closes the sockets that an exited program left open, including its listeners. If
-    /// `at_once` is set, resets all connections.
-    pub(crate) fn exit(&mut self, host: NodeId, at_once: bool) {
+    /// Closes the sockets that a program left open when it exited or was killed.
+    pub(crate) fn exit(&mut self, host: NodeId, is_killed: bool) {
+        self.unbind(host);
         let sockets = self.state.sockets.host(host);
-        sockets.outlives_program = true;
+        (sockets.outlives_program, sockets.survived_crash) = (true, false);
+        if self.state.concluded.is_some() {
+            return;
+        }
+        // Reset the connections that were never accepted.
+        self.let_go(true, |end| end.host == host && end.listener.is_some());
+        if self.state.model == SimulationModel::V1 {
+            self.let_go(is_killed, |end| end.host == host);
+            return;
+        }
+        for id in self.select(|end| end.host == host && !end.connection.is_released()) {
+            if let Some(end) = self.state.sockets.end(id) {
+                end.is_orphan = is_killed;
+                end.connection.release(self.now, end.resets_on_close);
+            }
+            self.flush(id);
+        }
+    }
+
+    /// Removes the listeners, UDP sockets and reserved ports of a host.
+    fn unbind(&mut self, host: NodeId) {
+        let sockets = self.state.sockets.host(host);
+        sockets.reserved.clear();
         for mut listener in std::mem::take(&mut sockets.listeners).into_values() {
             listener.waiting.wake(self.wakers);
         }
         for mut socket in std::mem::take(&mut sockets.udp).into_values() {
             socket.readers.wake(self.wakers);
         }
-        if self.state.concluded.is_some() {
-            return;
-        }
-        // Reset the connections that were never accepted.
-        self.let_go(true, |end| end.host == host && end.listener.is_some());
-        self.let_go(at_once, |end| end.host == host);
     }
 
     /// Closes the matching connections on behalf of the program.
@@ -622,8 +705,9 @@ impl<'a> Kernel<'a> {
     }
 
     /// Closes an endpoint at the program's request.
-    pub(super) fn close(&mut self, id: EndId, at_once: bool) {
-        let Some(end) = self.state.sockets.end(id) else {
+    pub(super) fn close(&mut self, id: EndId) {
+        // The simulator runs the destructors of a killed program, which must have no effect.
+        let Some(end) = self.state.sockets.end(id).filter(|end| !end.is_orphan) else {
             return;
         };
         let connection = &mut end.connection;
@@ -633,7 +717,7 @@ impl<'a> Kernel<'a> {
             self.note(id, &what);
         }
         if let Some(end) = self.state.sockets.end(id) {
-            end.connection.release(self.now, at_once);
+            end.connection.release(self.now, end.resets_on_close);
         }
         self.flush(id);
     }
@@ -658,11 +742,7 @@ impl<'a> Kernel<'a> {
         let (host, peer_host) = (end.host, end.peer_host);
         let (local, remote) = (end.local.port(), end.remote.port());
         let task = end.task.clone();
-        let name = |node: NodeId| match node == self.state.workload_host() {
-            true => "workload".to_owned(),
-            false => node.to_string(),
-        };
-        let (host_name, peer_name) = (name(host), name(peer_host));
+        let (host_name, peer_name) = (self.state.host_name(host), self.state.host_name(peer_host));
         let text = format!("tcp {host_name}:{local} to {peer_name}:{remote} {what}, task {task}");
         let text = Label::from(text);
         let event = TraceEvent::Run(RunEvent::Note { text });

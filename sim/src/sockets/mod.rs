@@ -3,10 +3,13 @@
 //! Each node has an [`address`] that is the same for all its incarnations, and the workload
 //! has one too. Link and node faults affect sockets as they would real ones:
 //!
-//! - A stream over a cut link stalls, and resumes within about a second after the link
-//!   heals.
+//! - A stream over a cut link stalls, and resumes with the next retransmission after the
+//!   link heals. Retransmissions back off exponentially.
+//! - A stream between two hosts may be split anywhere: reads do not preserve the boundaries
+//!   of writes.
 //! - The operating system of a paused node keeps running until the buffers are full.
-//! - A crashed node resets its connections and does not respond until it is up again.
+//! - The seed chooses whether a crash is a killed process, whose connections are closed, or
+//!   a power failure, after which the host is silent until it restarts.
 //! - Loopback connections are not subject to faults.
 //!
 //! The trace records which task connected, accepted or closed each connection, and why a
@@ -16,6 +19,7 @@
 //! tokio programs use them through `steadfast-tokio`.
 
 mod address;
+mod binding;
 mod connection;
 mod kernel;
 mod packet;
@@ -23,10 +27,11 @@ mod tcp;
 #[cfg(test)]
 mod tests;
 mod udp;
+mod variation;
 mod waiters;
 
 pub use address::{address, lookup, name_host};
 pub(crate) use kernel::{Kernel, Sockets};
 pub(crate) use packet::SocketPacket;
-pub use tcp::{TcpListener, TcpStream};
+pub use tcp::{PortReservation, TcpListener, TcpStream};
 pub use udp::UdpSocket;

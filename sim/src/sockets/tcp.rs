@@ -3,15 +3,62 @@
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Waker};
 
 use nix::errno::Errno;
 use steadfast::runtime::Identity;
 
-use super::kernel::{Bound, End, crashed, with_kernel};
+use super::binding::Bound;
+use super::kernel::{End, crashed, with_kernel};
 use super::packet::EndId;
+use crate::plan::SimulationModel;
 use crate::runtime::SimRuntime;
+
+/// The local address of a TCP socket that was bound before it listens or connects. Other
+/// sockets cannot bind the address until the reservation is dropped.
+#[derive(Debug)]
+pub struct PortReservation {
+    runtime: SimRuntime,
+    local: SocketAddr,
+    number: u64,
+}
+
+impl PortReservation {
+    /// Reserves an address of the runtime's host. Port 0 selects a free port. With `reuses`
+    /// (`SO_REUSEADDR`), the port can be shared with connections and with other such
+    /// reservations.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the address is in use or does not belong to this host.
+    pub fn bind(runtime: &SimRuntime, address: SocketAddr, reuses: bool) -> io::Result<Self> {
+        if !runtime.0.is_alive() {
+            return Err(crashed());
+        }
+        let host = runtime.node();
+        let reserved = with_kernel(runtime, |kernel| kernel.reserve(host, address, reuses));
+        reserved.map(|(local, number)| Self {
+            runtime: runtime.clone(),
+            local,
+            number,
+        })
+    }
+
+    /// Returns the reserved address.
+    #[must_use]
+    pub const fn local_addr(&self) -> SocketAddr {
+        self.local
+    }
+}
+
+impl Drop for PortReservation {
+    fn drop(&mut self) {
+        with_kernel(&self.runtime, |kernel| {
+            let sockets = kernel.state.sockets.host(self.runtime.node());
+            sockets.reserved.remove(&self.number);
+        });
+    }
+}
 
 /// A TCP listener on a simulated host.
 pub struct TcpListener {
@@ -95,8 +142,6 @@ impl fmt::Debug for TcpListener {
 pub struct TcpStream {
     runtime: SimRuntime,
     end: EndId,
-    /// Whether dropping the stream resets the connection.
-    resets: AtomicBool,
 }
 
 impl TcpStream {
@@ -104,7 +149,6 @@ impl TcpStream {
         Self {
             runtime: runtime.clone(),
             end,
-            resets: AtomicBool::new(false),
         }
     }
 
@@ -152,7 +196,7 @@ impl TcpStream {
     }
 
     /// Reads up to `max` bytes and passes them to `take`, in one or two slices. Returns 0
-    /// at the end of the stream.
+    /// at the end of the stream. A read may return fewer bytes than are available.
     ///
     /// # Errors
     ///
@@ -262,14 +306,18 @@ impl TcpStream {
     }
 
     /// Shuts down the write side. The peer reads the remaining data and then the end of the
-    /// stream.
+    /// stream. As in tokio, it has no effect on an aborted connection.
     ///
     /// # Errors
     ///
-    /// Returns an error if the stream is not connected.
+    /// Returns an error if the connection is not established yet or the node has crashed.
     pub fn shutdown(&self) -> io::Result<()> {
         with_kernel(&self.runtime, |kernel| {
+            let model = kernel.state.model;
             let end = kernel.state.sockets.end(self.end).ok_or_else(crashed)?;
+            if end.connection.is_broken() && model >= SimulationModel::V2 {
+                return Ok(());
+            }
             end.connection.end_writing()?;
             kernel.flush(self.end);
             Ok(())
@@ -291,7 +339,24 @@ impl TcpStream {
     /// Sets whether dropping the stream resets the connection instead of closing it
     /// gracefully.
     pub fn set_reset_on_drop(&self, resets: bool) {
-        self.resets.store(resets, Ordering::Relaxed);
+        with_kernel(&self.runtime, |kernel| {
+            if let Some(end) = kernel.state.sockets.end(self.end) {
+                end.resets_on_close = resets;
+            }
+        });
+    }
+
+    /// Sets `SO_KEEPALIVE`. With Linux's default timing, an idle connection to an unresponsive
+    /// peer then times out after 2 hours and 11 minutes.
+    pub fn set_keepalive(&self, is_on: bool) {
+        with_kernel(&self.runtime, |kernel| {
+            if kernel.state.model >= SimulationModel::V2
+                && let Some(end) = kernel.state.sockets.end(self.end)
+            {
+                end.connection.set_keepalive(kernel.now, is_on);
+                kernel.flush(self.end);
+            }
+        });
     }
 
     /// Returns the local address.
@@ -324,9 +389,7 @@ impl TcpStream {
 
 impl Drop for TcpStream {
     fn drop(&mut self) {
-        with_kernel(&self.runtime, |kernel| {
-            kernel.close(self.end, self.resets.load(Ordering::Relaxed));
-        });
+        with_kernel(&self.runtime, |kernel| kernel.close(self.end));
     }
 }
 

@@ -9,11 +9,11 @@ use std::task::{Context, Poll};
 use nix::errno::Errno;
 use steadfast::runtime::{Identity, NodeId};
 
-use super::kernel::{
-    Bound, HostSockets, Kernel, bound_at, crashed, has_port, is_in_use, with_kernel,
-};
+use super::binding::{Bound, bound_at, has_port, is_in_use, reported};
+use super::kernel::{HostSockets, Kernel, crashed, with_kernel};
 use super::packet::{Datagram, SocketPacket};
 use super::waiters::Waiters;
+use crate::plan::SimulationModel;
 use crate::runtime::SimRuntime;
 use crate::trace::DropCause;
 
@@ -59,11 +59,11 @@ impl UdpSocket {
         let host = runtime.node();
         with_kernel(runtime, |kernel| {
             let ip = kernel.check_bindable(host, address)?;
-            let number = kernel.state.sockets.next_number();
+            let (model, number) = (kernel.state.model, kernel.state.sockets.next_number());
             let sockets = kernel.state.sockets.host(host);
             let port = match address.port() {
                 0 => sockets.free_port(|sockets, port| has_port(&sockets.udp, port))?,
-                port if is_in_use(&sockets.udp, (port, ip)) => {
+                port if is_in_use(model, &sockets.udp, (port, ip)) => {
                     return Err(Errno::EADDRINUSE.into());
                 }
                 port => port,
@@ -95,7 +95,7 @@ impl UdpSocket {
     pub fn connect(&self, to: SocketAddr) -> io::Result<()> {
         self.with(|kernel, _| {
             let host = self.runtime.node();
-            let peer_host = kernel.udp_host(host, to)?;
+            let peer_host = kernel.udp_host(self, to)?;
             let source = kernel.source(host, peer_host, to);
             let socket = kernel.udp(host, self)?;
             socket.peer = Some((peer_host, to));
@@ -120,7 +120,7 @@ impl UdpSocket {
             }
             let (local, peer) = (socket.local, socket.peer);
             let (peer_host, to) = match (to, peer) {
-                (Some(to), _) => (kernel.udp_host(host, to)?, to),
+                (Some(to), _) => (kernel.udp_host(self, to)?, to),
                 (None, Some(peer)) => peer,
                 (None, None) => return Err(Errno::EDESTADDRREQ.into()),
             };
@@ -265,17 +265,29 @@ impl Kernel<'_> {
         sockets.bound_udp(socket.bound, socket.number)
     }
 
-    fn udp_host(&self, host: NodeId, to: SocketAddr) -> io::Result<NodeId> {
-        self.state.host_at(host, to, |node| {
+    /// Returns the host that a datagram from `socket` to `to` is sent to.
+    fn udp_host(&self, socket: &UdpSocket, to: SocketAddr) -> io::Result<NodeId> {
+        let model = self.state.model;
+        if model >= SimulationModel::V2
+            && socket.bound.1.is_ipv4()
+            && to.ip().to_canonical().is_ipv6()
+        {
+            return Err(Errno::EAFNOSUPPORT.into());
+        }
+        self.state.host_at(socket.runtime.node(), to, |node| {
             let udp = &self.state.sockets.hosts[node.0 as usize - 1].udp;
-            bound_at(to, |bound| udp.contains_key(&bound)).is_some()
+            bound_at(model, udp, to).is_some()
         })
     }
 
     /// Returns the source address of a datagram.
     fn source(&self, host: NodeId, peer_host: NodeId, to: SocketAddr) -> std::net::IpAddr {
         // A node could not reply to the workload at a loopback address.
-        if host == peer_host && to.ip().is_loopback() {
+        let is_loopback = match self.state.model {
+            SimulationModel::V1 => to.ip().is_loopback(),
+            SimulationModel::V2 => to.ip().to_canonical().is_loopback(),
+        };
+        if host == peer_host && is_loopback {
             to.ip()
         } else {
             self.state.address_of(host)
@@ -289,9 +301,12 @@ impl Kernel<'_> {
         host: NodeId,
         datagram: Datagram,
     ) -> Result<(), DropCause> {
+        let model = self.state.model;
         let sockets = self.state.sockets.host(host);
-        let bound = bound_at(datagram.to, |bound| sockets.udp.contains_key(&bound));
-        let Some(socket) = bound.and_then(|bound| sockets.udp.get_mut(&bound)) else {
+        let bound = bound_at(model, &sockets.udp, datagram.to);
+        let Some((bound, socket)) =
+            bound.and_then(|bound| Some((bound, sockets.udp.get_mut(&bound)?)))
+        else {
             let packet = SocketPacket::Unreachable {
                 from: datagram.from,
                 to: datagram.to,
@@ -300,7 +315,7 @@ impl Kernel<'_> {
             return Err(DropCause::PortClosed);
         };
         let shown_from = match socket.peer {
-            None => datagram.from,
+            None => reported(model, bound, datagram.from),
             Some((peer, address)) if (peer, address.port()) == (from, datagram.from.port()) => {
                 address
             }
@@ -318,8 +333,9 @@ impl Kernel<'_> {
 
     /// Processes a port-unreachable notification. Only a connected socket reports it.
     pub(crate) fn receive_unreachable(&mut self, host: NodeId, from: SocketAddr, to: SocketAddr) {
+        let model = self.state.model;
         let sockets = self.state.sockets.host(host);
-        let bound = bound_at(from, |bound| sockets.udp.contains_key(&bound));
+        let bound = bound_at(model, &sockets.udp, from);
         let socket = bound.and_then(|bound| sockets.udp.get_mut(&bound));
         if let Some(socket) = socket
             && socket.peer.is_some_and(|(_, peer)| peer == to)

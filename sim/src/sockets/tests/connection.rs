@@ -6,6 +6,7 @@ use proptest::prelude::*;
 
 use crate::keyed::Key;
 use crate::sockets::connection::{Connection, Segment, SegmentKind};
+use crate::sockets::variation::Variation;
 
 const MILLISECOND: u64 = 1_000_000;
 const SECOND: u64 = 1_000 * MILLISECOND;
@@ -21,16 +22,19 @@ struct Wire<'a> {
     under_way: Vec<(u64, u64, usize, Segment)>,
     sent: u64,
     treat: Treat<'a>,
+    /// The behavior of the accepting end.
+    variation: Variation,
 }
 
 impl<'a> Wire<'a> {
     fn new(treat: impl FnMut(u64, &Segment) -> Vec<u64> + 'a) -> Self {
         let mut wire = Self {
             now: SECOND,
-            ends: [Some(Connection::connecting(SECOND)), None],
+            ends: [Some(Connection::connecting(SECOND, Variation::NONE)), None],
             under_way: Vec::new(),
             sent: 0,
             treat: Box::new(treat),
+            variation: Variation::NONE,
         };
         wire.flush();
         wire
@@ -77,7 +81,7 @@ impl<'a> Wire<'a> {
         if arrival == Some(next) {
             let (_, _, side, segment) = self.under_way.remove(0);
             if self.ends[side].is_none() && segment.kind == SegmentKind::Syn {
-                self.ends[side] = Some(Connection::accepting(self.now, &segment));
+                self.ends[side] = Some(Connection::accepting(self.now, &segment, self.variation));
             } else {
                 let now = self.now;
                 self.end(side).receive(now, &segment);
@@ -236,6 +240,19 @@ fn nobody_who_answers_is_a_time_out() {
     assert_eq!(wire.end(0).take_error(), Some(Errno::ETIMEDOUT));
 }
 
+#[test]
+fn keepalive_times_out_only_if_the_peer_is_silent() {
+    let mut wire = Wire::healthy();
+    let now = wire.now;
+    wire.end(0).set_keepalive(now, true);
+    wire.run_for(14_401 * SECOND);
+    wire.treat = Box::new(|_, _| vec![]);
+    wire.run_for(7_870 * SECOND);
+    assert!(wire.end(0).is_open());
+    wire.run_for(10 * SECOND);
+    assert_eq!(wire.end(0).take_error(), Some(Errno::ETIMEDOUT));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(40))]
     #[test]
@@ -259,13 +276,14 @@ proptest! {
             }
             delays
         });
+        wire.variation = Variation::choose(Key::new(seed, "variation"));
         let streams = [0, 1].map(|side| -> Vec<u8> {
             let key = Key::new(seed, "bytes").with(side);
             (0..lengths[side as usize]).map(|at| key.with(at as u64).bits() as u8).collect()
         });
         let (mut written, mut read) = ([0; 2], [Vec::new(), Vec::new()]);
         let mut ended = [false; 2];
-        let until = 900 * SECOND;
+        let until = 9_000 * SECOND;
         while wire.now < until && !(ended[0] && ended[1]) {
             for side in 0..2 {
                 if !wire.ends[side].as_ref().is_some_and(Connection::is_open) {
@@ -278,9 +296,11 @@ proptest! {
                 } else {
                     written[side] += wire.write(side, &rest[..rest.len().min(chunk)]);
                 }
-                match wire.read(side) {
-                    Some(bytes) => read[side].extend(bytes.unwrap()),
-                    None => ended[side] = true,
+                while wire.end(side).is_readable() && !ended[side] {
+                    match wire.read(side) {
+                        Some(bytes) => read[side].extend(bytes.unwrap()),
+                        None => ended[side] = true,
+                    }
                 }
                 prop_assert!(wire.end(side).unread_len() <= Connection::UNREAD_MAX);
             }

@@ -11,12 +11,12 @@ use steadfast::runtime::{Clock, Identity, NodeId};
 
 use crate::fault::{Delay, Episode, Fault, Start, Target};
 use crate::outcome::Outcome;
-use crate::plan::Plan;
-use crate::run::script;
+use crate::plan::{Plan, SimulationModel};
+use crate::run::{run_plan_reseeded, script};
 use crate::run_report::Run;
 use crate::runtime::SimRuntime;
 use crate::sockets::{TcpListener, TcpStream, address, lookup};
-use crate::trace::{RunEvent, TraceEvent};
+use crate::trace::{Capture, RunEvent, TraceEvent};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PORT: u16 = 80;
@@ -36,6 +36,18 @@ async fn read(stream: &TcpStream) -> std::io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     let max = 1 << 20;
     poll_fn(|context| stream.poll_read(context, max, |part| bytes.extend(part))).await?;
+    Ok(bytes)
+}
+
+async fn read_exact(stream: &TcpStream, len: usize) -> std::io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    while bytes.len() < len {
+        let part = read(stream).await?;
+        if part.is_empty() {
+            return Err(ErrorKind::UnexpectedEof.into());
+        }
+        bytes.extend(part);
+    }
     Ok(bytes)
 }
 
@@ -83,9 +95,13 @@ fn episode(fault: Fault, target: Target, at: Duration, duration: Duration) -> Ep
 /// When each answer of node 1 came to the workload, which asks every 100 ms, and what ended
 /// it.
 fn answers(plan: &Plan) -> (Vec<Duration>, Option<ErrorKind>, Run) {
+    answers_under(SimulationModel::default(), plan)
+}
+
+fn answers_under(model: SimulationModel, plan: &Plan) -> (Vec<Duration>, Option<ErrorKind>, Run) {
     let seen: Arc<Mutex<(Vec<Duration>, Option<ErrorKind>)>> = Arc::default();
     let answers = seen.clone();
-    let run = script()
+    let scenario = script()
         .process(echo)
         .drive(move |world| {
             let answers = answers.clone();
@@ -95,7 +111,7 @@ fn answers(plan: &Plan) -> (Vec<Duration>, Option<ErrorKind>, Run) {
                 for _ in 0..50 {
                     let asked = async {
                         write(&stream, b"hello").await?;
-                        read(&stream).await
+                        read_exact(&stream, 5).await
                     };
                     match asked.await {
                         Ok(bytes) => assert_eq!(bytes, b"hello"),
@@ -110,7 +126,9 @@ fn answers(plan: &Plan) -> (Vec<Duration>, Option<ErrorKind>, Run) {
                 Ok(())
             }
         })
-        .run(plan);
+        .build();
+    let run = move || run_plan_reseeded(&*scenario, plan, Capture::All, model, None);
+    let run = std::thread::scope(|scope| scope.spawn(run).join().unwrap());
     let (times, error) = std::mem::take(&mut *seen.lock().unwrap());
     (times, error, run)
 }
@@ -152,7 +170,7 @@ fn a_cut_stalls_a_stream_which_goes_on_after_it() {
     let is_cut = |time: &&Duration| (SECOND + SECOND / 100..4 * SECOND).contains(*time);
     assert_eq!(times.iter().find(is_cut), None);
     let next = times.iter().find(|time| **time >= 4 * SECOND);
-    assert!(next.is_some_and(|time| *time < 6 * SECOND), "{next:?}");
+    assert!(next.is_some_and(|time| *time < 8 * SECOND), "{next:?}");
 }
 
 #[test]
@@ -182,14 +200,14 @@ fn loss_copies_and_other_order_are_only_delay_for_a_stream() {
 }
 
 #[test]
-fn a_crash_resets_a_stream_and_a_pause_does_not() {
+fn under_model_v1_a_crash_resets_a_stream_and_a_pause_does_not() {
     let mut crashed = plan(1);
     let target = || Target::Node(NodeId(1));
     let crash = Fault::Crash { wipe_disk: false };
     crashed
         .episodes
         .push(episode(crash, target(), SECOND, SECOND));
-    let (times, error, _) = answers(&crashed);
+    let (times, error, _) = answers_under(SimulationModel::V1, &crashed);
     assert_eq!(error, Some(ErrorKind::ConnectionReset));
     assert!(times.iter().all(|time| *time <= SECOND + SECOND / 100));
 
@@ -204,7 +222,7 @@ fn a_crash_resets_a_stream_and_a_pause_does_not() {
 }
 
 #[test]
-fn nobody_who_listens_refuses_and_a_host_that_is_down_does_not_answer() {
+fn closed_port_refuses_and_crashed_host_refuses_or_is_silent() {
     let mut plan = plan(2);
     let crash = Fault::Crash { wipe_disk: false };
     let target = Target::Node(NodeId(2));
@@ -227,12 +245,25 @@ fn nobody_who_listens_refuses_and_a_host_that_is_down_does_not_answer() {
         let kind = error.map(|error| error.kind());
         assert_eq!(kind, Some(ErrorKind::NetworkUnreachable));
         world.sleep_until(SECOND).await;
-        // It answers once it is up again.
         refused(connect(at(2)).await.err());
-        assert!(world.time() > 5 * SECOND, "{:?}", world.time());
+        // After a power failure, the host responds only once it has restarted.
+        let is_silent = world.time() > 5 * SECOND;
+        world.note(if is_silent { "silent" } else { "refusing" });
         Ok(())
     });
-    assert_eq!(script.run(&plan).report.outcome, Outcome::Passed);
+    let runs = (0..8).map(|seed| {
+        script.run(&Plan {
+            seed,
+            ..plan.clone()
+        })
+    });
+    let runs: Vec<Run> = runs.collect();
+    assert!(runs.iter().all(|run| run.report.outcome == Outcome::Passed));
+    for text in ["silent", "refusing"] {
+        let note = TraceEvent::Run(RunEvent::Note { text: text.into() });
+        let mut records = runs.iter().flat_map(|run| &run.trace);
+        assert!(records.any(|record| record.event == note), "{text}");
+    }
 }
 
 #[test]
@@ -255,7 +286,7 @@ fn the_workload_reaches_the_one_node_that_listens_on_a_loopback_port() {
     let script = script().process(server).drive(|world| async move {
         world.sleep(SECOND / 10).await;
         let stream = connect("127.0.0.1:81".parse()?).await?;
-        assert_eq!(read(&stream).await?, b"n2");
+        assert_eq!(read_exact(&stream, 2).await?, b"n2");
         assert_eq!(read(&stream).await?, b"");
         let several = connect("127.0.0.1:80".parse()?).await.err();
         let text = several.map(|error| error.to_string()).unwrap_or_default();
@@ -266,4 +297,24 @@ fn the_workload_reaches_the_one_node_that_listens_on_a_loopback_port() {
         Ok(())
     });
     assert_eq!(script.run(&plan(3)).report.outcome, Outcome::Passed);
+}
+
+#[test]
+fn idle_stream_with_keepalive_detects_every_crash() {
+    let script = script().process(echo).drive(|world| async move {
+        world.sleep(SECOND / 10).await;
+        let stream = connect(at(1)).await?;
+        stream.set_keepalive(true);
+        let read = world.within(7_300 * SECOND, read_exact(&stream, 1)).await;
+        assert!(read.is_some_and(|read| read.is_err()));
+        Ok(())
+    });
+    for seed in 0..4 {
+        let mut plan = Plan::new("script", seed, 1);
+        plan.limits.safety = 7_400 * SECOND;
+        let crash = Fault::Crash { wipe_disk: false };
+        plan.episodes
+            .push(episode(crash, Target::All, SECOND, SECOND));
+        assert_eq!(script.run(&plan).report.outcome, Outcome::Passed);
+    }
 }
