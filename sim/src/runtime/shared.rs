@@ -73,6 +73,19 @@ impl Shared {
         self.held.store(outer, Ordering::Relaxed);
     }
 
+    /// Returns the current time as a standard `Instant` that no clock fault affects.
+    #[expect(
+        clippy::disallowed_types,
+        clippy::disallowed_methods,
+        reason = "a node on an operating-system process reads the machine's clock"
+    )]
+    pub(crate) fn instant(&self) -> std::time::Instant {
+        match self.real() {
+            Some(_) => std::time::Instant::now(),
+            None => self.time.now_instant(),
+        }
+    }
+
     fn read_time(&self) -> u64 {
         if let Some(real) = self.real() {
             return real.now();
