@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::runs::Runs;
 use crate::isolation::{OTHER_ENVIRONMENT, Separation, relay_asked, with_environment};
 use crate::outcome::Outcome;
+use crate::runtime::noting_payloads;
 use crate::scenario::Scenario;
 use crate::sweep::{Keep, PlannedRun, Source, Watchdog, compare, run_isolated};
 use crate::trace::render::{Options, Renderer};
@@ -24,7 +25,9 @@ struct Pass(Vec<PlannedRun>);
 /// Runs every seed in two processes and returns a report of the first divergence, if any.
 pub(super) fn first_difference(runs: &Runs, asked: u128) -> Result<Option<String>, String> {
     let pass = || -> Result<Pass, String> {
-        let pass = relay_asked(asked, |separation| runs.each(separation).map(Pass));
+        let pass = relay_asked(asked, |separation| {
+            in_detail(separation, || runs.each(separation).map(Pass))
+        });
         pass.map_err(|error| error.to_string())?
     };
     let (first, second) = (pass()?, with_environment(OTHER_ENVIRONMENT, pass)?);
@@ -35,6 +38,15 @@ pub(super) fn first_difference(runs: &Runs, asked: u128) -> Result<Option<String
         }
     }
     Ok(None)
+}
+
+/// Runs `work` with traces that also cover the packets of clients and those within a host.
+/// The setting is process-wide, so it is left off if other tests may share the process.
+fn in_detail<T>(separation: Separation, work: impl FnOnce() -> T) -> T {
+    match separation {
+        Separation::Process => noting_payloads(work),
+        Separation::Thread => work(),
+    }
 }
 
 /// Describes the first event that differs. A rerun may diverge elsewhere or not at all.
@@ -89,8 +101,10 @@ fn traced(runs: &Runs, asked: u128, seed: u64) -> Result<PlannedRun, String> {
     let limit = runs.limit;
     let run = relay_asked(asked, |separation: Separation| {
         let watchdog = Watchdog::new(limit).with(separation);
-        run_isolated(&*scenario, Source::Seed(seed), Keep::Trace, watchdog)
-            .map_err(|error| error.to_string())
+        in_detail(separation, || {
+            run_isolated(&*scenario, Source::Seed(seed), Keep::Trace, watchdog)
+        })
+        .map_err(|error| error.to_string())
     });
     run.map_err(|error| error.to_string())?
 }

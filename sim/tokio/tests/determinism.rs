@@ -132,3 +132,36 @@ fn a_seed_passes_as_a_test_and_does_the_same_twice() {
     assert!(std::env::var(SEED_VARIABLE).is_err(), "all seeds are run");
     program(0..count()).check_determinism().run_programs();
 }
+
+#[test]
+fn payloads_of_clients_and_within_a_host_are_compared() {
+    async fn send_process_id(to: &str) -> io::Result<()> {
+        sleep(Duration::from_millis(10)).await;
+        let id = format!("{:012}", std::process::id());
+        TcpStream::connect(to).await?.write_all(id.as_bytes()).await
+    }
+    let from_client = |test: Test| test.client("client", || send_process_id("server:7000"));
+    let within_host = |test: Test| {
+        test.host("local", || async {
+            let _listener = TcpListener::bind("127.0.0.1:1").await?;
+            send_process_id("127.0.0.1:1").await
+        })
+    };
+    let cases: [(fn(Test) -> Test, &str); 2] = [
+        (from_client, "workload sent 12 bytes to n1:7000"),
+        (within_host, "n2 sent 12 bytes to n2:1"),
+    ];
+    for (add_sender, expected) in cases {
+        let test = || {
+            add_sender(test("payloads").seeds(0..1).host("server", || async {
+                let _listener = TcpListener::bind("0.0.0.0:7000").await?;
+                std::future::pending::<io::Result<()>>().await
+            }))
+        };
+        let payload = std::panic::catch_unwind(|| test().check_determinism().run_programs());
+        let report = payload.unwrap_err().downcast::<String>().unwrap();
+        assert!(report.contains("not deterministic"), "{report}");
+        assert_eq!(report.matches(expected).count(), 2, "{report}");
+        assert!(!test().event_log(0).contains(expected));
+    }
+}
