@@ -10,6 +10,7 @@ use steadfast_sim::{SimRuntime, sockets};
 use super::address::{ToSocketAddrs, resolve};
 use super::first_of;
 use super::stream::TcpStream;
+use super::system_only::{refuse_on_node, unsupported};
 
 /// A TCP socket that listens for connections; see [`tokio::net::TcpListener`].
 #[derive(Debug)]
@@ -18,7 +19,8 @@ pub struct TcpListener(pub(super) Listener);
 #[derive(Debug)]
 pub(super) enum Listener {
     System(tokio::net::TcpListener),
-    Simulated(sockets::TcpListener),
+    /// A listener, and whether its connections inherit `SO_KEEPALIVE`.
+    Simulated(sockets::TcpListener, bool),
 }
 
 impl TcpListener {
@@ -38,7 +40,7 @@ impl TcpListener {
         };
         let bind = |address| sockets::TcpListener::bind(&runtime, address, Self::BACKLOG);
         let listener = first_of(&addresses, bind)?;
-        Ok(Self(Listener::Simulated(listener)))
+        Ok(Self(Listener::Simulated(listener, false)))
     }
 
     /// Accepts the next connection and returns it with the peer's address.
@@ -56,7 +58,7 @@ impl TcpListener {
                 let (stream, peer) = listener.accept().await?;
                 Ok((TcpStream::system(stream), peer))
             }
-            Listener::Simulated(_) => poll_fn(|context| self.poll_accept(context)).await,
+            Listener::Simulated(..) => poll_fn(|context| self.poll_accept(context)).await,
         }
     }
 
@@ -71,9 +73,12 @@ impl TcpListener {
                 let accepted = ready!(listener.poll_accept(cx));
                 accepted.map(|(stream, peer)| (TcpStream::system(stream), peer))
             }
-            Listener::Simulated(listener) => {
-                let accepted = ready!(listener.poll_accept(cx));
-                accepted.map(|(stream, peer)| (TcpStream::simulated(stream), peer))
+            Listener::Simulated(listener, keepalive) => {
+                let (stream, peer) = ready!(listener.poll_accept(cx))?;
+                if *keepalive {
+                    stream.set_keepalive(true);
+                }
+                Ok((TcpStream::simulated(stream, None), peer))
             }
         })
     }
@@ -82,10 +87,31 @@ impl TcpListener {
     ///
     /// # Errors
     ///
-    /// Returns an error if the socket cannot be registered with the current tokio runtime.
+    /// Returns `Unsupported` on a simulated node, or an error if the socket cannot be
+    /// registered with the current tokio runtime.
     pub fn from_std(listener: std::net::TcpListener) -> io::Result<Self> {
+        refuse_on_node("TcpListener::from_std")?;
         let listener = tokio::net::TcpListener::from_std(listener)?;
         Ok(Self(Listener::System(listener)))
+    }
+
+    /// Converts to the standard library's socket, which is in non-blocking mode.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Unsupported` if the socket is simulated, or the error of the system call.
+    pub fn into_std(self) -> io::Result<std::net::TcpListener> {
+        match self.0 {
+            Listener::System(socket) => socket.into_std(),
+            Listener::Simulated(..) => Err(unsupported("into_std")),
+        }
+    }
+
+    pub(super) const fn as_system(&self) -> Option<&tokio::net::TcpListener> {
+        match &self.0 {
+            Listener::System(socket) => Some(socket),
+            Listener::Simulated(..) => None,
+        }
     }
 
     /// Returns the local address of the listener.
@@ -96,7 +122,7 @@ impl TcpListener {
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         match &self.0 {
             Listener::System(listener) => listener.local_addr(),
-            Listener::Simulated(listener) => Ok(listener.local_addr()),
+            Listener::Simulated(listener, _) => Ok(listener.local_addr()),
         }
     }
 }

@@ -2,15 +2,16 @@
 //!
 //! A socket is simulated if it was created on a simulated node. Node `n1` has the address
 //! `10.0.0.1` and the host name `n1`; see `steadfast_sim::sockets` for the fault model.
-//! Methods that need a file descriptor, such as `try_io`, are not provided. Unix sockets
-//! are not simulated: they panic on a simulated node, which has no runtime with an I/O
-//! driver.
+//! Methods that need a socket of the operating system, such as `from_std`, fail with
+//! `Unsupported` on a simulated node. Unix sockets are not simulated: they panic on a
+//! simulated node, which has no runtime with an I/O driver.
 
 mod address;
 mod listener;
 mod socket;
 mod split;
 mod stream;
+mod system_only;
 mod udp;
 
 pub use address::{ToSocketAddrs, lookup_host};

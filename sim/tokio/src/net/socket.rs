@@ -5,7 +5,8 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use steadfast_sim::{SimRuntime, sockets};
+use steadfast_sim::SimRuntime;
+use steadfast_sim::sockets::{self, PortReservation};
 
 use super::listener::{Listener, TcpListener};
 use super::stream::TcpStream;
@@ -24,16 +25,24 @@ enum Socket {
 }
 
 /// The options of a simulated socket.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 struct Settings {
     any: SocketAddr,
-    bound: Option<SocketAddr>,
+    bound: Option<PortReservation>,
     nodelay: bool,
     keepalive: bool,
     reuseaddr: bool,
     linger: Option<Duration>,
     send_buffer_size: u32,
     recv_buffer_size: u32,
+}
+
+impl Settings {
+    fn local_addr(&self) -> SocketAddr {
+        self.bound
+            .as_ref()
+            .map_or(self.any, PortReservation::local_addr)
+    }
 }
 
 impl TcpSocket {
@@ -89,10 +98,8 @@ impl TcpSocket {
         match &self.0 {
             Socket::System(socket) => socket.bind(addr),
             Socket::Simulated { runtime, settings } => {
-                // Bind a temporary listener to check that the address is available.
-                let probe = sockets::TcpListener::bind(runtime, addr, 1)?;
                 let mut settings = settings.lock().unwrap_or_else(PoisonError::into_inner);
-                settings.bound = Some(probe.local_addr());
+                settings.bound = Some(PortReservation::bind(runtime, addr, settings.reuseaddr)?);
                 Ok(())
             }
         }
@@ -107,8 +114,8 @@ impl TcpSocket {
         match &self.0 {
             Socket::System(socket) => socket.local_addr(),
             Socket::Simulated { settings, .. } => {
-                let settings = *settings.lock().unwrap_or_else(PoisonError::into_inner);
-                Ok(settings.bound.unwrap_or(settings.any))
+                let settings = settings.lock().unwrap_or_else(PoisonError::into_inner);
+                Ok(settings.local_addr())
             }
         }
     }
@@ -126,7 +133,12 @@ impl TcpSocket {
         let settings = settings
             .into_inner()
             .unwrap_or_else(PoisonError::into_inner);
-        let stream = TcpStream::connect_simulated(&runtime, settings.bound, addr).await?;
+        let from = settings.bound.as_ref().map(PortReservation::local_addr);
+        let stream = TcpStream::connect_simulated(&runtime, from, addr).await?;
+        if settings.keepalive {
+            stream.set_keepalive(true);
+        }
+        let stream = TcpStream::simulated(stream, settings.bound);
         stream.set_nodelay(settings.nodelay)?;
         stream.set_linger(settings.linger)?;
         Ok(stream)
@@ -139,28 +151,34 @@ impl TcpSocket {
     /// Returns an error if the address is already in use.
     pub fn listen(self, backlog: u32) -> io::Result<TcpListener> {
         let listener = match self.0 {
-            Socket::System(socket) => {
-                let listener = socket.listen(backlog)?;
-                return Ok(TcpListener(Listener::System(listener)));
-            }
+            Socket::System(socket) => Listener::System(socket.listen(backlog)?),
             Socket::Simulated { runtime, settings } => {
                 let settings = settings
                     .into_inner()
                     .unwrap_or_else(PoisonError::into_inner);
-                let address = settings.bound.unwrap_or(settings.any);
-                sockets::TcpListener::bind(&runtime, address, backlog)?
+                let address = settings.local_addr();
+                // The listener takes over the reserved port.
+                drop(settings.bound);
+                let listener = sockets::TcpListener::bind(&runtime, address, backlog)?;
+                Listener::Simulated(listener, settings.keepalive)
             }
         };
-        Ok(TcpListener(Listener::Simulated(listener)))
+        Ok(TcpListener(listener))
+    }
+
+    pub(super) const fn as_system(&self) -> Option<&tokio::net::TcpSocket> {
+        match &self.0 {
+            Socket::System(socket) => Some(socket),
+            Socket::Simulated { .. } => None,
+        }
     }
 }
 
-/// Defines accessors for options that apply to real sockets and that the simulator only
-/// stores.
+/// Defines accessors for options that a simulated socket stores in its [`Settings`].
 macro_rules! settings {
     ($($name:ident, $set:ident: $type:ty, $what:literal;)+) => {
         impl TcpSocket {$(
-            #[doc = concat!("Sets ", $what, ". The simulator only stores the value.")]
+            #[doc = concat!("Sets ", $what, ".")]
             ///
             /// # Errors
             ///
@@ -195,11 +213,11 @@ macro_rules! settings {
 }
 
 settings! {
-    nodelay, set_nodelay: bool, "the `TCP_NODELAY` option";
+    nodelay, set_nodelay: bool, "the `TCP_NODELAY` option, which the simulator ignores";
     keepalive, set_keepalive: bool, "the `SO_KEEPALIVE` option";
     reuseaddr, set_reuseaddr: bool, "the `SO_REUSEADDR` option";
-    send_buffer_size, set_send_buffer_size: u32, "the size of the send buffer, in bytes";
-    recv_buffer_size, set_recv_buffer_size: u32, "the size of the receive buffer, in bytes";
+    send_buffer_size, set_send_buffer_size: u32, "the size of the send buffer in bytes, which the simulator ignores";
+    recv_buffer_size, set_recv_buffer_size: u32, "the size of the receive buffer in bytes, which the simulator ignores";
 }
 
 impl TcpSocket {
@@ -218,6 +236,15 @@ impl TcpSocket {
                 Ok(())
             }
         }
+    }
+
+    /// Sets a zero linger duration, so that dropping the stream resets the connection.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the system call fails.
+    pub fn set_zero_linger(&self) -> io::Result<()> {
+        self.set_linger(Some(Duration::ZERO))
     }
 
     /// Returns how long dropping the stream waits for unsent data (`SO_LINGER`).

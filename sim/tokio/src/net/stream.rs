@@ -4,16 +4,18 @@ use std::future::poll_fn;
 use std::io::{self, IoSlice, IoSliceMut};
 use std::net::{Shutdown, SocketAddr};
 use std::pin::Pin;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::BufMut;
-use steadfast_sim::{SimRuntime, sockets};
+use steadfast_sim::SimRuntime;
+use steadfast_sim::sockets::{self, PortReservation};
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf, Ready};
 
 use super::address::{ToSocketAddrs, resolve};
 use super::split::{OwnedReadHalf, OwnedWriteHalf, ReadHalf, WriteHalf};
+use super::system_only::{refuse_on_node, unsupported};
 use super::{any_ready, at_once, no_address};
 
 /// A TCP connection; see [`tokio::net::TcpStream`].
@@ -27,21 +29,13 @@ enum Stream {
 }
 
 /// The options of a simulated socket, stored for the getters.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Options {
-    pub(super) nodelay: bool,
-    pub(super) linger: Option<Duration>,
-    pub(super) ttl: u32,
-}
-
-impl Default for Options {
-    fn default() -> Self {
-        Self {
-            nodelay: false,
-            linger: None,
-            ttl: 64,
-        }
-    }
+#[derive(Debug)]
+struct Options {
+    nodelay: bool,
+    linger: Option<Duration>,
+    ttl: u32,
+    /// Keeps an explicitly bound port reserved for as long as the stream exists.
+    _port: Option<PortReservation>,
 }
 
 impl TcpStream {
@@ -49,8 +43,14 @@ impl TcpStream {
         Self(Stream::System(stream))
     }
 
-    pub(super) fn simulated(stream: sockets::TcpStream) -> Self {
-        Self(Stream::Simulated(stream, Mutex::default()))
+    pub(super) fn simulated(stream: sockets::TcpStream, port: Option<PortReservation>) -> Self {
+        let options = Options {
+            nodelay: false,
+            linger: None,
+            ttl: 64,
+            _port: port,
+        };
+        Self(Stream::Simulated(stream, Mutex::new(options)))
     }
 
     /// Connects to the first address that accepts the connection.
@@ -71,7 +71,7 @@ impl TcpStream {
         let mut last = no_address();
         for address in addresses {
             match Self::connect_simulated(&runtime, None, address).await {
-                Ok(stream) => return Ok(stream),
+                Ok(stream) => return Ok(Self::simulated(stream, None)),
                 Err(error) => last = error,
             }
         }
@@ -82,19 +82,40 @@ impl TcpStream {
         runtime: &SimRuntime,
         from: Option<SocketAddr>,
         to: SocketAddr,
-    ) -> io::Result<Self> {
+    ) -> io::Result<sockets::TcpStream> {
         let stream = sockets::TcpStream::connect(runtime, from, to)?;
         poll_fn(|context| stream.poll_connected(context)).await?;
-        Ok(Self::simulated(stream))
+        Ok(stream)
     }
 
     /// Wraps a standard stream, which must be in non-blocking mode.
     ///
     /// # Errors
     ///
-    /// Returns an error if the socket cannot be registered with the current tokio runtime.
+    /// Returns `Unsupported` on a simulated node, or an error if the socket cannot be
+    /// registered with the current tokio runtime.
     pub fn from_std(stream: std::net::TcpStream) -> io::Result<Self> {
+        refuse_on_node("TcpStream::from_std")?;
         tokio::net::TcpStream::from_std(stream).map(Self::system)
+    }
+
+    /// Converts to the standard library's socket, which is in non-blocking mode.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Unsupported` if the socket is simulated, or the error of the system call.
+    pub fn into_std(self) -> io::Result<std::net::TcpStream> {
+        match self.0 {
+            Stream::System(socket) => socket.into_std(),
+            Stream::Simulated(..) => Err(unsupported("into_std")),
+        }
+    }
+
+    pub(super) const fn as_system(&self) -> Option<&tokio::net::TcpStream> {
+        match &self.0 {
+            Stream::System(socket) => Some(socket),
+            Stream::Simulated(..) => None,
+        }
     }
 
     /// Returns the local address.
@@ -259,7 +280,10 @@ impl TcpStream {
     /// Returns `WouldBlock` if the send buffer is full, or another error if the connection
     /// is broken.
     pub fn try_write(&self, buf: &[u8]) -> io::Result<usize> {
-        self.try_write_vectored(&[IoSlice::new(buf)])
+        match &self.0 {
+            Stream::System(stream) => stream.try_write(buf),
+            Stream::Simulated(stream, _) => at_once(|context| stream.poll_write(context, &[buf])),
+        }
     }
 
     /// Like [`try_write`](Self::try_write), but writes from multiple buffers.
@@ -315,7 +339,7 @@ impl TcpStream {
     pub fn nodelay(&self) -> io::Result<bool> {
         match &self.0 {
             Stream::System(stream) => stream.nodelay(),
-            Stream::Simulated(_, options) => Ok(get(options).nodelay),
+            Stream::Simulated(_, options) => Ok(lock(options).nodelay),
         }
     }
 
@@ -328,7 +352,7 @@ impl TcpStream {
         match &self.0 {
             Stream::System(stream) => stream.set_nodelay(nodelay),
             Stream::Simulated(_, options) => {
-                set(options, |options| options.nodelay = nodelay);
+                lock(options).nodelay = nodelay;
                 Ok(())
             }
         }
@@ -342,7 +366,7 @@ impl TcpStream {
     pub fn linger(&self) -> io::Result<Option<Duration>> {
         match &self.0 {
             Stream::System(stream) => stream.linger(),
-            Stream::Simulated(_, options) => Ok(get(options).linger),
+            Stream::Simulated(_, options) => Ok(lock(options).linger),
         }
     }
 
@@ -357,7 +381,7 @@ impl TcpStream {
         match &self.0 {
             Stream::System(stream) => socket2::SockRef::from(stream).set_linger(dur),
             Stream::Simulated(stream, options) => {
-                set(options, |options| options.linger = dur);
+                lock(options).linger = dur;
                 stream.set_reset_on_drop(dur == Some(Duration::ZERO));
                 Ok(())
             }
@@ -381,7 +405,7 @@ impl TcpStream {
     pub fn ttl(&self) -> io::Result<u32> {
         match &self.0 {
             Stream::System(stream) => stream.ttl(),
-            Stream::Simulated(_, options) => Ok(get(options).ttl),
+            Stream::Simulated(_, options) => Ok(lock(options).ttl),
         }
     }
 
@@ -395,7 +419,7 @@ impl TcpStream {
         match &self.0 {
             Stream::System(stream) => stream.set_ttl(ttl),
             Stream::Simulated(_, options) => {
-                set(options, |options| options.ttl = ttl);
+                lock(options).ttl = ttl;
                 Ok(())
             }
         }
@@ -458,7 +482,12 @@ impl TcpStream {
         };
         loop {
             ready!(stream.poll_write_ready(cx))?;
-            match stream.try_write_vectored(bufs) {
+            // Unlike `writev`, `send` does not raise `SIGPIPE`.
+            let written = match bufs {
+                [buf] => stream.try_write(buf),
+                bufs => stream.try_write_vectored(bufs),
+            };
+            match written {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 written => return Poll::Ready(written),
             }
@@ -467,18 +496,20 @@ impl TcpStream {
 
     pub(super) fn shut_down_writing(&self) -> io::Result<()> {
         match &self.0 {
-            Stream::System(stream) => socket2::SockRef::from(stream).shutdown(Shutdown::Write),
+            Stream::System(stream) => {
+                match socket2::SockRef::from(stream).shutdown(Shutdown::Write) {
+                    // tokio ignores this error, which follows a reset.
+                    Err(error) if error.kind() == io::ErrorKind::NotConnected => Ok(()),
+                    result => result,
+                }
+            }
             Stream::Simulated(stream, _) => stream.shutdown(),
         }
     }
 }
 
-fn get(options: &Mutex<Options>) -> Options {
-    *options.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn set(options: &Mutex<Options>, change: impl FnOnce(&mut Options)) {
-    change(&mut options.lock().unwrap_or_else(PoisonError::into_inner));
+fn lock(options: &Mutex<Options>) -> MutexGuard<'_, Options> {
+    options.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl AsyncRead for TcpStream {
@@ -487,7 +518,10 @@ impl AsyncRead for TcpStream {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        self.poll_read_shared(cx, buf)
+        match self.get_mut() {
+            Self(Stream::System(stream)) => Pin::new(stream).poll_read(cx, buf),
+            simulated @ Self(Stream::Simulated(..)) => simulated.poll_read_shared(cx, buf),
+        }
     }
 }
 

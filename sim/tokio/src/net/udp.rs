@@ -10,6 +10,7 @@ use steadfast_sim::{SimRuntime, sockets};
 use tokio::io::{Interest, ReadBuf, Ready};
 
 use super::address::{ToSocketAddrs, resolve};
+use super::system_only::{refuse_on_node, unsupported};
 use super::{any_ready, at_once, first_of};
 
 /// A UDP socket; see [`tokio::net::UdpSocket`].
@@ -42,10 +43,31 @@ impl UdpSocket {
     ///
     /// # Errors
     ///
-    /// Returns an error if the socket cannot be registered with the current tokio runtime.
+    /// Returns `Unsupported` on a simulated node, or an error if the socket cannot be
+    /// registered with the current tokio runtime.
     pub fn from_std(socket: std::net::UdpSocket) -> io::Result<Self> {
+        refuse_on_node("UdpSocket::from_std")?;
         let socket = tokio::net::UdpSocket::from_std(socket)?;
         Ok(Self(Socket::System(socket)))
+    }
+
+    /// Converts to the standard library's socket, which is in non-blocking mode.
+    ///
+    /// # Errors
+    ///
+    /// Returns `Unsupported` if the socket is simulated, or the error of the system call.
+    pub fn into_std(self) -> io::Result<std::net::UdpSocket> {
+        match self.0 {
+            Socket::System(socket) => socket.into_std(),
+            Socket::Simulated(..) => Err(unsupported("into_std")),
+        }
+    }
+
+    pub(super) const fn as_system(&self) -> Option<&tokio::net::UdpSocket> {
+        match &self.0 {
+            Socket::System(socket) => Some(socket),
+            Socket::Simulated(..) => None,
+        }
     }
 
     /// Connects the socket, so that it only sends to and receives from `addr`.
@@ -336,6 +358,30 @@ impl UdpSocket {
     /// Returns an error if the socket is connected and an earlier datagram was refused.
     pub async fn peek(&self, buf: &mut [u8]) -> io::Result<usize> {
         self.peek_from(buf).await.map(|(len, _)| len)
+    }
+
+    /// Polling version of [`readable`](Self::readable).
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the runtime is shutting down.
+    pub fn poll_recv_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match &self.0 {
+            Socket::System(socket) => socket.poll_recv_ready(cx),
+            Socket::Simulated(socket) => socket.poll_readable(cx).map(Ok),
+        }
+    }
+
+    /// Polling version of [`writable`](Self::writable).
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the runtime is shutting down.
+    pub fn poll_send_ready(&self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match &self.0 {
+            Socket::System(socket) => socket.poll_send_ready(cx),
+            Socket::Simulated(_) => Poll::Ready(Ok(())),
+        }
     }
 
     /// Sets the `SO_BROADCAST` option. Has no effect in the simulator, which has no

@@ -68,7 +68,9 @@ impl Interval {
     fn after(&self, due: Instant, now: Instant) -> Instant {
         let late = now.duration_since(due);
         if late <= LATE_MAX {
-            return due + self.period;
+            return due
+                .checked_add(self.period)
+                .unwrap_or_else(|| Instant::after(self.period));
         }
         match self.missed {
             MissedTickBehavior::Burst => due + self.period,

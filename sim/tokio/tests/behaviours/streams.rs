@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::io::{
     AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, copy, copy_bidirectional,
 };
-use tokio::net::{TcpListener, TcpStream, lookup_host};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
 use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
@@ -29,6 +29,9 @@ crate::behaviours! {
     a_peer_that_is_gone_breaks_the_stream
     unread_bytes_reset_the_stream
     a_linger_of_nothing_resets_the_stream
+    shutdown_after_reset_succeeds
+    bound_socket_reserves_its_port
+    closed_connection_blocks_its_port_without_reuseaddr
     a_peek_takes_nothing
     trying_to_read_does_not_wait
     options_are_kept
@@ -249,6 +252,46 @@ async fn a_linger_of_nothing_resets_the_stream() -> Option<ErrorKind> {
     one.set_zero_linger().unwrap();
     drop(one);
     kind(other.read_u8().await)
+}
+
+async fn shutdown_after_reset_succeeds() -> Option<ErrorKind> {
+    let (one, mut other) = connected().await;
+    one.set_zero_linger().unwrap();
+    drop(one);
+    other.readable().await.unwrap();
+    kind(other.shutdown().await)
+}
+
+async fn bound_socket_reserves_its_port() -> [Option<ErrorKind>; 3] {
+    let listener = TcpListener::bind(LOCAL).await.unwrap();
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(LOCAL.parse().unwrap()).unwrap();
+    let address = socket.local_addr().unwrap();
+    let second_socket = kind(TcpSocket::new_v4().unwrap().bind(address));
+    let before_connecting = kind(TcpListener::bind(address).await);
+    let stream = socket
+        .connect(listener.local_addr().unwrap())
+        .await
+        .unwrap();
+    assert_eq!(stream.local_addr().unwrap(), address);
+    [
+        second_socket,
+        before_connecting,
+        kind(TcpListener::bind(address).await),
+    ]
+}
+
+async fn closed_connection_blocks_its_port_without_reuseaddr() -> [Option<ErrorKind>; 2] {
+    let (mut client, server) = connected().await;
+    let address = server.local_addr().unwrap();
+    drop(server);
+    assert_eq!(client.read(&mut [0]).await.unwrap(), 0);
+    drop(client);
+    [false, true].map(|reuses| {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.set_reuseaddr(reuses).unwrap();
+        kind(socket.bind(address))
+    })
 }
 
 async fn a_peek_takes_nothing() -> (usize, String) {

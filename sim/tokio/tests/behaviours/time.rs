@@ -7,10 +7,11 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
+use tokio::time::{Instant, advance, sleep, sleep_until, timeout, timeout_at};
 
 crate::behaviours! {
     Paused:
+    advance_is_not_rounded_to_milliseconds
     a_sleep_lasts_its_time
     a_sleep_is_never_too_short
     a_sleep_of_nothing_ends
@@ -36,6 +37,12 @@ pub(crate) fn steps(duration: Duration) -> u128 {
 
 fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
+}
+
+async fn advance_is_not_rounded_to_milliseconds() -> u128 {
+    let start = Instant::now();
+    advance(Duration::from_micros(1_500)).await;
+    start.elapsed().as_micros()
 }
 
 async fn a_sleep_lasts_its_time() -> u128 {
