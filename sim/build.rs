@@ -3,6 +3,7 @@
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
+    link_clock_functions();
     // Cargo passes every `--cfg` of the package to its build script.
     if std::env::var_os("CARGO_CFG_MADSIM").is_none() {
         println!(
@@ -13,4 +14,21 @@ fn main() {
              need `rustdocflags = [\"--cfg\", \"madsim\"]`."
         );
     }
+}
+
+/// Points libc's clock functions at those in `src/runtime/libc_clocks.rs`. Cargo passes native
+/// libraries on to dependent packages but not linker arguments, so the linker script is named
+/// like a library.
+fn link_clock_functions() {
+    println!("cargo::rerun-if-env-changed=STEADFAST_STD_CLOCKS");
+    let is = |name, value| std::env::var_os(name).is_some_and(|found| found == value);
+    if !is("CARGO_CFG_TARGET_OS", "linux") || is("STEADFAST_STD_CLOCKS", "off") {
+        return;
+    }
+    let folder = std::path::PathBuf::from(std::env::var_os("OUT_DIR").expect("Cargo sets OUT_DIR"));
+    let script = "clock_gettime = steadfast_clock_gettime;\n\
+                  gettimeofday = steadfast_gettimeofday;\n";
+    std::fs::write(folder.join("libsteadfast_clocks.a"), script).expect("OUT_DIR is writable");
+    println!("cargo::rustc-link-search=native={}", folder.display());
+    println!("cargo::rustc-link-lib=static:-bundle=steadfast_clocks");
 }

@@ -43,3 +43,7 @@ struct Monitoring;
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/snapshots.md")]
 struct Snapshots;
+
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/simulated-network.md")]
+struct SimulatedNetwork;

@@ -304,6 +304,7 @@ const BANS: &[Ban] = &[
         except: &[
             "scenarios/src/cli/interruption.rs",
             "sim/src/isolation/child.rs",
+            "sim/src/runtime/libc_clocks.rs",
             SELF,
         ],
         reason: "unsafe code is limited to the listed files, which call the operating system",

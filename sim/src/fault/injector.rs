@@ -35,6 +35,8 @@ struct Course {
     fired: Option<u64>,
     active: bool,
     effective: bool,
+    /// Whether it had an effect that the trace does not record.
+    effective_untraced: bool,
     healed: bool,
 }
 
@@ -91,6 +93,7 @@ impl Injector {
                 fired: None,
                 active: false,
                 effective: false,
+                effective_untraced: false,
                 healed: false,
             }
         });
@@ -243,6 +246,13 @@ impl Injector {
         self.healed.iter().copied().collect()
     }
 
+    /// Marks an episode as effective in the report only.
+    pub(crate) fn mark_effective_untraced(&mut self, index: u32) {
+        if let Some(course) = self.courses.get_mut(index as usize) {
+            course.effective_untraced = true;
+        }
+    }
+
     /// Marks an episode as effective, and returns whether it was not already marked.
     pub(crate) fn mark_effective(&mut self, index: u32) -> bool {
         match self.courses.get_mut(index as usize) {
@@ -305,7 +315,7 @@ impl Injector {
                 .to_owned(),
             armed: course.armed,
             fired: course.fired.is_some(),
-            effective: course.effective,
+            effective: course.effective || course.effective_untraced,
             healed: course.healed,
         });
         reports.collect()

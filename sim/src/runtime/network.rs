@@ -18,7 +18,7 @@ use crate::sockets::{Kernel, SocketPacket};
 use crate::trace::{DropCause, MessageId, NetEvent, RunEvent, TraceEvent};
 
 /// Whether the runs of this process note the socket payloads that a trace otherwise omits.
-static NOTES_PAYLOADS: AtomicBool = AtomicBool::new(false);
+pub(super) static NOTES_PAYLOADS: AtomicBool = AtomicBool::new(false);
 
 /// Runs `work` such that its runs note every socket payload in their traces, so that their
 /// digests cover it. The setting is inherited by forks, and the process must not run other

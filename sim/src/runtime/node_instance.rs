@@ -151,17 +151,13 @@ impl SimRuntime {
         tokio_runtime::start(&self.0)
     }
 
-    /// Returns the node's monotonic clock as a standard `Instant`. It equals
-    /// [`std::time::Instant::now`] unless the clock drifts.
-    #[expect(
-        clippy::disallowed_types,
-        clippy::disallowed_methods,
-        reason = "inside a simulation the standard clock reads simulated time"
-    )]
+    /// Returns the node's monotonic clock as a standard `Instant`. On this node, it equals
+    /// [`std::time::Instant::now`].
+    #[expect(clippy::disallowed_types, reason = "converts to the standard type")]
     #[must_use]
     pub fn instant(&self) -> std::time::Instant {
         let instance = &self.0;
-        let simulated = std::time::Instant::now();
+        let simulated = instance.shared.instant();
         let now = instance.shared.now();
         if instance.plain_clock(now).is_some() || instance.shared.real().is_some() {
             return simulated;

@@ -13,6 +13,7 @@
 extern crate steadfast_tokio as tokio;
 
 mod datagrams;
+mod faults;
 mod intervals;
 mod join_sets;
 mod node_limits;
