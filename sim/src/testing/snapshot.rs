@@ -1,9 +1,32 @@
 //! Snapshot testing of traces.
 
+use crate::fault::{Episode, Fault};
+use crate::plan::SimulationModel;
+use crate::run::{Quiet, catch};
+use crate::scenario::Scenario;
+
+/// Returns the model for a snapshot in the exact form, where any new decision would shift
+/// every timestamp. It is the first model, unless the plan has a fault whose effect differs
+/// between the models.
+pub(super) fn exact_snapshot_model(scenario: &dyn Scenario, seed: u64) -> SimulationModel {
+    let differs = |episode: &Episode| {
+        matches!(
+            episode.fault,
+            Fault::Crash { .. } | Fault::ClockOffset { .. } | Fault::ClockDrift { .. }
+        )
+    };
+    let _quiet = Quiet::new();
+    // If the plan cannot be generated, the run reports why.
+    match catch(|| scenario.plan(seed).episodes.iter().any(differs)) {
+        Ok(false) => SimulationModel::V1,
+        Ok(true) | Err(_) => SimulationModel::default(),
+    }
+}
+
 /// Asserts that the event log of a run matches the snapshot stored next to the test.
 ///
-/// A trace depends only on its test and seed, so the comparison is exact: any change to an
-/// event, its time or its order is a mismatch.
+/// Call [`Test::stable`](crate::Test::stable) for a snapshot that survives unrelated changes to
+/// the program. Otherwise any change to an event, its time or its order is a mismatch.
 ///
 /// Takes a [`Test`](crate::Test) and the seed to run, or the text returned by
 /// [`Test::trace`](crate::Test::trace). An optional first argument names the snapshot, for

@@ -17,13 +17,14 @@ use super::failure::failure_text;
 use super::programs::Programs;
 use super::runs::{Ended, Runs, digest};
 use super::services::{Boot, Services};
+use super::snapshot::exact_snapshot_model;
 use super::stored_plan::{self, StoredPlan};
 use super::systems::{Service, start};
 use crate::check::Checker;
 use crate::fault::{Episode, Swarm};
 use crate::isolation::relay_asked;
 use crate::outcome::Outcome;
-use crate::plan::Plan;
+use crate::plan::{Plan, SimulationModel};
 use crate::runtime::SimRuntime;
 use crate::scenario::{BoxFuture, Scenario, ScenarioBuilder, TestError};
 use crate::sweep::{Keep, Seeds, Source, Watchdog, run_isolated};
@@ -589,6 +590,9 @@ impl Test {
     /// Runs one seed and returns its event log, one line per event, for use with
     /// [`assert_trace_snapshot!`](crate::assert_trace_snapshot).
     ///
+    /// Unless the test is [`stable`](Self::stable) or its plan has a crash or a clock fault, it
+    /// runs under [`SimulationModel::V1`], so that upgrades do not shift its timestamps.
+    ///
     /// # Panics
     ///
     /// Panics under the same conditions as [`Test::run`].
@@ -606,8 +610,12 @@ impl Test {
         let (limit, shown, stable) = (self.limit, self.shown, self.stable.clone());
         let command = Names::of(self.place).command(Some(seed));
         let scenario = self.into_scenario();
+        let model = match stable {
+            Some(_) => SimulationModel::default(),
+            None => exact_snapshot_model(&*scenario, seed),
+        };
         let run = relay_asked(digest(&*scenario, seed), |separation| {
-            let watchdog = Watchdog::new(limit).with(separation);
+            let watchdog = Watchdog::new(limit).with(separation).with_model(model);
             run_isolated(&*scenario, Source::Seed(seed), Keep::Trace, watchdog)
                 .map_err(|error| error.to_string())
         });

@@ -5,7 +5,8 @@
 use std::time::Duration;
 
 use steadfast::runtime::Clock as _;
-use steadfast_sim::SimRuntime;
+use steadfast_sim::__tokio::model;
+use steadfast_sim::{SimRuntime, SimulationModel};
 
 /// Pauses the clock, so that it advances only when the runtime is idle. Has no effect on a
 /// simulated node, whose clock always behaves this way.
@@ -32,6 +33,9 @@ pub async fn advance(duration: Duration) {
     let Some(node) = SimRuntime::current() else {
         return tokio::time::advance(duration).await;
     };
+    if model(&node) == SimulationModel::V1 {
+        return super::sleep(duration).await;
+    }
     let start = node.now();
     node.sleep(duration.saturating_sub(TICK)).await;
     // Simulated time advances with each poll, so a few yields cover the last tick.
