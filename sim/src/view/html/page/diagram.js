@@ -431,7 +431,8 @@ class Diagram {
     const y0 = this.y(start.middle);
     let y1 = this.y(end.middle);
     if (trace.delivery[message] === "x" || trace.delivery[message] === "r") {
-      y1 = y0 + (y1 - y0) * 0.55;
+      // End before the next lane, whose node may not be the receiver.
+      y1 = y0 + Math.sign(y1 - y0) * LANE * 0.5;
       x1 = Math.max(x1, x0 + 4);
     }
     return { x0, y0, x1, y1 };
@@ -494,7 +495,9 @@ class Diagram {
     if (this.chosen < 0) {
       return;
     }
-    vertical(trace.time[this.chosen], colors.accent, []);
+    if (trace.time[this.chosen] !== trace.failure?.time) {
+      vertical(trace.time[this.chosen], colors.accent, []);
+    }
     const message = trace.messageOf[this.chosen];
     const line = message < 0 ? undefined : this.lineOf(message);
     if (line) {

@@ -68,9 +68,9 @@ class Layout {
   }
 }
 
-// Faults start collapsed if some are marked, so that only those are shown.
+// Faults start collapsed if only some are marked, so that only those are shown.
 function isOpen({ id, rows }, isNarrow) {
-  const hasMarked = rows.some((row) => row.marked);
+  const hasMarked = rows.some((row) => row.marked) && !rows.every((row) => row.marked);
   const isShort = rows.length <= (isNarrow ? 3 : ROWS_OPEN_MAX);
   return id === "nodes" || (isShort && !(id === "faults" && hasMarked));
 }

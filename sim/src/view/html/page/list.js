@@ -4,6 +4,8 @@ const LINE = 20;
 // Browsers limit the height of an element.
 const HEIGHT_MAX = 8_000_000;
 const LINES_MORE = 10;
+// Lists of at most this many events are rendered whole, so that long lines can wrap.
+const WRAPPED_MAX = 64;
 
 class EventList {
   constructor(box, trace, choose) {
@@ -23,7 +25,9 @@ class EventList {
     this.events = events;
     this.length = events ? events.length : this.trace.count;
     this.height = Math.min(this.length * LINE, HEIGHT_MAX);
-    this.all.style.height = `${this.height}px`;
+    this.isWrapped = this.length <= WRAPPED_MAX;
+    this.all.classList.toggle("wrapped", this.isWrapped);
+    this.all.style.height = this.isWrapped ? "" : `${this.height}px`;
     this.draw();
   }
 
@@ -56,6 +60,11 @@ class EventList {
 
   select(event) {
     this.chosen = event;
+    if (this.isWrapped) {
+      this.paint();
+      this.all.children[this.lineOf(event)]?.scrollIntoView({ block: "nearest" });
+      return;
+    }
     const top = this.lineOf(event) * this.step;
     const { scrollTop, clientHeight } = this.box;
     if (top < scrollTop + LINE || top > scrollTop + clientHeight - 2 * LINE) {
@@ -65,6 +74,10 @@ class EventList {
   }
 
   paint() {
+    if (this.isWrapped) {
+      this.all.replaceChildren(...Array.from({ length: this.length }, (_, line) => this.line(this.event(line))));
+      return;
+    }
     const first = Math.max(0, Math.floor(this.box.scrollTop / this.step) - LINES_MORE);
     const count = Math.ceil(this.box.clientHeight / LINE) + 2 * LINES_MORE;
     const offset = this.box.scrollTop - (this.box.scrollTop / this.step) * LINE;
@@ -90,7 +103,7 @@ class EventList {
       element("span", { className: "record", textContent: trace.record[event] }),
       element("span", { className: "time", textContent: clock(trace.time[event]) }),
       place,
-      ...wordsOf(trace, event),
+      element("span", { className: "words" }, ...wordsOf(trace, event)),
     );
     made.addEventListener("click", () => this.choose(event));
     return made;

@@ -230,6 +230,7 @@ const LEGEND = [
   ["late", "a message delayed beyond the normal network latency"],
   ["accent", "a duplicate message (dotted); the selection; items that the failure refers to (outlined)"],
   ["bad", "the failure; a lost message, a crash or an abnormal exit (×)"],
+  ["match", "an event related to the failure, or one that matches the filters"],
   ["fault", "a fault; dotted if it had no effect"],
 ];
 
