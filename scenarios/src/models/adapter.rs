@@ -59,18 +59,18 @@ fn inbox(draw: &mut Draw) -> Checked {
         } else {
             Offer::Full
         };
-        expect_eq("an offer", sender.offer(message(number)), expected)?;
+        expect_eq!("an offer", sender.offer(message(number)), expected)?;
     }
     if draw.chance(0.7) {
         sender.close();
-        expect_eq(
+        expect_eq!(
             "messages",
             receiving.output(),
             Some((0..count.min(capacity)).collect()),
         )?;
     }
     drop(receiving);
-    expect_eq(
+    expect_eq!(
         "an ended inbox",
         (sender.is_open(), sender.offer(message(0))),
         (false, Offer::Closed),
@@ -82,19 +82,19 @@ fn task(draw: &mut Draw) -> Checked {
     let (task, handle) = supervised_task(pending());
     let (mut task, is_seen) = (Polled::start(task), handle.end_is_seen());
     let watcher = draw.chance(0.3).then(|| Polled::start(handle.ended()));
-    expect_eq("a task that runs", (handle.end(), is_seen()), (None, false))?;
+    expect_eq!("a task that runs", (handle.end(), is_seen()), (None, false))?;
     if draw.chance(0.5) {
         handle.abort();
-        expect_eq("an aborted task", task.output(), Some(TaskEnd::Aborted))?;
+        expect_eq!("an aborted task", task.output(), Some(TaskEnd::Aborted))?;
     }
     drop(task);
-    expect_eq("the end is seen", is_seen(), watcher.is_some())?;
+    expect_eq!("the end is seen", is_seen(), watcher.is_some())?;
     let end = match watcher {
         Some(mut watcher) => watcher.output(),
         None if draw.chance(0.5) => Polled::start(handle.ended()).output(),
         None => handle.end(),
     };
-    expect_eq(
+    expect_eq!(
         "an ended task",
         (end, is_seen()),
         (Some(TaskEnd::Aborted), true),
@@ -113,7 +113,7 @@ fn file_name(draw: &mut Draw) -> Checked {
     });
     let name = segments.join("/");
     let is_valid = name.len() <= FileName::LEN_MAX && segments.iter().all(|it| good.contains(it));
-    expect_eq(
+    expect_eq!(
         &format!("a file name is valid: {name}"),
         FileName::new(name).is_ok(),
         is_valid,
@@ -128,7 +128,7 @@ fn shuffle(draw: &mut Draw) -> Checked {
         stream.shuffle(&mut items);
         items
     });
-    expect_eq(
+    expect_eq!(
         "orders of three items",
         BTreeSet::from_iter(orders).len(),
         6,

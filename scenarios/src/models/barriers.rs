@@ -83,7 +83,7 @@ impl Model {
     ) -> Checked<Vec<T>> {
         let (mut begun, mut ended) = (Vec::new(), Vec::new());
         for call in calls {
-            expect_eq("participants who passed early", ended.len(), 0)?;
+            expect_eq!("participants who passed early", ended.len(), 0)?;
             self.store.disturb(draw);
             begun.push(Polled::start(call));
             ended = self
@@ -92,7 +92,7 @@ impl Model {
                 .into_iter()
                 .collect::<Result<_, _>>()?;
         }
-        expect_eq("participants who passed", ended.len(), begun.len())?;
+        expect_eq!("participants who passed", ended.len(), begun.len())?;
         Ok(ended)
     }
 
@@ -118,7 +118,7 @@ impl Model {
             guard.release().await?;
         }
         drop(guard);
-        expect_eq(
+        expect_eq!(
             "an opened barrier",
             self.settle(&mut waiting).await?,
             vec![Ok(())],
@@ -139,7 +139,7 @@ impl Model {
             .map(|it| it.enter(LONG))
             .collect();
         let inside = self.together(entering, draw).await?;
-        expect_eq(
+        expect_eq!(
             "all are inside",
             inside.iter().all(DoubleBarrierGuard::is_inside),
             true,
@@ -171,7 +171,7 @@ impl Model {
         let count = draw.one_of(&[3, most]);
         let first = barrier(0, count);
         let mut waiting = [Polled::start(first.enter(LONG))];
-        expect_eq(
+        expect_eq!(
             "who passes alone",
             self.settle(&mut waiting).await?.len(),
             0,
@@ -222,12 +222,12 @@ impl Model {
                     expect_matches!("a sum", found, Err(CounterError::Overflow { .. }))?;
                 }
                 (found, Some(sum)) => {
-                    expect_eq("a sum", found?, sum)?;
+                    expect_eq!("a sum", found?, sum)?;
                     self.count = sum;
                 }
             },
         }
-        expect_eq("the counter", counter.load(SETTLED).await?, self.count)
+        expect_eq!("the counter", counter.load(SETTLED).await?, self.count)
     }
 
     async fn agree(&mut self, draw: &mut Draw) -> Checked {
@@ -237,13 +237,13 @@ impl Model {
         );
         let consensus = Consensus::new(&self.coordinator, round.to_string());
         let known = consensus.learn(SETTLED).await?.map(|it| it.value);
-        expect_eq(
+        expect_eq!(
             "an earlier decision",
             known.as_ref(),
             self.decisions.get(&round),
         )?;
         let decision = consensus.propose(value.clone(), SETTLED).await?;
-        expect_eq(
+        expect_eq!(
             "a decision",
             &decision.value,
             self.decisions.entry(round).or_insert(value),
@@ -269,7 +269,7 @@ impl Model {
         }
         let before = self.store.inner.leases().await?.len();
         self.world.sleep(SETTLED).await;
-        expect_eq("leases", self.store.inner.leases().await?.len(), before - 1)
+        expect_eq!("leases", self.store.inner.leases().await?.len(), before - 1)
     }
 }
 

@@ -158,7 +158,7 @@ async fn run(world: World, context: Context) -> Checked {
                 graph.broken.store(service, Ordering::Relaxed);
                 let error = Boot::start(node, "boot", graph.spec()).await.err();
                 let (service, reason) = (NAMES[service].into(), ExitReason::failed("broken"));
-                expect_eq(
+                expect_eq!(
                     "a failed boot",
                     error,
                     Some(BootError::ServiceFailed { service, reason }),
@@ -166,7 +166,7 @@ async fn run(world: World, context: Context) -> Checked {
             }
             "restart" | "crash" | "fail_check" => {
                 let boot = Boot::start(node, "boot", graph.spec()).await?;
-                expect_eq("the order", boot.plan().order(), names(graph.order()))?;
+                expect_eq!("the order", boot.plan().order(), names(graph.order()))?;
                 expect_counts(
                     &world,
                     "boot",
@@ -200,7 +200,7 @@ async fn run(world: World, context: Context) -> Checked {
             "ignore" => ignore(&world, node).await?,
             other => unknown(other)?,
         }
-        expect_eq("processes after a boot", node.process_count(), 1)?;
+        expect_eq!("processes after a boot", node.process_count(), 1)?;
     }
     Ok(())
 }
@@ -224,7 +224,7 @@ fn cycle(graph: &mut Graph, service: usize) -> Checked {
         && path.len() > 1
         && BTreeSet::from_iter(&path).len() == path.len() - 1
         && path.first() == path.last();
-    expect_eq(
+    expect_eq!(
         &format!("the error names a cycle: {path:?}"),
         is_cycle,
         true,
@@ -243,7 +243,7 @@ async fn restart(
         .order()
         .into_iter()
         .filter(|it| *it != service && graph.depends(*it, service));
-    expect_eq(
+    expect_eq!(
         "dependents",
         boot.plan().dependents(name),
         names(dependents),
@@ -255,7 +255,7 @@ async fn restart(
                 .ok_or("a service has no process")?,
         );
         context.sleep(DELAY / 2).await;
-        expect_eq(
+        expect_eq!(
             "during the back-off",
             boot.service(name)?.state,
             ServiceState::Down,
@@ -269,7 +269,7 @@ async fn restart(
             .iter()
             .position(|it| **it == *planned.name)
             .ok_or("an unknown service")?;
-        expect_eq(
+        expect_eq!(
             "dependencies",
             &planned.dependencies,
             &names(graph.needs[other].clone()),
@@ -302,7 +302,7 @@ async fn fail_check(world: &World, graph: &Graph, boot: &BootRef, service: usize
     for (broken, health) in steps {
         graph.broken.store(broken, Ordering::Relaxed);
         world.sleep(CHECK_INTERVAL).await;
-        expect_eq("health", boot.status().overall(), health)?;
+        expect_eq!("health", boot.status().overall(), health)?;
     }
     expect_counts(world, "boot", &[("health_changed", 2)]);
     Ok(())
@@ -317,13 +317,13 @@ async fn end(node: &Node, boot: &BootRef, is_killed: bool) -> Checked {
         drop(boot.stop(LONG).await?);
     }
     let status = boot.status();
-    expect_eq(
+    expect_eq!(
         "an ended boot",
         (status.state, status.overall()),
         (BootState::Stopped, HealthStatus::Unhealthy),
     )?;
     for service in status.services {
-        expect_eq(
+        expect_eq!(
             "a service of an ended boot",
             (service.state, service.process),
             (ServiceState::Down, None),
@@ -336,7 +336,7 @@ async fn end(node: &Node, boot: &BootRef, is_killed: bool) -> Checked {
         expect_matches!("its detail", service.detail, detail if detail.contains(words))?;
     }
     let restarted = boot.restart_service(NAMES[0], LONG).await;
-    expect_eq(
+    expect_eq!(
         "a restart after the end",
         restarted,
         Err(RestartServiceError::NotRunning),
@@ -361,7 +361,7 @@ async fn ignore(world: &World, node: &Node) -> Checked {
     boot.restart_service("a", LONG).await?;
     expect_counts(world, "boot", &[("health_changed", 2)]);
     let status = boot.service("a")?;
-    expect_eq(
+    expect_eq!(
         "a service that declines",
         (status.state, &*status.detail),
         (ServiceState::Ignored, "declined to start"),

@@ -96,7 +96,7 @@ impl Site {
     }
 
     fn expect_names(&self, names: &str) -> Checked {
-        expect_eq("names", &*self.registry.names(NAMES)?.join(""), names)
+        expect_eq!("names", &*self.registry.names(NAMES)?.join(""), names)
     }
 }
 
@@ -131,7 +131,7 @@ impl Model<'_> {
             1,
             "reported the store of registry does not answer",
         );
-        expect_eq(
+        expect_eq!(
             "health",
             self.site.registry.health().status,
             HealthStatus::Unhealthy,
@@ -141,7 +141,7 @@ impl Model<'_> {
     async fn heal(&self) -> Checked {
         self.store.heal()?;
         self.world.sleep(SETTLED).await;
-        expect_eq(
+        expect_eq!(
             "health",
             self.site.registry.health().status,
             HealthStatus::Healthy,
@@ -161,7 +161,7 @@ impl Model<'_> {
                 self.site.registry.register(wanted).await,
                 Err(RegistryError::Unavailable { .. })
             )?;
-            expect_eq("references to its handle", Arc::strong_count(&kept), 1)?;
+            expect_eq!("references to its handle", Arc::strong_count(&kept), 1)?;
             self.take_down().await?;
             self.heal().await?;
         }
@@ -181,12 +181,12 @@ impl Model<'_> {
         );
         self.site.expect_names("")?;
         self.heal().await?;
-        expect_eq(
+        expect_eq!(
             "the holder lives",
             registry.node().is_alive(*holder),
             self.on_loss == OnLoss::Tell,
         )?;
-        expect_eq(
+        expect_eq!(
             "it registers again",
             self.site.register("a").await.is_ok(),
             self.on_loss == OnLoss::Tell,
@@ -217,14 +217,14 @@ impl Model<'_> {
         self.site.registry.node().kill(self.site.holder);
         self.world.sleep(ms(5)).await;
         self.site.expect_names("")?;
-        expect_eq("findings of an audit", self.site.registry.audit(), vec![])?;
+        expect_eq!("findings of an audit", self.site.registry.audit(), vec![])?;
         let inner = &self.store.inner;
         let all = || inner.read(Read::new(KeyRange::all()));
         if let Some(one) = all().await?.entries.iter().find(|it| it.lease.is_some()) {
             inner.delete(KeyRange::key(&one.key)).await?;
         }
         self.heal().await?;
-        expect_eq(
+        expect_eq!(
             "names in the store",
             all()
                 .await?
@@ -272,7 +272,7 @@ impl Model<'_> {
             .registry
             .switch_to(shared()?, options.giving_up_taken_names())
             .await?;
-        expect_eq("moved, taken", (switched.entries, switched.taken), (1, 1))?;
+        expect_eq!("moved, taken", (switched.entries, switched.taken), (1, 1))?;
         self.heal().await?;
         expect_announced(self.world, 1, "registry.conflict_lost");
         self.site.expect_names(if self.on_loss == OnLoss::Tell {
@@ -280,7 +280,7 @@ impl Model<'_> {
         } else {
             "a"
         })?;
-        expect_eq(
+        expect_eq!(
             "a field",
             self.site.registry.meta("field"),
             Some(true.into()),
@@ -296,7 +296,7 @@ impl Model<'_> {
             self.take_down().await?;
             self.world.sleep(ms(seconds * 1_000 - 300)).await;
             self.heal().await?;
-            expect_eq("the backend", registry.backend_kind(), kind)?;
+            expect_eq!("the backend", registry.backend_kind(), kind)?;
             self.world.sleep(ms(1_200)).await;
         }
         expect_counts(
@@ -339,9 +339,9 @@ async fn run(world: World, context: Context) -> Checked {
         "fail_over" => model.fail_over().await?,
         other => unknown(other)?,
     }
-    expect_eq("findings of an audit", model.site.registry.audit(), vec![])?;
+    expect_eq!("findings of an audit", model.site.registry.audit(), vec![])?;
     drop(model.site.top.stop(LONG).await?);
-    expect_eq(
+    expect_eq!(
         "leases after the stop",
         model.store.inner.leases().await?,
         vec![],

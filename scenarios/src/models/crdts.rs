@@ -60,22 +60,22 @@ fn run(world: &World) -> Checked {
                 .filter(move |it| it.0 == id)
                 .map(|it| i128::from(it.2))
         };
-        expect_eq("the value", counter.value(), (0..3).flat_map(of).sum())?;
-        expect_eq("the own part", counter.value_of(&id), of(id).sum())?;
-        expect_eq(
+        expect_eq!("the value", counter.value(), (0..3).flat_map(of).sum())?;
+        expect_eq!("the own part", counter.value_of(&id), of(id).sum())?;
+        expect_eq!(
             "a stored counter",
             &serde_json::from_value(serde_json::to_value(&*counter)?)?,
             &*counter,
         )?;
         let counts = BTreeMap::from([0, 1, 2].map(|id| (id, of(id).count() as u64)));
-        expect_eq("the clock", &*clock, &counts.into())?;
+        expect_eq!("the clock", &*clock, &counts.into())?;
         let order = match (seen.is_subset(&other.seen), other.seen.is_subset(seen)) {
             (true, true) => Some(Ordering::Equal),
             (true, false) => Some(Ordering::Less),
             (false, true) => Some(Ordering::Greater),
             (false, false) => None,
         };
-        expect_eq("the order", (*clock).partial_cmp(&other.clock), order)?;
+        expect_eq!("the order", (*clock).partial_cmp(&other.clock), order)?;
     }
     Ok(())
 }

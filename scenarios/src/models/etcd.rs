@@ -73,13 +73,13 @@ impl Model<'_> {
             .await??;
         } else {
             let limit = ATTEMPT * 3;
-            expect_eq(
+            expect_eq!(
                 "a write",
                 self.store.within(limit).put(KEY, "").await,
                 Err(Unknown::TimedOut { limit }.into()),
             )?;
         }
-        expect_eq(
+        expect_eq!(
             "the key",
             promptly(self.world, "the next read", ms(50), self.store.get(KEY)).await??,
             None,
@@ -94,7 +94,7 @@ impl Model<'_> {
             read,
             Err(ReadError::Unavailable(Unavailable::Unreachable { .. }))
         )?;
-        expect_eq(
+        expect_eq!(
             "attempts",
             NODES.map(|it| self.client.take_sent(it)),
             [0, 5, 5],
@@ -107,7 +107,7 @@ impl Model<'_> {
         for _ in 0..2 {
             let revision = self.inner.put(KEY, "").await?;
             let changes = promptly(self.world, "a change", ms(10_000), watch.next()).await??;
-            expect_eq(
+            expect_eq!(
                 "revision, position",
                 (changes.revision, watch.position()),
                 (revision, revision.next()),
@@ -176,13 +176,13 @@ impl Model<'_> {
                     .await
                     .is_ok(),
             ];
-            expect_eq(
+            expect_eq!(
                 "requests with an invalid range succeed",
                 results,
                 [false; 6],
             )?;
         }
-        expect_eq("messages", self.client.take_sent(NODES[1]), 0)?;
+        expect_eq!("messages", self.client.take_sent(NODES[1]), 0)?;
         Ok(store.delete(KeyRange::prefix(&long[1..])).await.map(drop)?)
     }
 
@@ -205,21 +205,21 @@ impl Model<'_> {
         )?;
         self.client.faults().refusal = Some(SendError::Unreachable { peer: NODES[1] });
         expect_matches!("a read", store.within(ms(20)).get(KEY).await, Err(_))?;
-        expect_eq("attempts in 20 ms", self.client.take_sent(NODES[1]), 20)
+        expect_eq!("attempts in 20 ms", self.client.take_sent(NODES[1]), 20)
     }
 
     async fn limits(&self) -> Checked {
         for _ in 0..2 {
             let watch = || self.store.watch(KeyRange::all());
             let _watches = (watch().await?, watch().await?);
-            expect_eq(
+            expect_eq!(
                 "one watch too many",
                 watch().await.err(),
                 Some(WatchError::TooMany { limit: 2 }),
             )?;
             let mut reads = [KEY; 3].map(|key| Polled::start(self.store.get(key)));
             let refused = Err(Unavailable::TooManyInFlight { limit: 2 }.into());
-            expect_eq(
+            expect_eq!(
                 "three reads",
                 reads.each_mut().map(Polled::output),
                 [None, None, Some(refused)],
@@ -238,7 +238,7 @@ impl Model<'_> {
         let (_, lease) = draw.one_of(&used);
         self.inner.revoke(lease).await?;
         let puts = Transaction::of(used.map(|(key, lease)| Operation::put_leased(key, "", lease)));
-        expect_eq(
+        expect_eq!(
             "a transaction",
             self.store.transact(puts).await,
             Err(TransactError::LeaseNotFound { lease }),

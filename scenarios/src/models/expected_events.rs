@@ -80,7 +80,8 @@ impl Checker for ExpectedEvents {
         {
             let count = self.take(event);
             if expected.parse() != Ok(count) && (expected != SOME || count == 0) {
-                let detail = format!("{count} times, expected {expected}: {event}");
+                let detail =
+                    format!("event `{event}` was emitted {count} times, expected {expected}");
                 findings.violated("events_are_announced", detail);
             }
         }

@@ -1,6 +1,7 @@
 //! The plans, client process and assertions shared by the model-based scenarios.
 
 use std::fmt::Debug;
+use std::panic::Location;
 use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason, Node, ProcessSpec};
@@ -9,6 +10,7 @@ use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorRef, Sup
 use steadfast_sim::check::{Checker, Claims, standard};
 use steadfast_sim::{ScenarioBuilder, TestError, World};
 
+use super::attribution::Attributed;
 use super::expected_events::{ExpectedEvents, OPERATION};
 use super::host::{Host, HostOrphans};
 use crate::draw::Draw;
@@ -44,7 +46,7 @@ pub(super) fn builder(
 ) -> ScenarioBuilder {
     panics::builder(name, story)
         .checkers(|| standard_except(&[]))
-        .checker(ExpectedEvents::default)
+        .checker(Attributed::<ExpectedEvents>::default)
         .nodes_min(nodes)
         .simulated_only("its model specifies the exact duration of each operation")
         .ends_with_drive(true)
@@ -91,13 +93,16 @@ pub(super) fn operations(world: &World) -> impl Iterator<Item = (&str, Draw)> + 
 pub(super) fn standard_except(names: &[&str]) -> Vec<Box<dyn Checker>> {
     let mut checkers = standard();
     let orphans = HostOrphans::default();
-    checkers.retain(|it| it.name() != orphans.name() && !names.contains(&it.name()));
+    let claims = Attributed::<Claims>::default();
+    let replaced = [orphans.name(), claims.name()];
+    checkers.retain(|it| !replaced.contains(&it.name()) && !names.contains(&it.name()));
     checkers.push(Box::new(orphans));
+    checkers.push(Box::new(claims));
     checkers
 }
 
 pub(super) fn unknown(action: &str) -> Checked {
-    Err(format!("no action is called {action}").into())
+    Err(format!("unknown action {action}").into())
 }
 
 pub(super) fn node(world: &World, id: NodeId) -> Checked<Node> {
@@ -118,7 +123,7 @@ pub(super) async fn supervise(node: &Node, child: ChildSpec) -> Checked<Supervis
 /// Kills a child and waits for it to exit.
 pub(super) async fn kill(node: &Node, supervisor: &SupervisorRef, child: &str) -> Checked {
     let process = supervisor.which_child(child).await?.process;
-    let process = process.ok_or(format!("{child} does not run"))?;
+    let process = process.ok_or(format!("{child} is not running"))?;
     node.kill(process);
     drop(node.exited(process).await);
     Ok(())
@@ -126,30 +131,60 @@ pub(super) async fn kill(node: &Node, supervisor: &SupervisorRef, child: &str) -
 
 /// Returns the result of a call that must complete within `limit`. A lost wake-up makes the
 /// call miss the deadline.
-pub(super) async fn promptly<T>(
+#[track_caller]
+pub(super) fn promptly<T>(
     world: &World,
     what: &str,
     limit: Duration,
     call: impl Future<Output = T>,
-) -> Checked<T> {
-    let deadline = world.time() + limit;
-    let result = world
-        .within(limit, call)
-        .await
-        .filter(|_| world.time() < deadline);
-    Ok(result.ok_or(format!("{what} ends in time: timed out after {limit:?}"))?)
+) -> impl Future<Output = Checked<T>> {
+    let location = Location::caller();
+    async move {
+        let deadline = world.time() + limit;
+        let result = world.within(limit, call).await;
+        result.filter(|_| world.time() < deadline).ok_or_else(|| {
+            format!("{what} ends in time: timed out after {limit:?}\nchecked at {location}").into()
+        })
+    }
 }
 
+/// Returns the error for an `expression` whose value differs from the model's.
+#[track_caller]
+pub(super) fn mismatch(what: &str, expression: &str, found: &dyn Debug, expected: &str) -> Checked {
+    // `stringify!` breaks long expressions into lines.
+    let one_line = |code: &str| code.lines().map(str::trim).collect::<Vec<_>>().join(" ");
+    let (expression, expected) = (one_line(expression).replace(" .", "."), one_line(expected));
+    let location = Location::caller();
+    let observed = format!("`{expression}` was {found:?}, expected {expected}");
+    Err(format!("{what}: {observed}\nchecked at {location}").into())
+}
+
+/// Implements [`expect_eq`].
 #[expect(
     clippy::needless_pass_by_value,
     reason = "callers pass the results of calls"
 )]
-pub(super) fn expect_eq<T: PartialEq + Debug>(what: &str, found: T, expected: T) -> Checked {
+#[track_caller]
+pub(super) fn compare<T: PartialEq + Debug>(
+    what: &str,
+    expression: &str,
+    found: T,
+    expected: T,
+) -> Checked {
     match found == expected {
         true => Ok(()),
-        false => Err(format!("{what}: {found:?}, expected {expected:?}").into()),
+        false => mismatch(what, expression, &found, &format!("{expected:?}")),
     }
 }
+
+/// Returns an error that quotes the expression unless it has the expected value. The first
+/// argument names the invariant, by which failures are grouped.
+macro_rules! expect_eq {
+    ($what:expr, $found:expr, $expected:expr $(,)?) => {
+        $crate::models::fixture::compare($what, stringify!($found), $found, $expected)
+    };
+}
+pub(super) use expect_eq;
 
 /// Like [`expect_eq`], but matches a pattern.
 macro_rules! expect_matches {
@@ -158,7 +193,7 @@ macro_rules! expect_matches {
         let (what, expected) = ($what, stringify!($($pattern)+));
         match &found {
             $($pattern)+ => $crate::models::fixture::Checked::Ok(()),
-            _ => Err(format!("{what}: {found:?}, expected {expected}").into()),
+            _ => $crate::models::fixture::mismatch(what, stringify!($found), &found, expected),
         }
     }};
 }

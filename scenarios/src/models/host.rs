@@ -55,7 +55,7 @@ impl Host {
     /// Stops all hosts of the run in reverse start order.
     pub(super) async fn stop_all(world: &World) -> Checked {
         while let Some(node) = with_hosts(world, |hosts| hosts.running.pop()) {
-            expect_eq("a node stops in time", node.stop(LONG).await, true)?;
+            expect_eq!("a node stops in time", node.stop(LONG).await, true)?;
         }
         Ok(())
     }

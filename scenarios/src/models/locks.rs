@@ -135,7 +135,7 @@ impl Guard {
 
     /// Checks that all operations on a released or lost guard fail.
     async fn expect_ended(&self) -> Checked {
-        expect_eq("an ended guard is held", self.is_held(), false)?;
+        expect_eq!("an ended guard is held", self.is_held(), false)?;
         if let Self::Leader(leadership) = self {
             let written = leadership.transact([Operation::put("guarded", "")]).await;
             for result in [written.map(drop), leadership.proclaim("late").await] {
@@ -279,7 +279,7 @@ impl Model {
             request
         };
         self.world.sleep(TTL * 2).await;
-        expect_eq("an ended session is alive", session.is_alive(), false)?;
+        expect_eq!("an ended session is alive", session.is_alive(), false)?;
         let result = request.map(|mut request| request.output().map(|it| it.map(drop)));
         expect_matches!(
             "a request of an ended session",
@@ -337,7 +337,7 @@ impl Model {
             );
         }
         let resumed = election.resume(&record, first.value.clone()).await?;
-        expect_eq("the resumed term", resumed.term(), leadership.term())?;
+        expect_eq!("the resumed term", resumed.term(), leadership.term())?;
         promptly(
             &self.world,
             "the news of a takeover",
@@ -373,7 +373,7 @@ impl Model {
                     self.observed
                         .push(change?.leader.map(|it| (it.session, it.value)));
                 }
-                return expect_eq(
+                return expect_eq!(
                     "the observed leader",
                     self.observed.last(),
                     Some(&self.leader()),
@@ -384,7 +384,7 @@ impl Model {
             entry.is_asked_to_release = entry.guard.is_some();
         }
         let holders = self.queue.iter().filter(|entry| entry.guard.is_some());
-        expect_eq("holders that were asked to release", asked, holders.count())
+        expect_eq!("holders that were asked to release", asked, holders.count())
     }
 
     fn leader(&self) -> Option<(Option<LeaseId>, Value)> {
@@ -409,13 +409,13 @@ impl Model {
                 format!("the first in line hold: client {}", entry.client),
                 entry.guard.as_ref(),
             );
-            expect_eq(
+            expect_eq!(
                 &what,
                 holds.map(Guard::is_held),
                 (taken <= CAPACITY).then_some(true),
             )?;
             let Some(guard) = holds else { continue };
-            expect_eq(
+            expect_eq!(
                 "a holder's loss",
                 Polled::start(guard.lost()).output(),
                 None,
@@ -424,18 +424,18 @@ impl Model {
                 let is_asked = Polled::start(guard.revocation_requested())
                     .output()
                     .is_some();
-                expect_eq("is asked to release", is_asked, entry.is_asked_to_release)?;
+                expect_eq!("is asked to release", is_asked, entry.is_asked_to_release)?;
             }
         }
         if self.recipe == Recipe::Election {
             let leader = Election::new(&self.sessions[CLIENTS], NAME).leader().await;
-            expect_eq(
+            expect_eq!(
                 "the leader",
                 leader.ok().map(|it| (it.session, it.value)),
                 self.leader(),
             )?;
         }
-        expect_eq(
+        expect_eq!(
             "leases",
             self.store.inner.leases().await?.len(),
             CLIENTS + 1,

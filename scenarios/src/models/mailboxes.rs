@@ -83,19 +83,19 @@ impl Model {
                 self.discarded += 1;
             }
         }
-        expect_eq("a send", found, expected)
+        expect_eq!("a send", found, expected)
     }
 
     fn received(&mut self, found: Option<u64>) -> Checked {
-        expect_eq("the next message", found, self.messages.pop_front())?;
+        expect_eq!("the next message", found, self.messages.pop_front())?;
         if self.closed {
             for (message, mut sending) in self.waiting.drain(..) {
                 let refused = Some(Err(DeliveryError::Closed(message)));
-                expect_eq("a sender at a closed mailbox", sending.output(), refused)?;
+                expect_eq!("a sender at a closed mailbox", sending.output(), refused)?;
             }
         } else if let Some((message, mut sending)) = self.waiting.pop_front() {
             self.messages.push_back(message);
-            expect_eq("a sender who has room", sending.output(), Some(Ok(())))?;
+            expect_eq!("a sender who has room", sending.output(), Some(Ok(())))?;
         }
         Ok(())
     }
@@ -105,7 +105,7 @@ impl Model {
     fn receive(&mut self, mailbox: &mut Mailbox<u64>, message: u64, waits: bool) -> Checked {
         let mut receiving = Polled::start(mailbox.receive());
         if self.messages.is_empty() && !self.closed {
-            expect_eq("a receiver at an empty mailbox", receiving.output(), None)?;
+            expect_eq!("a receiver at an empty mailbox", receiving.output(), None)?;
             self.send(message, waits)?;
         }
         self.received(receiving.output().ok_or("a receiver is not woken")?)
@@ -152,10 +152,10 @@ async fn run(world: World, context: Context) -> Checked {
             }
             (other, _) => unknown(other)?,
         }
-        expect_eq("is_closed", model.address.is_closed(), model.closed)?;
+        expect_eq!("is_closed", model.address.is_closed(), model.closed)?;
         if let Some(mailbox) = &lent {
-            expect_eq("messages", mailbox.len(), model.messages.len())?;
-            expect_eq("discarded messages", mailbox.discarded(), model.discarded)?;
+            expect_eq!("messages", mailbox.len(), model.messages.len())?;
+            expect_eq!("discarded messages", mailbox.discarded(), model.discarded)?;
             world.note(discards::note(context.id(), model.discarded));
         }
     }
@@ -166,7 +166,7 @@ async fn run(world: World, context: Context) -> Checked {
         model.received(mailbox.try_receive())?;
     }
     let left = Vec::from_iter(model.messages.drain(..));
-    expect_eq(
+    expect_eq!(
         "undelivered",
         undelivered.get(),
         (!left.is_empty()).then_some(&left),
@@ -199,7 +199,7 @@ async fn call(context: &Context, draw: &mut Draw) -> Checked {
                 call.output(),
                 Some(Err(CallError::TimedOut { .. }))
             )?;
-            expect_eq("a late answer", reply.try_answer(7), Err(7))
+            expect_eq!("a late answer", reply.try_answer(7), Err(7))
         }
     }
 }
@@ -208,9 +208,9 @@ fn last_address() -> Checked {
     let (address, mut mailbox) = mailbox::<u64>(1, FullPolicy::Wait);
     let mut receiving = Polled::start(mailbox.receive());
     drop(address.clone());
-    expect_eq("a receiver with an address", receiving.output(), None)?;
+    expect_eq!("a receiver with an address", receiving.output(), None)?;
     drop(address);
-    expect_eq(
+    expect_eq!(
         "a receiver without addresses",
         receiving.output(),
         Some(None),

@@ -101,7 +101,7 @@ impl<'a> Cluster<'a> {
         self.world.sleep(ms(50)).await;
         self.members
             .iter()
-            .try_for_each(|it| expect_eq("messages to itself", it.take_sent(it.id), 0))
+            .try_for_each(|it| expect_eq!("messages to itself", it.take_sent(it.id), 0))
     }
 
     /// Starts `count` members and returns the first and the last.
@@ -123,7 +123,7 @@ impl<'a> Cluster<'a> {
                 .into_iter()
                 .map(|it| (it.member.node, it.state));
             let expected = NODES[..count].iter().map(|id| (*id, PeerState::Alive));
-            expect_eq("members", Vec::from_iter(found), expected.collect())?;
+            expect_eq!("members", Vec::from_iter(found), expected.collect())?;
         }
         Ok(())
     }
@@ -158,7 +158,7 @@ impl<'a> Cluster<'a> {
                 )
                 .await??;
                 let left = promptly(self.world, "leaving", ms(5), last.handle.leave(LONG)).await?;
-                expect_eq(
+                expect_eq!(
                     "leaving without a driver",
                     left,
                     Err(LeaveError::NotRunning),
@@ -171,9 +171,9 @@ impl<'a> Cluster<'a> {
             } else {
                 MemberChange::Suspected(own)
             };
-            expect_eq("the news", next.output(), Some(change))?;
+            expect_eq!("the news", next.output(), Some(change))?;
             if leaves {
-                expect_eq(
+                expect_eq!(
                     "members of one that has left",
                     last.handle.members(),
                     vec![],
@@ -207,7 +207,7 @@ impl<'a> Cluster<'a> {
             (self.world.time() - begun).as_millis(),
             500..
         )?;
-        expect_eq("leaving unheard", left, Err(LeaveError::Unanswered))
+        expect_eq!("leaving unheard", left, Err(LeaveError::Unanswered))
     }
 
     /// Checks that a node of another cluster is reported once, and again if it was a member
@@ -250,7 +250,7 @@ impl<'a> Cluster<'a> {
                 counts.outdated,
                 counts.stood_still,
             ];
-            expect_eq(
+            expect_eq!(
                 "garbage, other version, outdated, stood still",
                 found,
                 [2 * round, round, 0, 0],
@@ -305,7 +305,7 @@ impl<'a> Cluster<'a> {
                 members_max: 1,
             },
         );
-        expect_eq("peers", first.handle.peers().len(), 1)
+        expect_eq!("peers", first.handle.peers().len(), 1)
     }
 
     /// Checks that a node whose seed never responds reports this once.
@@ -360,7 +360,7 @@ impl<'a> Cluster<'a> {
                 valid().message_len_max(Config::MESSAGE_LEN_MAX + usize::from(step)),
             ] {
                 let what = format!("settings are valid: {config:?}");
-                expect_eq(
+                expect_eq!(
                     &what,
                     Membership::new(node.runtime(), config).is_ok(),
                     step == 0,
@@ -371,7 +371,7 @@ impl<'a> Cluster<'a> {
         seeds(0)
             .chain(seeds(0))
             .try_for_each(|seed| idle.join(seed))?;
-        expect_eq(
+        expect_eq!(
             "one join too many",
             idle.join(NodeId(999)),
             Err(JoinError::TooManyPending),

@@ -73,7 +73,7 @@ async fn join(cluster: &mut Cluster<'_>) -> Checked {
     cluster.expect_members(1, ms(10)).await?;
     second.handle.join(first.id)?;
     cluster.expect_members(2, ms(50)).await?;
-    expect_eq(
+    expect_eq!(
         "who is up",
         NODES.map(|it| first.handle.is_up(it)),
         [true, true, false],
@@ -99,11 +99,11 @@ async fn partition(cluster: &mut Cluster<'_>) -> Checked {
     changes.next().await;
     first.cut(&last);
     let news = promptly(world, "a suspicion", ms(700), changes.next()).await?;
-    expect_eq("the first news", news, MemberChange::Suspected(own))?;
+    expect_eq!("the first news", news, MemberChange::Suspected(own))?;
     let suspected = world.time();
     first.take_sent(last.id);
     let news = promptly(world, "giving up", ms(1_010), changes.next()).await?;
-    expect_eq("the second news", news, MemberChange::Down(own))?;
+    expect_eq!("the second news", news, MemberChange::Down(own))?;
     expect_matches!(
         "ms of suspicion",
         (world.time() - suspected).as_millis(),
@@ -119,7 +119,7 @@ async fn partition(cluster: &mut Cluster<'_>) -> Checked {
         peers: vec![],
         resync: true,
     };
-    expect_eq(
+    expect_eq!(
         "after an overflow",
         [slow.try_next(), slow.try_next()],
         [Some(anew), None],
@@ -150,7 +150,7 @@ async fn refute(cluster: &mut Cluster<'_>) -> Checked {
     first.heal();
     last.heal();
     let news = promptly(cluster.world, "a refutation", ms(130), changes.next()).await?;
-    expect_eq("the news", news, MemberChange::Refuted(last.handle.own()))?;
+    expect_eq!("the news", news, MemberChange::Refuted(last.handle.own()))?;
     cluster.expect_members(2, SETTLED).await?;
     expect_some(cluster.world, "member.refuted");
     expect_announced(cluster.world, 0, "member.down");
@@ -203,7 +203,7 @@ async fn refuse(cluster: &mut Cluster<'_>) -> Checked {
         first.faults().refusal = Some(refusal);
         cluster.world.sleep(ms(800)).await;
         expect_announced(cluster.world, 1, &format!("reported {refusal}"));
-        expect_eq(
+        expect_eq!(
             "refused messages",
             first.handle.counts().refused - before,
             first.take_sent(peer) as u64,
@@ -213,7 +213,7 @@ async fn refuse(cluster: &mut Cluster<'_>) -> Checked {
     }
     first.faults().refusal = Some(SendError::Unreachable { peer });
     let left = promptly(cluster.world, "leaving", ms(5), first.handle.leave(LONG)).await?;
-    expect_eq("leaving without a link", left, Err(LeaveError::Unanswered))
+    expect_eq!("leaving without a link", left, Err(LeaveError::Unanswered))
 }
 
 /// Checks that a node yields to a newer node with the same ID, and rejoins automatically
@@ -234,12 +234,12 @@ async fn duplicate(cluster: &mut Cluster<'_>) -> Checked {
         let later = cluster.start_on(host, seeded.clone()).await?;
         let (own, newer) = (earlier.handle.own(), later.handle.own());
         cluster.world.sleep(ms(1_000)).await;
-        expect_eq(
+        expect_eq!(
             "the member of two",
             first.handle.incarnation_of(later.id),
             Some(newer.incarnation),
         )?;
-        expect_eq("peers of the earlier", earlier.handle.peers(), vec![])?;
+        expect_eq!("peers of the earlier", earlier.handle.peers(), vec![])?;
         expect_matches!("outdated messages", first.handle.counts().outdated, 1..)?;
         cluster.world.sleep(SETTLED).await;
         cluster.expect_reported(1, &MembershipError::Superseded { own, newer });
@@ -268,7 +268,7 @@ async fn step_back(cluster: &mut Cluster<'_>) -> Checked {
             before: last.handle.own(),
         },
     );
-    expect_eq(
+    expect_eq!(
         "the incarnation",
         first.handle.incarnation_of(last.id),
         Some(member.incarnation),
@@ -288,7 +288,7 @@ async fn bad_network(cluster: &mut Cluster<'_>) -> Checked {
     let member = cluster.start_on(host, cluster.config.clone()).await?;
     member.close_inboxes();
     cluster.expect_members(2, SETTLED).await?;
-    expect_eq("starts", member.top.which_child(DRIVER).await?.starts, 2)
+    expect_eq!("starts", member.top.which_child(DRIVER).await?.starts, 2)
 }
 
 /// Interrupts an unacknowledged leave by killing the driver or by restoring the link.
@@ -306,7 +306,7 @@ async fn interrupt_leave(cluster: &mut Cluster<'_>, draw: &mut Draw) -> Checked 
         kill(&last.node, &last.top, DRIVER).await?;
         last.heal();
         cluster.expect_members(2, SETTLED).await?;
-        return expect_eq(
+        return expect_eq!(
             "an interrupted leave",
             leaving.output(),
             Some(Err(LeaveError::NotRunning)),
@@ -316,7 +316,7 @@ async fn interrupt_leave(cluster: &mut Cluster<'_>, draw: &mut Draw) -> Checked 
     if draw.chance(0.5) {
         last.handle.join(first.id)?;
         cluster.world.sleep(SETTLED).await;
-        expect_eq("a leave before a join", leaving.output(), Some(Ok(())))?;
+        expect_eq!("a leave before a join", leaving.output(), Some(Ok(())))?;
         return cluster.expect_members(2, ms(1)).await;
     }
     if cluster.config.leaves_at_shutdown && draw.chance(0.5) {
@@ -324,11 +324,11 @@ async fn interrupt_leave(cluster: &mut Cluster<'_>, draw: &mut Draw) -> Checked 
         return cluster.expect_members(1, ms(1)).await;
     }
     cluster.expect_members(1, ms(200)).await?;
-    expect_eq("a repeated leave", leaving.output(), Some(Ok(())))?;
-    expect_eq("is up after leaving", last.handle.is_up(last.id), false)?;
+    expect_eq!("a repeated leave", leaving.output(), Some(Ok(())))?;
+    expect_eq!("is up after leaving", last.handle.is_up(last.id), false)?;
     expect_announced(cluster.world, 1, "membership.departed");
     expect_announced(cluster.world, 1, "member.left");
-    expect_eq(
+    expect_eq!(
         "its last news",
         next.output(),
         Some(MemberChange::Snapshot {

@@ -5,6 +5,7 @@
 //! operation, so exactly one result is correct. A run takes a few milliseconds.
 
 mod adapter;
+mod attribution;
 mod barriers;
 mod boot;
 mod consistent_names;

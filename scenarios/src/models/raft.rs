@@ -123,7 +123,7 @@ impl<'a> Model<'a> {
         self.converge().await?;
         for member in &self.members {
             let read = promptly(self.world, "a read", SOON, member.read()).await??;
-            expect_eq("the last write", read, Some(self.revision))?;
+            expect_eq!("the last write", read, Some(self.revision))?;
         }
         Ok(())
     }
@@ -158,7 +158,7 @@ impl<'a> Model<'a> {
         let revision =
             promptly(self.world, "a write", limit, store.put(KEY, vec![0; len])).await??;
         self.revision = self.revision.next();
-        expect_eq("the revision of a write", revision, self.revision)
+        expect_eq!("the revision of a write", revision, self.revision)
     }
 
     /// Checks that writes cause no election, and that old entries and snapshots are deleted
@@ -169,7 +169,7 @@ impl<'a> Model<'a> {
             self.write(by, 5_000, SOON).await?;
         }
         self.converge().await?;
-        expect_eq("the term", by.status()?.term, term)?;
+        expect_eq!("the term", by.status()?.term, term)?;
         let (runtime, mut bytes) = (by.node.runtime(), 0);
         for file in runtime.list(STORE).await? {
             bytes += runtime.read(&file).await?.len();
@@ -188,19 +188,19 @@ impl<'a> Model<'a> {
             raft.add_learner(node, SOON).await,
             raft.remove_learner(node, SOON).await,
         ] {
-            expect_eq(
+            expect_eq!(
                 "a change at a follower",
                 changed,
                 Err(elsewhere.clone().into()),
             )?;
         }
-        expect_eq(
+        expect_eq!(
             "a transfer at a follower",
             raft.transfer_lead(follower.id, SOON).await,
             Err(elsewhere.into()),
         )?;
         let unknown = leader.handle.transfer_lead(node, SOON).await;
-        expect_eq(
+        expect_eq!(
             "a transfer to a stranger",
             unknown,
             Err(TransferError::NoVoter { node }),
@@ -227,13 +227,13 @@ impl<'a> Model<'a> {
     async fn stop(&mut self, member: &Member, other: &Member, writes: u32) -> Checked {
         let before = member.status()?;
         member.top.terminate_child(STORE).await?;
-        expect_eq(
+        expect_eq!(
             "the status of a stopped member",
             member.handle.status(),
             None,
         )?;
         let backup = RaftStore::backup_stopped(member.node.runtime(), &options()).await?;
-        expect_eq(
+        expect_eq!(
             "a backup from files",
             (backup.revision(), backup.cluster()),
             (self.revision, before.cluster),
@@ -251,7 +251,7 @@ impl<'a> Model<'a> {
         if purged_index >= before.last_index {
             return Ok(());
         }
-        expect_eq(
+        expect_eq!(
             "the term after a member's return",
             other.status()?.term,
             term,
@@ -272,7 +272,7 @@ impl<'a> Model<'a> {
             leader.handle.change_voters(pair.clone(), LIMIT),
         )
         .await??;
-        expect_eq("voters", leader.status()?.voters, pair)?;
+        expect_eq!("voters", leader.status()?.voters, pair)?;
         leader.handle.add_learner(third, LIMIT).await?;
         Ok(leader.handle.change_voters(NODES, LIMIT).await?)
     }
@@ -282,7 +282,7 @@ impl<'a> Model<'a> {
     async fn restore(&self, member: &Member, draw: &mut Draw) -> Checked {
         let mut bytes = member.handle.backup(LIMIT).await?.to_bytes();
         let backup = Backup::from_bytes(&bytes)?;
-        expect_eq(
+        expect_eq!(
             "a backup",
             (backup.revision(), backup.cluster()),
             (self.revision, member.status()?.cluster),
@@ -293,16 +293,16 @@ impl<'a> Model<'a> {
         (options.files, options.port) = ("restored".into(), Port(100));
         let cluster = RaftStore::restore(member.node.runtime(), &options, &backup).await?;
         let again = RaftStore::bootstrap(member.node.runtime(), &options).await;
-        expect_eq("founding twice", again, Err(FoundError::Exists { cluster }))?;
+        expect_eq!("founding twice", again, Err(FoundError::Exists { cluster }))?;
         let restored = Member::start(self.world, member.id, options).await?;
-        expect_eq(
+        expect_eq!(
             "a restored key",
             restored.read().await?,
             Some(self.revision),
         )?;
         let revision = restored.handle.store().put(KEY, "").await?;
         expect_matches!("skipped revisions", revision.0 - self.revision.0, 1_000..)?;
-        expect_eq("the new cluster", restored.status()?.cluster, Some(cluster))?;
+        expect_eq!("the new cluster", restored.status()?.cluster, Some(cluster))?;
         restored.stop_and_wipe("restored").await
     }
 
@@ -320,7 +320,7 @@ impl<'a> Model<'a> {
                     leader.handle.transfer_lead(member.id, LIMIT),
                 )
                 .await??;
-                expect_eq("the leader", member.status()?.leader, Some(member.id))?;
+                expect_eq!("the leader", member.status()?.leader, Some(member.id))?;
                 self.write(&other, 1, SOON).await
             }
             "ask_follower" => self.ask_follower(&leader, &self.members[1]).await,
@@ -340,7 +340,7 @@ impl<'a> Model<'a> {
                     from.handle.transfer_lead(to.id, LIMIT).await?;
                     self.write(&member, 1, LIMIT).await?;
                     let status = other.status()?;
-                    expect_eq(
+                    expect_eq!(
                         "voters, learners",
                         (status.voters.len(), status.learners.len()),
                         (2, 0),

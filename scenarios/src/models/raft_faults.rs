@@ -140,7 +140,7 @@ async fn cut_follower(
         .await;
     model.write(second, 1, SOON).await?;
     let status = leader.status()?;
-    expect_eq(
+    expect_eq!(
         "who is behind",
         Vec::from_iter(
             status
@@ -154,7 +154,7 @@ async fn cut_follower(
     model.members.iter().for_each(|member| member.heal());
     model.converge().await?;
     expect_announced(model.world, 0, "store.led");
-    expect_eq("the term", third.status()?.term, term)
+    expect_eq!("the term", third.status()?.term, term)
 }
 
 /// Checks that a write that was never sent fails definitely, and that each outage is
@@ -162,7 +162,7 @@ async fn cut_follower(
 async fn refuse(model: &mut Model<'_>, [leader, second, _]: &[Member; 3]) -> Checked {
     second.faults().refusal = Some(SendError::QueueFull { peer: leader.id });
     let unsent = second.handle.store().within(ms(120)).put(KEY, "").await;
-    expect_eq(
+    expect_eq!(
         "a write that was not sent",
         unsent,
         Err(Unavailable::TimedOut { limit: ms(120) }.into()),
@@ -177,7 +177,7 @@ async fn refuse(model: &mut Model<'_>, [leader, second, _]: &[Member; 3]) -> Che
         leader.heal();
         model.world.sleep(ms(300)).await;
         model.revision = model.revision.next();
-        expect_eq(
+        expect_eq!(
             "a write after an outage",
             writing.output(),
             Some(Ok(model.revision)),
@@ -204,7 +204,7 @@ async fn stall(
         second.read(),
     )
     .await??;
-    expect_eq("a read on a stalled disk", read, Some(model.revision))
+    expect_eq!("a read on a stalled disk", read, Some(model.revision))
 }
 
 /// Checks that data larger than one message is replicated in chunks and read from the local
@@ -216,7 +216,7 @@ async fn large(model: &mut Model<'_>, [leader, second, third]: &[Member; 3]) -> 
         model.write(second, 90_000, SOON).await?;
     }
     let reads = Transaction::of([KEY; 4].map(Operation::read));
-    expect_eq(
+    expect_eq!(
         "readings",
         second
             .handle
@@ -241,7 +241,7 @@ async fn stop(world: &World, [leader, second, third]: &[Member; 3]) -> Checked {
     third.cut(leader);
     third.cut(second);
     let mut writes = [(); IN_FLIGHT_MAX].map(|()| Polled::start(store.put(KEY, "")));
-    expect_eq(
+    expect_eq!(
         "one request too many",
         store.put(KEY, "").await,
         Err(Unavailable::TooManyInFlight {
@@ -250,13 +250,13 @@ async fn stop(world: &World, [leader, second, third]: &[Member; 3]) -> Checked {
         .into()),
     )?;
     third.top.terminate_child(STORE).await?;
-    expect_eq(
+    expect_eq!(
         "a watch at a stop",
         watching.output(),
         Some(Err(Unavailable::NotRunning.into())),
     )?;
     let result = promptly(world, "a write at a stop", LIMIT, writes[0].wait(world)).await?;
-    expect_eq("a write at a stop", result, Err(Unknown::Stopped.into()))?;
+    expect_eq!("a write at a stop", result, Err(Unknown::Stopped.into()))?;
     Ok(third.top.restart_child(STORE).await.map(drop)?)
 }
 
@@ -294,7 +294,7 @@ async fn lease(
         .await??
         .revision;
     expect_matches!("ms of a lease", (world.time() - begun).as_millis(), 1_950..)?;
-    expect_eq(
+    expect_eq!(
         "a late renewal",
         store.keep_alive(lease).await,
         Err(LeaseError::NotFound { lease }),
@@ -309,18 +309,18 @@ async fn transfer(world: &World, [leader, second, third]: &[Member; 3]) -> Check
     third.cut(second);
     let (raft, limit) = (&leader.handle, ms(300));
     let mut first = Polled::start(raft.transfer_lead(third.id, limit));
-    expect_eq(
+    expect_eq!(
         "a second transfer",
         raft.transfer_lead(second.id, limit).await,
         Err(TransferError::UnderWay { heir: third.id }),
     )?;
-    expect_eq(
+    expect_eq!(
         "a write meanwhile",
         raft.store().within(limit).put(KEY, "").await,
         Err(Unavailable::TimedOut { limit }.into()),
     )?;
     world.sleep(ms(5)).await;
-    expect_eq(
+    expect_eq!(
         "a transfer to a silent member",
         first.output(),
         Some(Err(TransferError::TimedOut {
@@ -345,7 +345,7 @@ async fn learner(model: &mut Model<'_>, [leader, second, _]: &[Member; 3]) -> Ch
     model.write(&fourth, 1, ms(1_000)).await?;
     let mut watch = fourth.handle.store().watch(KeyRange::key(KEY)).await?;
     world.sleep(ms(1_500)).await;
-    expect_eq("learners", leader.status()?.learners, [FOURTH].into())?;
+    expect_eq!("learners", leader.status()?.learners, [FOURTH].into())?;
     for _ in 0..2 {
         second.handle.remove_node(FOURTH, LIMIT).await?;
     }
@@ -357,7 +357,7 @@ async fn learner(model: &mut Model<'_>, [leader, second, _]: &[Member; 3]) -> Ch
     )?;
     world.sleep(ms(1_500)).await;
     expect_announced(world, 1, "reported n4 was removed");
-    expect_eq(
+    expect_eq!(
         "learners after the removal",
         leader.status()?.learners,
         [].into(),
@@ -391,7 +391,7 @@ async fn foreign(world: &World, [leader, ..]: &[Member; 3]) -> Checked {
     for node in [leader.id, FOURTH] {
         expect_announced(world, 1, &format!("reported {node} has data of cluster"));
     }
-    expect_eq("a key of another cluster", other.read().await?, None)?;
+    expect_eq!("a key of another cluster", other.read().await?, None)?;
     expect_matches!(
         "removing the only voter",
         other.handle.remove_node(FOURTH, LIMIT).await,
@@ -409,13 +409,13 @@ async fn batch(model: &mut Model<'_>, leader: &Member) -> Checked {
     model.world.sleep(SOON).await;
     for write in &mut writes {
         model.revision = model.revision.next();
-        expect_eq(
+        expect_eq!(
             "a write among others",
             write.output(),
             Some(Ok(model.revision)),
         )?;
     }
-    expect_eq(
+    expect_eq!(
         "the last entry",
         leader.status()?.last_index,
         before.map(|it| it + 2),

@@ -49,7 +49,7 @@ fn start(world: &World, id: u32, options: RaftOptions) -> Checked<RaftStore> {
 }
 
 fn expect_unfounded(raft: &RaftStore) -> Checked {
-    expect_eq(
+    expect_eq!(
         "the last entry before the founding",
         raft.status().map(|it| it.last_index),
         Some(None),

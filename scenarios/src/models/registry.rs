@@ -172,7 +172,7 @@ impl Model {
                     key: registration.key.clone(),
                     holder,
                 };
-                expect_eq(
+                expect_eq!(
                     "a name that is taken",
                     self.registry.register(registration).await.err(),
                     Some(taken),
@@ -222,7 +222,7 @@ impl Model {
                 Err(RegistryError::Unsupported { .. })
             );
         }
-        expect_eq(
+        expect_eq!(
             "metadata before an update",
             self.registry.update(update()).await?.before,
             metadata(before),
@@ -328,9 +328,9 @@ impl Model {
             .registry
             .switch_to(backend, SwitchOptions::within(LONG))
             .await?;
-        expect_eq("moved entries", switched.entries, self.tiers.len())?;
+        expect_eq!("moved entries", switched.entries, self.tiers.len())?;
         self.context.sleep(ms(10)).await;
-        expect_eq(
+        expect_eq!(
             "starts of a driver",
             starts.load(Ordering::Relaxed),
             usize::from(kind > 2),
@@ -368,7 +368,7 @@ impl Model {
                     .registry
                     .unregister_matching(scope, &query, process)
                     .await?;
-                expect_eq("removed entries", rows(&removed), found)?;
+                expect_eq!("removed entries", rows(&removed), found)?;
             }
             "exit" => {
                 self.context.node().kill(process);
@@ -379,7 +379,7 @@ impl Model {
                     .registry
                     .register(Registration::new(scope, "a", process))
                     .await;
-                expect_eq(
+                expect_eq!(
                     "an ended holder",
                     late.err(),
                     Some(RegistryError::NoProcess { process }),
@@ -387,7 +387,7 @@ impl Model {
             }
             "close_scope" => {
                 let count = self.tiers.extract_if(.., |key, _| key.0 == NAMES).count();
-                expect_eq(
+                expect_eq!(
                     "entries of a closed scope",
                     self.registry.close_scope(NAMES).await?,
                     count,
@@ -411,27 +411,27 @@ impl Model {
     fn compare(&self, registry: &Registry, draw: &mut Draw) -> Checked {
         let (scope, holder) = (draw.one_of(&[NAMES, GROUPS]), draw.one_of(&self.holders));
         let (query, mut found) = self.query(scope, draw);
-        expect_eq(
+        expect_eq!(
             "entries",
             (registry.stats().entries(), registry.health().entries),
             (self.tiers.len(), self.tiers.len()),
         )?;
-        expect_eq("a count", registry.count(scope, &query)?, found.len())?;
+        expect_eq!("a count", registry.count(scope, &query)?, found.len())?;
         let limit = draw.one_of(&[1, 5, 1_000]);
         found.truncate(limit);
-        expect_eq(
+        expect_eq!(
             "a selection",
             rows(&registry.select(scope, &query.limit(limit))?),
             found,
         )?;
         let name = draw.between(0, 9).to_string();
-        expect_eq(
+        expect_eq!(
             "a holder",
             registry.whereis(NAMES, &name)?,
             self.holder_of(NAMES, &name),
         )?;
         let held = self.tiers.keys().filter(|key| key.2 == holder);
-        expect_eq(
+        expect_eq!(
             "keys of a process",
             registry.held_by(holder),
             held.map(|key| RegistryKey::new(key.0, &*key.1)).collect(),
@@ -477,14 +477,14 @@ async fn run(world: World, context: Context) -> Checked {
         if model.is_connected && model.registry.backend_kind() == model.replica.backend_kind() {
             model.compare(&model.replica, &mut draw)?;
         } else {
-            expect_eq(
+            expect_eq!(
                 "entries of a replica that is cut off",
                 model.replica.stats().entries(),
                 0,
             )?;
         }
     }
-    expect_eq(
+    expect_eq!(
         "findings of audits",
         [model.registry.audit(), model.replica.audit()].concat(),
         vec![],

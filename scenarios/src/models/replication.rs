@@ -65,7 +65,7 @@ async fn start(host: Host, name: &str, feed: ManualFeed) -> Checked<Service<Regi
         .scope(NAMES, Keys::Unique)
         .monitor(monitor);
     let registry = Registry::new_on(&host.node, name, backend, config).await?;
-    expect_eq(
+    expect_eq!(
         "health without a driver",
         registry.health().status,
         HealthStatus::Unhealthy,
@@ -112,15 +112,15 @@ impl Model<'_> {
         self.world.sleep(after).await;
         let expected = rows(&self.replicas[0].handle.list(NAMES)?);
         for Service { handle, .. } in &self.replicas {
-            expect_eq("names", &rows(&handle.list(NAMES)?), &expected)?;
-            expect_eq("health", handle.health().status, HealthStatus::Healthy)?;
+            expect_eq!("names", &rows(&handle.list(NAMES)?), &expected)?;
+            expect_eq!("health", handle.health().status, HealthStatus::Healthy)?;
             let counts = &handle.stats().partitions[0];
-            expect_eq(
+            expect_eq!(
                 "registered and not removed",
                 counts.registered - counts.removed,
                 handle.stats().entries() as u64,
             )?;
-            expect_eq("findings of an audit", handle.audit(), vec![])?;
+            expect_eq!("findings of an audit", handle.audit(), vec![])?;
         }
         Ok(())
     }
@@ -153,13 +153,13 @@ impl Model<'_> {
                 Some(number) => writer.handle.put_meta("field", number).await?,
                 None => writer.handle.delete_meta("field").await?,
             };
-            expect_eq("the value before", before, value)?;
+            expect_eq!("the value before", before, value)?;
             value = next.map(Into::into);
             self.world.sleep(PUSHED).await;
             writer.heal();
             self.world.sleep(ms(700) * u32::from(is_lost)).await;
             for replica in &self.replicas {
-                expect_eq("a field", &replica.handle.meta("field"), &value)?;
+                expect_eq!("a field", &replica.handle.meta("field"), &value)?;
             }
         }
         self.expect_quiet().await
@@ -203,7 +203,7 @@ impl Model<'_> {
             (4, HealthStatus::Healthy) | (5, HealthStatus::Degraded)
         )?;
         self.world.sleep(LAG_MAX * 2).await;
-        expect_eq(
+        expect_eq!(
             "health later",
             last.handle.health().status,
             HealthStatus::Degraded,
@@ -278,7 +278,7 @@ impl Model<'_> {
                 ("peer_dropped", 2),
             ],
         );
-        expect_eq("names that were given up", switched.given_up, 1)
+        expect_eq!("names that were given up", switched.given_up, 1)
     }
 
     /// Checks that the higher priority wins between concurrent registrations, and that the
@@ -295,7 +295,7 @@ impl Model<'_> {
             .await?;
         self.expect_agreement(PUSHED).await?;
         expect_announced(self.world, 1, "registry.conflict_lost");
-        expect_eq(
+        expect_eq!(
             "who lives",
             [first.node.is_alive(self.holder), last.node.is_alive(rival)],
             [priority < 0, priority > 0],
@@ -322,14 +322,14 @@ impl Model<'_> {
         self.expect_agreement(PUSHED).await?;
         self.replicas
             .iter()
-            .try_for_each(|it| expect_eq("names in it", it.handle.list("new")?.len(), 3))
+            .try_for_each(|it| expect_eq!("names in it", it.handle.list("new")?.len(), 3))
     }
 
     /// Checks that a drained replica releases its names and rejects all writes.
     async fn drain(&self, draw: &mut Draw) -> Checked {
         let registry = &self.replicas[0].handle;
         self.change(1, draw).await?;
-        expect_eq("drained names", registry.drain().await?, 1)?;
+        expect_eq!("drained names", registry.drain().await?, 1)?;
         for error in [
             registry
                 .register(Registration::new(NAMES, "a", self.holder))
@@ -363,7 +363,7 @@ impl Model<'_> {
         let [first, _, last] = &self.replicas;
         self.change(1, draw).await?;
         last.top.terminate_child("registry").await?;
-        expect_eq(
+        expect_eq!(
             "health without a driver",
             last.handle.health().status,
             HealthStatus::Unhealthy,
@@ -371,7 +371,7 @@ impl Model<'_> {
         self.feeds[2].tell(MemberUpdate::Down(member(&first.node)));
         last.top.restart_child("registry").await?;
         self.world.sleep(PUSHED).await;
-        expect_eq(
+        expect_eq!(
             "names of a node that has gone",
             last.handle.names(NAMES)?,
             vec![],

@@ -69,7 +69,7 @@ impl<'a> Model<'a> {
         let next = self.responders[server].receive();
         let request = promptly(self.world, "a request", ms(100), next).await?;
         let request = request.ok_or("the port is closed")?;
-        expect_eq(
+        expect_eq!(
             "a request",
             (request.from, &*request.payload),
             (CLIENT, &[1]),
@@ -93,7 +93,7 @@ impl<'a> Model<'a> {
             self.world.sleep(ms(30)).await;
         }
         self.counts.late += 1;
-        expect_eq("of two answers", asking.output(), Some(Ok(vec![expected])))
+        expect_eq!("of two answers", asking.output(), Some(Ok(vec![expected])))
     }
 
     async fn perform(&mut self, action: &str) -> Checked {
@@ -109,9 +109,9 @@ impl<'a> Model<'a> {
                         .map(|()| Err(RequestError::Declined { peer }))?,
                 };
                 self.world.sleep(ms(30)).await;
-                expect_eq("an answer", asking.output(), Some(expected))?;
+                expect_eq!("an answer", asking.output(), Some(expected))?;
                 // The responder has read all earlier messages.
-                expect_eq(
+                expect_eq!(
                     "garbage",
                     self.responders[0].garbage() * 2,
                     self.counts.garbage,
@@ -120,7 +120,7 @@ impl<'a> Model<'a> {
             "late" => {
                 let (limit, begun) = (ms(700), self.world.time());
                 let answer = self.requester.request(peer, REQUESTS, vec![1], limit).await;
-                expect_eq(
+                expect_eq!(
                     "no answer",
                     answer,
                     Err(RequestError::TimedOut { peer, limit }),
@@ -152,9 +152,9 @@ impl<'a> Model<'a> {
             "overload" => {
                 let _waiting = [(); IN_FLIGHT_MAX].map(|()| self.ask(Port(9)));
                 let limit = IN_FLIGHT_MAX;
-                expect_eq("requests in flight", self.requester.in_flight(), limit)?;
+                expect_eq!("requests in flight", self.requester.in_flight(), limit)?;
                 let refused = Some(Err(RequestError::TooManyInFlight { limit }));
-                expect_eq("one request too many", self.ask(REQUESTS).output(), refused)
+                expect_eq!("one request too many", self.ask(REQUESTS).output(), refused)
             }
             "close" | "probe" => lose_network(self.world, action == "close").await,
             other => unknown(other),
@@ -173,7 +173,7 @@ async fn lose_network(world: &World, closes: bool) -> Checked {
     let mut asking = ask();
     host.faults().refusal = Some(SendError::QueueFull { peer });
     world.sleep(ms(110)).await;
-    expect_eq("a request behind a full queue", asking.output(), None)?;
+    expect_eq!("a request behind a full queue", asking.output(), None)?;
     let error = if closes {
         host.close_inboxes();
         RequestError::Closed { node: CLIENT }
@@ -182,8 +182,8 @@ async fn lose_network(world: &World, closes: bool) -> Checked {
         world.sleep(ms(110)).await;
         RequestError::NoConnection { peer }
     };
-    expect_eq("a request under way", asking.output(), Some(Err(error)))?;
-    expect_eq("the next request", ask().output(), Some(Err(error)))
+    expect_eq!("a request under way", asking.output(), Some(Err(error)))?;
+    expect_eq!("the next request", ask().output(), Some(Err(error)))
 }
 
 async fn run(world: World) -> Checked {
@@ -208,8 +208,8 @@ async fn run(world: World) -> Checked {
     for (action, _) in operations(&world) {
         model.perform(action).await?;
         world.sleep(ms(30)).await;
-        expect_eq("counts", requester.counts(), model.counts)?;
-        expect_eq("requests in flight", requester.in_flight(), 0)?;
+        expect_eq!("counts", requester.counts(), model.counts)?;
+        expect_eq!("requests in flight", requester.in_flight(), 0)?;
     }
     Ok(())
 }

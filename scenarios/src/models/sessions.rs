@@ -85,7 +85,7 @@ impl Model<'_> {
             Err(SessionError::Key(_))
         )?;
         self.store.heal()?;
-        expect_eq("leases", self.store.inner.leases().await?.len(), 2)?;
+        expect_eq!("leases", self.store.inner.leases().await?.len(), 2)?;
         let _third = open(TTL, TTL).await?;
         expect_matches!(
             "one session too many",
@@ -130,7 +130,7 @@ impl Model<'_> {
         self.world.sleep(TTL / 10).await;
         self.store.fail_always(Fault::Outage);
         let cause = promptly(self.world, "a session", TTL, guard.lost()).await?;
-        expect_eq(
+        expect_eq!(
             "cause, second",
             (cause, self.world.time().as_secs()),
             (LossCause::Session(SessionEnd::Lapsed), 50),
@@ -146,7 +146,7 @@ impl Model<'_> {
             2_990..=3_000
         )?;
         expect_announced(self.world, 1, "coordination.lock.lost");
-        expect_eq("the time of an ended session", self.own.until(), None)
+        expect_eq!("the time of an ended session", self.own.until(), None)
     }
 
     /// Checks that a revoked session terminates immediately, even after an outage, and that
@@ -170,7 +170,7 @@ impl Model<'_> {
             )?,
         }
         self.store.inner.revoke(session.id()).await?;
-        expect_eq(
+        expect_eq!(
             "its end",
             promptly(self.world, "a revoked session", ms(5), session.ended()).await?,
             SessionEnd::Gone,
@@ -205,7 +205,7 @@ impl Model<'_> {
             "coordination.session",
             &[("ended", 2), ("removed", 2 - left)],
         );
-        expect_eq(
+        expect_eq!(
             "closing has failed",
             self.own.close().await.is_err(),
             is_down,
@@ -215,7 +215,7 @@ impl Model<'_> {
             self.coordinator.session(SessionOptions::ttl(TTL)).await,
             Err(SessionError::NotRunning)
         )?;
-        expect_eq("leases", self.store.inner.leases().await?.len(), left)
+        expect_eq!("leases", self.store.inner.leases().await?.len(), left)
     }
 
     /// Checks that closing a session retries through an outage for as long as the lease is
@@ -226,7 +226,7 @@ impl Model<'_> {
         self.world.sleep(TTL / 2).await;
         self.store.heal()?;
         self.world.sleep(SETTLED).await;
-        expect_eq("closing", closing.output(), Some(Ok(())))
+        expect_eq!("closing", closing.output(), Some(Ok(())))
     }
 
     /// Checks that records of an unknown version are rejected until they are overwritten.
@@ -260,7 +260,7 @@ impl Model<'_> {
             Err(CounterError::Corrupt { .. })
         )?;
         counter.store(5, SETTLED).await?;
-        expect_eq("a repaired counter", counter.load(SETTLED).await?, 5)
+        expect_eq!("a repaired counter", counter.load(SETTLED).await?, 5)
     }
 
     /// An etcd cluster over its quota returns errors for writes, including some that it has
@@ -296,13 +296,13 @@ impl Model<'_> {
                 .await?;
         }
         Barrier::new(&self.other, NAME).wait(SETTLED).await?;
-        expect_eq("a barrier is held", closed.is_held(), false)?;
+        expect_eq!("a barrier is held", closed.is_held(), false)?;
         drop(closed);
         let next = Mutex::new(&self.other, NAME);
         match draw.between(0, 2) {
             0 => next.try_lock().await?.release().await?,
             1 => next.lock(SETTLED).await?.release().await?,
-            _ => expect_eq(
+            _ => expect_eq!(
                 "a release",
                 lock.release().await,
                 Err(ReleaseError::Lost {
@@ -310,11 +310,11 @@ impl Model<'_> {
                 }),
             )?,
         }
-        expect_eq("a lock is held", lock.is_held(), false)?;
+        expect_eq!("a lock is held", lock.is_held(), false)?;
         let _next = DoubleBarrier::new(&self.other, NAME, 1)
             .enter(SETTLED)
             .await?;
-        expect_eq("is inside", inside.is_inside(), false)?;
+        expect_eq!("is inside", inside.is_inside(), false)?;
         expect_matches!("leaving", inside.leave(SETTLED).await, Err(_))
     }
 
@@ -349,7 +349,7 @@ impl Model<'_> {
             guard.release().await,
             Err(ReleaseError::Unconfirmed(_))
         )?;
-        expect_eq(
+        expect_eq!(
             "seconds",
             self.world.time().as_secs(),
             (SETTLED * 2 + Store::LIMIT).as_secs(),
@@ -359,8 +359,8 @@ impl Model<'_> {
         let _next = Mutex::new(&self.other, NAME).lock(SETTLED).await?;
         self.store.deliver_late().await;
         let count = usize::from(is_sent);
-        expect_eq("the counter", counter.load(SETTLED).await?, is_sent.into())?;
-        expect_eq(
+        expect_eq!("the counter", counter.load(SETTLED).await?, is_sent.into())?;
+        expect_eq!(
             "is decided",
             consensus.learn(SETTLED).await?.is_some(),
             is_sent,
@@ -444,7 +444,7 @@ impl Model<'_> {
             Err(_)
         )?;
         let resumed = other.resume(&record, "").await?;
-        expect_eq("the former leader leads", leadership.is_leading(), false)?;
+        expect_eq!("the former leader leads", leadership.is_leading(), false)?;
         resumed.resign().await?;
         let counts = [
             ("start", 2),
@@ -477,7 +477,7 @@ impl Model<'_> {
         self.world.sleep(SETTLED).await;
         self.store.heal()?;
         self.store.deliver_late().await;
-        expect_eq(
+        expect_eq!(
             "the leader after an abandoned resume",
             own.leader().await.ok().and_then(|it| it.session),
             Some(leadership.session().id()),
@@ -506,7 +506,7 @@ impl Model<'_> {
                 ended == calls.len()
             })
             .await;
-        expect_eq("calls that end in time", ended, calls.len())
+        expect_eq!("calls that end in time", ended, calls.len())
     }
 }
 

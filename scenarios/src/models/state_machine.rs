@@ -162,7 +162,7 @@ impl Model {
 
     fn apply(&mut self, command: Command, expected: Result<(), Refusal>) -> Checked {
         let what = format!("the answer to a command: {command:?}");
-        expect_eq(
+        expect_eq!(
             &what,
             self.machine.apply(command.into()).answer.map(drop),
             expected,
@@ -188,7 +188,7 @@ impl Model {
         let before = self
             .leases
             .insert(lease.unwrap_or(granted.lease), self.grants);
-        expect_eq("an earlier grant of a new lease", before, None)
+        expect_eq!("an earlier grant of a new lease", before, None)
     }
 
     fn compact(&mut self, to: u64) -> Checked {
@@ -219,7 +219,7 @@ impl Model {
             forgotten: 0,
         });
         let answer = self.machine.apply(Command::OpenSession.into()).answer;
-        expect_eq("a new session", answer, Ok(Response::Opened(id)))
+        expect_eq!("a new session", answer, Ok(Response::Opened(id)))
     }
 
     /// Applies a put whose stamp is new, duplicate or already forgotten.
@@ -236,7 +236,7 @@ impl Model {
         let known = session
             .as_ref()
             .and_then(|it| it.answers.get(&serial).cloned());
-        expect_eq("a kept answer", &self.machine.answer(stamp), &known)?;
+        expect_eq!("a kept answer", &self.machine.answer(stamp), &known)?;
         let command = Command::Transact(Transaction::of([Operation::put("a", "")]));
         let answer = self
             .machine
@@ -247,12 +247,12 @@ impl Model {
             .answer;
         let forgotten = Err(Refusal::SessionForgotten);
         let Some(mut session) = session else {
-            return expect_eq("a forgotten session", answer, forgotten);
+            return expect_eq!("a forgotten session", answer, forgotten);
         };
         if known.is_some() || serial <= session.forgotten {
-            expect_eq("a repeated command", answer, known.unwrap_or(forgotten))?;
+            expect_eq!("a repeated command", answer, known.unwrap_or(forgotten))?;
         } else {
-            expect_eq(
+            expect_eq!(
                 "a new command",
                 answer.clone().map(drop),
                 self.put("a", 0, None),
@@ -343,10 +343,10 @@ impl Model {
 
     fn compare(&self, draw: &mut Draw) -> Checked {
         let machine = &self.machine;
-        expect_eq("the revision", machine.revision().0, self.revision)?;
-        expect_eq("the oldest revision", machine.compacted().0, self.compacted)?;
+        expect_eq!("the revision", machine.revision().0, self.revision)?;
+        expect_eq!("the oldest revision", machine.compacted().0, self.compacted)?;
         let leases = Vec::from_iter(machine.leases().map(|(lease, _)| lease));
-        expect_eq("leases", leases, self.leases.keys().copied().collect())?;
+        expect_eq!("leases", leases, self.leases.keys().copied().collect())?;
         let at = draw.between(self.compacted.max(1), self.revision);
         let entries = machine
             .read(&Read::new(KeyRange::all()).at(Revision(at)))?
@@ -358,14 +358,14 @@ impl Model {
             .live(at)
             .into_iter()
             .map(|it| (it.key.into(), it.revision, it.lease));
-        expect_eq("entries", Vec::from_iter(found), live.collect())?;
+        expect_eq!("entries", Vec::from_iter(found), live.collect())?;
         let key = draw.one_of(&KEYS);
         let found = machine.next_changes(&KeyRange::key(key), Revision(at));
         let next = self
             .versions
             .iter()
             .find(|it| it.key == key && it.revision >= at);
-        expect_eq(
+        expect_eq!(
             "the next change",
             found.map(|it| it.revision.0),
             next.map(|it| it.revision),

@@ -55,7 +55,7 @@ async fn run(world: World, context: Context) -> Checked {
         let owners = |all: Vec<QueuePlace>| {
             Vec::from_iter(all.into_iter().map(|it| (it.session, it.node, it.process)))
         };
-        expect_eq(
+        expect_eq!(
             "holders, waiting",
             lock.map(|it| [it.holders, it.waiting].map(owners)),
             Some(expected),

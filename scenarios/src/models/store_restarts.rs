@@ -67,7 +67,7 @@ async fn run(world: World, context: Context) -> Checked {
                 let lease = store.grant(ms(200)).await?.lease;
                 context.sleep(store.lease(lease).await?.remaining).await;
                 let renewed = store.keep_alive(lease).await;
-                expect_eq(
+                expect_eq!(
                     "a renewal at the deadline",
                     renewed,
                     Err(LeaseError::NotFound { lease }),
@@ -83,7 +83,7 @@ async fn run(world: World, context: Context) -> Checked {
 
 async fn expect_stopped(world: &World, store: &Store, within_ms: u64) -> Checked {
     let read = promptly(world, "a refusal", ms(within_ms), store.get("key")).await?;
-    expect_eq(
+    expect_eq!(
         "a stopped store",
         read,
         Err(ReadError::Unavailable(Unavailable::NotRunning)),
@@ -131,7 +131,7 @@ async fn restart(world: &World, top: &SupervisorRef, store: &Store, draw: &mut D
         results.extend(waiting.iter_mut().filter_map(Polled::output));
         results.len() == waiting.len()
     });
-    expect_eq("all requests have ended", all_ended.await, true)?;
+    expect_eq!("all requests have ended", all_ended.await, true)?;
     results.into_iter().collect()
 }
 
@@ -140,17 +140,17 @@ async fn watch(store: &Store) -> Checked {
     let mut near = store.watch(KeyRange::key("key")).await?;
     let mut far = store.watch(KeyRange::key("other")).await?;
     let refused = store.watch(KeyRange::all()).await.err();
-    expect_eq(
+    expect_eq!(
         "one watch too many",
         refused,
         Some(WatchError::TooMany { limit: WATCHES_MAX }),
     )?;
     let (mut near, mut far) = (Polled::start(near.next()), Polled::start(far.next()));
     let revision = store.put("key", "").await?;
-    expect_eq(
+    expect_eq!(
         "a change",
         near.output().transpose()?.map(|it| it.revision),
         Some(revision),
     )?;
-    expect_eq("a change of another key", far.output(), None)
+    expect_eq!("a change of another key", far.output(), None)
 }

@@ -86,16 +86,16 @@ impl Model<'_> {
             subscription.add(NAMES, Query::all().limit(1)),
             Err(_)
         )?;
-        expect_eq("filters", self.registry.filter_count(), 2)?;
+        expect_eq!("filters", self.registry.filter_count(), 2)?;
         self.register("bac").await?;
-        expect_eq(
+        expect_eq!(
             "removals",
             [(); 2].map(|()| subscription.remove(NAMES, &all)),
             [true, false],
         )?;
         subscription.add(NAMES, Query::all().held_by(self.holder))?;
         self.register("de").await?;
-        expect_eq(
+        expect_eq!(
             "notices",
             &*notices(&mut subscription),
             "snapshot of 0, a, snapshot of 3, d, e",
@@ -105,14 +105,14 @@ impl Model<'_> {
     async fn overflow(&self) -> Checked {
         let mut subscription = self.registry.watch(NAMES, Query::all())?;
         self.register("abcde").await?;
-        expect_eq(
+        expect_eq!(
             "notices after an overflow",
             &*notices(&mut subscription),
             "resync of 5 after 5",
         )?;
         expect_announced(self.world, 1, "registry.watcher_resynced");
         self.register("fgh").await?;
-        expect_eq(
+        expect_eq!(
             "as many notices as fit",
             &*notices(&mut subscription),
             "f, g, h",
@@ -193,18 +193,18 @@ impl Model<'_> {
                 ..
             })
         )?;
-        expect_eq(
+        expect_eq!(
             "calls, refused",
             counts(),
             before.map(|it| (it.0 + 9, it.1 + 1)),
         )?;
         let stats = self.registry.stats();
-        expect_eq(
+        expect_eq!(
             "names",
             stats.scopes.iter().map(|it| it.names).sum(),
             ENTRIES_MAX,
         )?;
-        expect_eq(
+        expect_eq!(
             "registered and not removed",
             stats
                 .partitions
@@ -260,12 +260,12 @@ impl Model<'_> {
             .await?;
         self.register("ab").await?;
         let cleared = self.registry.clear_scope(NAMES, ms(50)).await?;
-        expect_eq(
+        expect_eq!(
             "stopped, killed, entries",
             [cleared.stopped, cleared.killed, cleared.entries],
             [1, 1, 3],
         )?;
-        expect_eq("scopes", self.registry.scopes(), vec![])?;
+        expect_eq!("scopes", self.registry.scopes(), vec![])?;
         Ok(self.registry.open_scope(NAMES, Keys::Unique).await?)
     }
 
@@ -274,7 +274,7 @@ impl Model<'_> {
         self.register("ab").await?;
         self.registry.close_scope(NAMES).await?;
         for counts in self.registry.stats().partitions {
-            expect_eq("removed names", counts.removed, counts.registered)?;
+            expect_eq!("removed names", counts.removed, counts.registered)?;
         }
         Ok(self.registry.open_scope(NAMES, Keys::Unique).await?)
     }
@@ -293,7 +293,7 @@ impl Model<'_> {
             registry.delete_meta("a").await?,
             registry.meta("a"),
         ];
-        expect_eq(
+        expect_eq!(
             "a field",
             values,
             [None, Some(1_i64), Some(2), Some(2), None].map(|it| it.map(Into::into)),
@@ -351,12 +351,12 @@ async fn run(world: World, context: Context) -> Checked {
         }
         context.node().kill(holder);
         context.sleep(ms(50)).await;
-        expect_eq(
+        expect_eq!(
             "names and filters that are left",
             (registry.stats().entries(), registry.filter_count()),
             (0, 0),
         )?;
-        expect_eq("findings of an audit", registry.audit(), vec![])?;
+        expect_eq!("findings of an audit", registry.audit(), vec![])?;
     }
     Ok(())
 }

@@ -73,8 +73,8 @@ async fn run(world: World, context: Context) -> Checked {
             "task_kill" => task_kill(&world, &context).await?,
             other => unknown(other)?,
         }
-        expect_eq("processes that are left", context.node().process_count(), 1)?;
-        expect_eq("a signal that is left", context.try_signal(), None)?;
+        expect_eq!("processes that are left", context.node().process_count(), 1)?;
+        expect_eq!("a signal that is left", context.try_signal(), None)?;
     }
     Ok(())
 }
@@ -106,7 +106,7 @@ async fn back_off(world: &World, context: &Context, draw: &mut Draw) -> Checked 
         kill(context.node(), &top, "child").await?;
         let killed = world.time();
         context.sleep(ms(5)).await;
-        expect_eq(
+        expect_eq!(
             "a waiting child",
             top.which_child("child").await?.status,
             ChildStatus::Restarting,
@@ -116,7 +116,7 @@ async fn back_off(world: &World, context: &Context, draw: &mut Draw) -> Checked 
             top.restart_child("child").await,
             Err(RestartChildError::Restarting)
         )?;
-        expect_eq(
+        expect_eq!(
             "its deletion",
             top.delete_child("child").await,
             Err(DeleteChildError::Restarting),
@@ -125,14 +125,14 @@ async fn back_off(world: &World, context: &Context, draw: &mut Draw) -> Checked 
         let (delay, least) = (world.time() - killed + ms(1), ceiling.mul_f64(1.0 - jitter));
         expect_matches!("delay, least", (delay, least), (delay, least) if delay >= least)?;
         shortened.insert(delay < ceiling);
-        expect_eq("starts", top.which_child("child").await?.starts, count)?;
+        expect_eq!("starts", top.which_child("child").await?.starts, count)?;
         ceiling = backoff.cap.min(ceiling * 2);
         if draw.chance(0.25) {
             context.sleep(backoff.reset_after + ms(5)).await;
             ceiling = backoff.base;
         }
     }
-    expect_eq(
+    expect_eq!(
         "a delay was shortened",
         shortened.contains(&true),
         jitter > 0.0,
@@ -153,7 +153,7 @@ async fn fail_start(context: &Context, draw: &mut Draw) -> Checked {
     let spec = SupervisorSpec::new(strategy).child(idle("first"));
     let top = Supervisor::start(context.node(), "top", spec.clone()).await?;
     let added = top.start_child(broken.clone()).await.err();
-    expect_eq(
+    expect_eq!(
         "an added child",
         added,
         Some(StartChildError::Failed(reason.clone())),
@@ -170,9 +170,9 @@ async fn fail_start(context: &Context, draw: &mut Draw) -> Checked {
             Err(StartChildError::Invalid(_))
         )?;
     }
-    expect_eq("children", top.count_children().await?.specs, 1)?;
+    expect_eq!("children", top.count_children().await?.specs, 1)?;
     drop(top.stop(LONG).await?);
-    expect_eq(
+    expect_eq!(
         "a call after the end",
         top.count_children().await,
         Err(SupervisorCallError::Gone),
@@ -180,7 +180,7 @@ async fn fail_start(context: &Context, draw: &mut Draw) -> Checked {
     let error = Supervisor::start(context.node(), "top", spec.child(broken))
         .await
         .err();
-    expect_eq(
+    expect_eq!(
         "a failed start",
         error,
         Some(StartError::ChildFailed {
@@ -199,10 +199,10 @@ async fn kind(world: &World, context: &Context) -> Checked {
         reason
     });
     let top = supervise(context.node(), slow.kind(ChildKind::Supervisor)).await?;
-    expect_eq("supervisors", top.count_children().await?.supervisors, 1)?;
+    expect_eq!("supervisors", top.count_children().await?.supervisors, 1)?;
     let begun = world.time();
     drop(top.stop(LONG).await?);
-    expect_eq("seconds to stop", (world.time() - begun).as_secs(), 20)
+    expect_eq!("seconds to stop", (world.time() - begun).as_secs(), 20)
 }
 
 /// Checks that a child receives the identity and exit reason of a peer that exits.
@@ -218,7 +218,7 @@ async fn peers(world: &World, context: &Context) -> Checked {
     let from = top.which_child("first").await?.process;
     kill(context.node(), &top, "first").await?;
     let signal = promptly(world, "the signal of a peer", ms(5), signals.receive()).await?;
-    expect_eq(
+    expect_eq!(
         "the signal of a peer",
         signal,
         Some(Signal::Exit {
@@ -261,7 +261,7 @@ async fn call_up(world: &World, context: &Context, draw: &mut Draw) -> Checked {
     } else {
         Err(SupervisorCallError::WouldDeadlock.into())
     };
-    expect_eq("a call from below", result, Some(expected))?;
+    expect_eq!("a call from below", result, Some(expected))?;
     Ok(top.stop(LONG).await.map(drop)?)
 }
 
@@ -292,7 +292,7 @@ async fn pool(world: &World, context: &Context, draw: &mut Draw) -> Checked {
         last = Some(pool.start_child(deaf()).await?.process);
     }
     let refused = pool.start_child(deaf()).await.err();
-    expect_eq(
+    expect_eq!(
         "one child too many",
         refused,
         Some(StartChildError::MaxChildren { limit }),
@@ -314,17 +314,17 @@ async fn task_limit(context: &Context, draw: &mut Draw) -> Checked {
         for _ in 0..limit {
             start()?;
         }
-        expect_eq(
+        expect_eq!(
             "one task too many",
             start(),
             Err(StartTaskError::MaxChildren { limit }),
         )?;
         let names = BTreeSet::from_iter(tasks.tasks().into_iter().map(|(process, _)| process));
-        expect_eq("tasks", (tasks.task_count(), names.len()), (limit, limit))?;
+        expect_eq!("tasks", (tasks.task_count(), names.len()), (limit, limit))?;
         context.sleep(ms(15)).await;
     }
     tasks.stop().await;
-    expect_eq(
+    expect_eq!(
         "a task after the end",
         start(),
         Err(StartTaskError::NotRunning),
@@ -349,8 +349,8 @@ async fn task_link(context: &Context, draw: &mut Draw) -> Checked {
     context.node().kill(task.id());
     context.sleep(ms(5)).await;
     let other = tasks.spawn_async(context, "other", |_| async { 7 })?;
-    expect_eq("a result", other.wait(LONG).await?, 7)?;
-    expect_eq(
+    expect_eq!("a result", other.wait(LONG).await?, 7)?;
+    expect_eq!(
         "the signal of a killed task",
         context.try_signal(),
         is_linked.then_some(signal),
@@ -426,7 +426,7 @@ async fn signals(context: &Context) -> Checked {
         },
         exit(None, ExitReason::SHUTDOWN),
     ];
-    expect_eq(
+    expect_eq!(
         "signals",
         std::iter::from_fn(|| context.try_signal()).collect(),
         expected,
@@ -461,7 +461,7 @@ async fn ended_parent(context: &Context) -> Checked {
                 .map_err(|error| ExitReason::error(&error))
         })?;
     context.sleep(ms(5)).await;
-    expect_eq(
+    expect_eq!(
         "a late child",
         results.receive().await,
         Some(Some(SpawnError::ParentEnding)),
@@ -481,7 +481,7 @@ async fn busy_mailbox(context: &Context) -> Checked {
             }
             Ok::<(), ExitReason>(())
         })?;
-    expect_eq(
+    expect_eq!(
         "its end",
         context.node().exited(process).await,
         ExitReason::Killed,

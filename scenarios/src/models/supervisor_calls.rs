@@ -77,7 +77,7 @@ async fn run(world: World, context: Context) -> Checked {
             "cancel_self" => cancel_self(&world, &context).await?,
             other => unknown(other)?,
         }
-        expect_eq("processes that are left", context.node().process_count(), 1)?;
+        expect_eq!("processes that are left", context.node().process_count(), 1)?;
     }
     Ok(())
 }
@@ -133,7 +133,7 @@ async fn upgrade(context: &Context) -> Checked {
     ))
     .await?;
     let count = top.count_children().await?;
-    expect_eq(
+    expect_eq!(
         "specs, active, supervisors",
         [count.specs, count.active, count.supervisors],
         [3, 2, 1],
@@ -141,14 +141,14 @@ async fn upgrade(context: &Context) -> Checked {
     kill(context.node(), &top, "a").await?;
     context.sleep(ms(5)).await;
     top.child_supervisor("a").await?;
-    expect_eq(
+    expect_eq!(
         "starts of a former dependent",
         top.which_child("b").await?.starts,
         1,
     )?;
     top.terminate_child("a").await?;
     top.delete_child("a").await?;
-    expect_eq("supervisors", top.count_children().await?.supervisors, 0)?;
+    expect_eq!("supervisors", top.count_children().await?.supervisors, 0)?;
     Ok(top.stop(LONG).await.map(drop)?)
 }
 
@@ -212,12 +212,12 @@ async fn tree(context: &Context) -> Checked {
         "└─ pool ",
     ];
     expect_matches!("a tree", &lines, lines if lines.len() == 7 && lines.iter().zip(beginnings).all(|(line, it)| line.starts_with(it)))?;
-    expect_eq(
+    expect_eq!(
         "its first line",
         lines[0],
         &format!("top {} supervisor", top.id()),
     )?;
-    expect_eq(
+    expect_eq!(
         "its last line",
         lines[6],
         &format!("   └─ job#1 {job} worker, running"),
@@ -237,14 +237,14 @@ async fn busy(context: &Context) -> Checked {
     let mut terminating = Polled::start(top.terminate_child("a"));
     let (limit, mut waiting) = (ms(5), Vec::new());
     let hasty = top.clone().with_limit(limit);
-    expect_eq(
+    expect_eq!(
         "a call that waits too long",
         hasty.start_child(idle("c")).await.err(),
         Some(CallError::TimedOut { limit }.into()),
     )?;
     let refused = loop {
         let mut call = Polled::start(top.delete_child("a"));
-        expect_eq(
+        expect_eq!(
             "a child",
             hasty.which_child("a").await?.status,
             ChildStatus::Stopping,
@@ -254,7 +254,7 @@ async fn busy(context: &Context) -> Checked {
             None => waiting.push(call),
         }
     };
-    expect_eq(
+    expect_eq!(
         "one call too many",
         refused,
         Err(CallError::Overloaded {
@@ -264,20 +264,20 @@ async fn busy(context: &Context) -> Checked {
     )?;
     drop(waiting);
     context.sleep(ms(50)).await;
-    expect_eq("a termination", terminating.output(), Some(Ok(())))?;
-    expect_eq(
+    expect_eq!("a termination", terminating.output(), Some(Ok(())))?;
+    expect_eq!(
         "children after abandoned calls",
         top.count_children().await?.specs,
         2,
     )?;
     drop(Polled::start(top.stop(LONG)));
     context.sleep(limit).await;
-    expect_eq(
+    expect_eq!(
         "a call during the stop",
         top.delete_child("a").await,
         Err(CallError::Stopping.into()),
     )?;
-    expect_eq(
+    expect_eq!(
         "a stop that takes too long",
         top.stop(limit).await,
         Err(StopError::Killed { limit }),
@@ -296,17 +296,17 @@ async fn restarting(context: &Context) -> Checked {
         .with_limit(ms(5));
     kill(context.node(), &top, "a").await?;
     context.sleep(ms(5)).await;
-    expect_eq(
+    expect_eq!(
         "a start",
         top.start_child(idle("a")).await.err(),
         Some(StartChildError::AlreadyPresent),
     )?;
-    expect_eq(
+    expect_eq!(
         "a restart",
         top.restart_child("a").await.err(),
         Some(RestartChildError::Restarting),
     )?;
-    expect_eq(
+    expect_eq!(
         "a deletion",
         top.delete_child("a").await,
         Err(DeleteChildError::Restarting),
@@ -337,31 +337,31 @@ async fn pool(world: &World, context: &Context) -> Checked {
     context.sleep(ms(5)).await;
     pool.terminate_child(first).await?;
     expect_announced(world, 1, "child.restart_cancelled");
-    expect_eq("children", pool.count_children().await?.specs, 1)?;
+    expect_eq!("children", pool.count_children().await?.specs, 1)?;
     let limit = ms(5);
-    expect_eq(
+    expect_eq!(
         "a call that waits too long",
         pool.clone().with_limit(limit).terminate_child(second).await,
         Err(CallError::TimedOut { limit }.into()),
     )?;
     drop(Polled::start(pool.stop(LONG)));
     context.sleep(ms(5)).await;
-    expect_eq(
+    expect_eq!(
         "a late start",
         pool.start_child(idle("c")).await.err(),
         Some(CallError::Stopping.into()),
     )?;
-    expect_eq(
+    expect_eq!(
         "a late termination",
         pool.terminate_child(second).await,
         Err(CallError::Stopping.into()),
     )?;
-    expect_eq(
+    expect_eq!(
         "late settings",
         pool.reconfigure(spec().flags()).await,
         Err(CallError::Stopping.into()),
     )?;
-    expect_eq("its end", pool.ended().await, ExitReason::SHUTDOWN)
+    expect_eq!("its end", pool.ended().await, ExitReason::SHUTDOWN)
 }
 
 /// Checks that a child's call fails immediately if it would wait for that child's own exit.
@@ -391,7 +391,7 @@ async fn stop_self(world: &World, context: &Context, draw: &mut Draw) -> Checked
         0 => pool.start_child(child.trap_exit(true)).await?,
         _ => top.start_child(child.trap_exit(true)).await?,
     };
-    expect_eq(
+    expect_eq!(
         "it is refused",
         promptly(world, "a call about the caller", ms(10), results.receive()).await?,
         Some(true),
@@ -419,7 +419,7 @@ async fn give_up(context: &Context, draw: &mut Draw) -> Checked {
     for is_alive in [true, false] {
         kill(context.node(), &top, "a").await?;
         context.sleep(ms(5)).await;
-        expect_eq(
+        expect_eq!(
             "the supervisor lives",
             context.node().is_alive(top.id()),
             is_alive,
@@ -440,7 +440,7 @@ async fn flood(context: &Context) -> Checked {
     expect_matches!("calls before, \
         result", refused, Some((count, Err(CallError::Overloaded { limit }))) if count == limit)?;
     context.sleep(ms(5)).await;
-    expect_eq(
+    expect_eq!(
         "an earlier process",
         pool.terminate_child(process).await,
         Err(TerminateChildError::NotFound),
@@ -461,7 +461,7 @@ async fn cancel(context: &Context) -> Checked {
         top.which_child("a").await?.status,
         top.which_child("b").await?.status,
     ];
-    expect_eq(
+    expect_eq!(
         "children",
         found,
         [ChildStatus::Stopped, ChildStatus::Running],
@@ -514,7 +514,7 @@ async fn cancel_self(world: &World, context: &Context) -> Checked {
     }))
     .await?;
     kill(context.node(), &top, "a").await?;
-    expect_eq(
+    expect_eq!(
         "its call",
         promptly(world, "its call", ms(5), results.receive()).await?,
         Some(Err(CallError::WouldDeadlock.into())),

@@ -65,7 +65,7 @@ impl Model<'_> {
         for (end, seconds) in expected {
             due = end.max(due);
             let result = stream.next().await.transpose()?;
-            expect_eq(
+            expect_eq!(
                 "result, second",
                 (result, (self.world.time() - begun).as_secs()),
                 (Some(seconds), due),
@@ -101,7 +101,7 @@ impl Model<'_> {
                 .next()
                 .await
                 .map(|it| it.map_err(|error| error.input));
-            expect_eq(
+            expect_eq!(
                 "a result",
                 result,
                 Some(if seconds < 5 {
@@ -110,7 +110,7 @@ impl Model<'_> {
                     Err(Some(seconds))
                 }),
             )?;
-            expect_eq(
+            expect_eq!(
                 "its seconds",
                 (self.world.time() - begun).as_secs(),
                 seconds.min(5),
@@ -126,7 +126,7 @@ impl Model<'_> {
         }
         expect_matches!("the end", stream.next().await, None)?;
         self.context.sleep(ms(5)).await;
-        expect_eq("tasks after the end", self.tasks.task_count(), 0)
+        expect_eq!("tasks after the end", self.tasks.task_count(), 0)
     }
 
     async fn wait_many(&self, draw: &mut Draw) -> Checked {
@@ -143,7 +143,7 @@ impl Model<'_> {
             .collect::<Result<_, _>>()?;
         let (begun, end) = (self.world.time(), SECONDS[count - 1].min(5));
         let waited = wait_many(tasks, WaitMany::new(ms(5_000)).count(count).late(late)).await;
-        expect_eq("seconds waited", (self.world.time() - begun).as_secs(), end)?;
+        expect_eq!("seconds waited", (self.world.time() - begun).as_secs(), end)?;
         let late = if end < 5 { LateTasks::Keep } else { late };
         for (seconds, waited) in self.inputs.into_iter().zip(&waited) {
             expect_matches!(
@@ -159,7 +159,7 @@ impl Model<'_> {
         let running = SECONDS
             .iter()
             .filter(|it| **it > end && late != LateTasks::Kill);
-        expect_eq("tasks that go on", self.tasks.task_count(), running.count())
+        expect_eq!("tasks that go on", self.tasks.task_count(), running.count())
     }
 }
 

@@ -38,6 +38,8 @@ pub(super) struct Mentions {
     numbers: BTreeSet<u64>,
     /// Indices of the mentioned records, which belong to conflicting operations.
     pub(super) records: BTreeSet<u64>,
+    /// Index of the record that follows the words `since record`.
+    pub(super) since: Option<u64>,
 }
 
 impl Mentions {
@@ -70,6 +72,10 @@ impl Mentions {
     }
 
     fn line(&mut self, line: &str) {
+        if let Some((_, rest)) = line.split_once("since record ") {
+            let since = words(rest).next().and_then(|index| index.parse().ok());
+            self.since = self.since.or(since);
+        }
         let mut before = "";
         for word in words(line) {
             self.word(before, word);

@@ -12,6 +12,7 @@ mod origins;
 mod parting;
 mod past;
 mod relevance;
+mod step;
 mod subject;
 #[cfg(test)]
 mod tests;
@@ -29,12 +30,17 @@ pub use curve::{CurvePoint, chance_after, curve, steepest};
 pub use explanation::Explanation;
 pub use nearest::{Nearest, nearest_passing};
 pub use parting::{Divergence, parting, story_between};
+#[doc(hidden)]
+pub use step::objects;
 
 /// Renamed to [`Divergence`].
 #[deprecated(note = "renamed to `Divergence`")]
 pub type Parting = Divergence;
 
 /// Selects the records that led to the outcome of a run. The trace may be partial.
+///
+/// If the failure message contains `since record N`, the explanation concentrates on the
+/// events from that record on.
 #[must_use]
 pub fn explain(records: &[Record], outcome: &Outcome) -> Explanation {
     let mut mentions = Mentions::of(outcome);
@@ -80,7 +86,11 @@ pub fn explain(records: &[Record], outcome: &Outcome) -> Explanation {
     } else {
         remarks.extend(origins::origins(records, end, &mentions));
         let named = named.into_iter().chain(remarks.keys().copied());
-        relevance::rank(records, end, &mentions, named)
+        let ranked = relevance::rank(records, end, &mentions, named);
+        match mentions.since.as_ref().and_then(place) {
+            Some(start) if start <= end => step::rank(&records[..=end], start, &ranked),
+            Some(_) | None => ranked,
+        }
     };
     if let Some(node) = records.get(end).and_then(|record| record.node) {
         let heard = past::heard(records, end);
