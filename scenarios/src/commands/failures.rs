@@ -85,6 +85,11 @@ impl<'a> Failures<'a> {
         let (plan, outcome) = (&planned.plan, &planned.run.report.outcome);
         let headline = headline(outcome);
         output.line(format!("{} seed {}: {headline}", plan.scenario, plan.seed))?;
+        if let Outcome::Violated(violation) = outcome
+            && let Some(detail) = violation.detail.lines().next()
+        {
+            output.line(format!("  {}", detail.trim_end_matches(':')))?;
+        }
         output.line(command)?;
         output.line("")?;
         output.flush()

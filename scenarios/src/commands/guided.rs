@@ -6,6 +6,7 @@ use std::ops::ControlFlow;
 use steadfast_sim::isolation::Stopwatch;
 use steadfast_sim::sweep::{CoveredResult, Exploration, Explored, Figures};
 
+use super::domains::{Rows, domain};
 use super::failures::{Failures, REPORTS_MAX};
 use super::junit::JunitFile;
 use super::kinds::Kinds;
@@ -89,13 +90,14 @@ pub(super) fn run_guided(
         was_interrupted: interruption.is_wanted(),
         error: error.map(|error| error.code),
         reports: REPORTS_MAX,
+        verbose: arguments.verbose,
     };
     let explored = names.iter().map(ToString::to_string).zip(explored);
     let explored: BTreeMap<_, _> = explored.collect();
     let summary = Summary::new(total, ending).with_explored(explored.clone());
     write_all(&summary, arguments.format, junit, output)?;
     if arguments.format == Format::Text {
-        write_explored(&explored, arguments.until_stable, output)?;
+        write_explored(&explored, arguments, output)?;
     }
     Ok(summary.worst())
 }
@@ -115,24 +117,34 @@ fn exploration(arguments: &RunArguments) -> (Exploration, u64) {
 
 fn write_explored(
     explored: &BTreeMap<String, Explored>,
-    stable: Option<u64>,
+    arguments: &RunArguments,
     output: &mut Output,
 ) -> Result<(), CommandError> {
     output.line("")?;
+    let scenarios: Vec<_> = explored.iter().collect();
+    let rows = Rows::new(&scenarios, arguments.verbose, |(name, _)| {
+        (name, domain(name))
+    });
+    let first = if rows.are_grouped {
+        "DOMAIN"
+    } else {
+        "SCENARIO"
+    };
     let mut columns = Columns::new(
-        &["SCENARIO", "RUNS", "FEATURES", "RUNS SINCE NEW COVERAGE"],
+        &[first, "RUNS", "FEATURES", "RUNS SINCE NEW COVERAGE"],
         1..4,
     );
-    for (scenario, explored) in explored {
+    for (label, members) in rows.rows {
+        let all = || members.iter().map(|(_, explored)| explored);
         columns.row([
-            scenario.clone(),
-            grouped(explored.runs),
-            grouped(explored.features),
-            grouped(explored.runs_without_news),
+            label.to_owned(),
+            grouped(all().map(|it| it.runs).sum()),
+            grouped(all().map(|it| it.features).sum()),
+            grouped(all().map(|it| it.runs_without_news).min().unwrap_or(0)),
         ]);
     }
     write_lines(columns, output)?;
-    let Some(runs) = stable else {
+    let Some(runs) = arguments.until_stable else {
         return Ok(());
     };
     let moving = explored

@@ -47,6 +47,7 @@ pub(super) fn merge(
     let results = parts.into_iter().map(|(_, part)| part.results);
     let ending = Ending {
         reports: REPORTS_MAX,
+        verbose: arguments.verbose,
         ..Ending::default()
     };
     let summary = Summary::new(Total::of(results.collect()), ending);

@@ -16,11 +16,12 @@ use steadfast_sim::sweep::{Hunt, PoolError, SeedResult, Seeds, Sweep, Watchdog};
 use super::failures::{Failures, REPORTS_MAX, current_build};
 use super::journal::{Header, Journal};
 use super::junit::JunitFile;
+use super::next_steps;
 use super::progress::{self, Progress};
 use super::results::{Collector, Results, Total};
 use super::runs::{OneRun, Runs};
 use super::summary::{Ending, Summary, write_all};
-use crate::cli::{CommandError, Interruption, Output, RunArguments, Subject, Subjects};
+use crate::cli::{CommandError, Format, Interruption, Output, RunArguments, Subject, Subjects};
 use crate::exit_code::ExitCode;
 
 /// Default number of seeds per scenario.
@@ -76,9 +77,13 @@ pub(super) fn run(
         was_interrupted: interruption.is_wanted(),
         error: error.map(|error| error.code),
         reports: REPORTS_MAX,
+        verbose: arguments.verbose,
     };
     let summary = Summary::new(Total::of(vec![sweep.results]), ending);
     write_all(&summary, arguments.format, junit, output)?;
+    if arguments.format == Format::Text && summary.worst() == ExitCode::Passed {
+        next_steps::after_sweep(subjects, arguments.verbose, output)?;
+    }
     Ok(summary.worst())
 }
 

@@ -8,9 +8,11 @@ use steadfast_sim::sweep::{Hunt, PlannedRun, SeedResult, Seeds};
 use steadfast_sim::{Outcome, Scenario};
 
 use super::comparison::{self, OtherWays, Row, Sizes, Way, other_ways, sizes};
+use super::domains::{Rows, specimen_domain};
+use super::next_steps;
 use super::run::{chosen, failed, progress, seeds_or, sweep};
 use super::summary::write_lines;
-use super::table::Columns;
+use super::table::{Columns, counted};
 use crate::cli::{CommandError, Format, Interruption, Output, RunArguments, Subjects, program};
 use crate::exit_code::ExitCode;
 use crate::specimens::CaughtBy;
@@ -110,7 +112,7 @@ pub(super) fn run_specimens(
         error.tell();
         code = code.max(error.code);
     }
-    write(&hunted, arguments.format, output)?;
+    write(&hunted, arguments, output)?;
     let is_compared = arguments.compare || arguments.shrink_specimens().is_some();
     if is_compared && arguments.format == Format::Text {
         let rows: Vec<_> = hunted.iter().map(Hunted::row).collect();
@@ -122,6 +124,10 @@ pub(super) fn run_specimens(
             "INTERRUPTED after {done} of {} searches",
             hunts.len()
         ))?;
+    }
+    if code == ExitCode::Passed && arguments.format == Format::Text {
+        let example = hunted.iter().find_map(|it| Some((it.name, it.example?)));
+        next_steps::after_specimens(example, arguments.verbose, output)?;
     }
     Ok(code)
 }
@@ -198,7 +204,7 @@ impl Hunted {
             }
             self.seeds.push(result.seed - first + 1);
             self.seeds.sort_unstable();
-            self.median = Some(self.seeds[(self.seeds.len() - 1) / 2]);
+            self.median = median(&self.seeds);
             return;
         }
         let key = match outcome {
@@ -228,12 +234,72 @@ impl Hunted {
     }
 }
 
-fn write(hunted: &[Hunted], format: Format, output: &mut Output) -> Result<(), CommandError> {
-    if format == Format::Json {
+fn write(
+    hunted: &[Hunted],
+    arguments: &RunArguments,
+    output: &mut Output,
+) -> Result<(), CommandError> {
+    if arguments.format == Format::Json {
         let text = serde_json::to_string_pretty(hunted)
             .map_err(|error| CommandError::internal("cannot serialize the summary", &error))?;
         return output.line(text);
     }
+    let missed: Vec<_> = hunted.iter().filter(|it| !it.is_caught()).collect();
+    if arguments.verbose {
+        write_details(hunted.iter(), output)?;
+    } else {
+        write_overview(hunted, output)?;
+        if !missed.is_empty() {
+            output.line("")?;
+            write_details(missed.iter().copied(), output)?;
+        }
+    }
+    output.line("")?;
+    if hunted.is_empty() {
+        return output.line("no search was completed");
+    }
+    output.line(format!(
+        "Each specimen has a known bug, and is searched from {HUNTS} different starting seeds."
+    ))?;
+    output.line("MEDIAN and MAX are the number of seeds that a search needed to catch the bug.")?;
+    let specimens = counted(hunted.len() as u64, "specimen");
+    output.line(match missed.len() {
+        0 => format!("passed: {} of {specimens} caught", hunted.len()),
+        missed => format!("FAILED: {missed} of {specimens} not caught as expected"),
+    })
+}
+
+/// Prints a row per domain, or per specimen if there are few.
+fn write_overview(hunted: &[Hunted], output: &mut Output) -> Result<(), CommandError> {
+    let Rows { are_grouped, rows } = Rows::new(hunted, false, |it| {
+        (it.name, specimen_domain(it.name, &it.caught_by))
+    });
+    let headings: &[&str] = match are_grouped {
+        true => &["DOMAIN", "SPECIMENS", "SEARCHES", "CAUGHT", "MEDIAN", "MAX"],
+        false => &["SPECIMEN", "SEARCHES", "CAUGHT", "MEDIAN", "MAX"],
+    };
+    let mut columns = Columns::new(headings, 1..headings.len());
+    for (label, members) in rows {
+        let mut seeds: Vec<u64> = members.iter().flat_map(|it| &it.seeds).copied().collect();
+        seeds.sort_unstable();
+        let mut cells = vec![label.to_owned()];
+        cells.extend(are_grouped.then(|| members.len().to_string()));
+        cells.extend([
+            members.iter().map(|it| it.hunts).sum::<u64>().to_string(),
+            seeds.len().to_string(),
+            number(median(&seeds)),
+            number(seeds.last().copied()),
+        ]);
+        columns.row(cells);
+    }
+    write_lines(columns, output)
+}
+
+/// Prints a row per specimen, with the expected and any unexpected outcomes.
+fn write_details<'a>(
+    hunted: impl Iterator<Item = &'a Hunted>,
+    output: &mut Output,
+) -> Result<(), CommandError> {
     let headings = [
         "SPECIMEN",
         "CAUGHT BY",
@@ -245,7 +311,6 @@ fn write(hunted: &[Hunted], format: Format, output: &mut Output) -> Result<(), C
     ];
     let mut columns = Columns::new(&headings, 2..6);
     for specimen in hunted {
-        let number = |number: Option<u64>| number.map_or_else(String::new, |n| n.to_string());
         let wrong: Vec<_> = specimen
             .wrong
             .iter()
@@ -261,23 +326,13 @@ fn write(hunted: &[Hunted], format: Format, output: &mut Output) -> Result<(), C
             wrong.join(", "),
         ]);
     }
-    write_lines(columns, output)?;
-    output.line("")?;
-    let missed = hunted
-        .iter()
-        .filter(|specimen| !specimen.is_caught())
-        .count();
-    output.line(match missed {
-        0 if hunted.is_empty() => "no search was completed".to_owned(),
-        0 => format!(
-            "all {} specimens caught; MEDIAN and MAX are the seeds needed, over {HUNTS} \
-             searches\nreplay one with: {} replay SPECIMEN --seed SEED",
-            hunted.len(),
-            program()
-        ),
-        _ => format!(
-            "FAILED: {missed} of {} specimens not caught as expected",
-            hunted.len()
-        ),
-    })
+    write_lines(columns, output)
+}
+
+fn median(sorted: &[u64]) -> Option<u64> {
+    sorted.get(sorted.len().saturating_sub(1) / 2).copied()
+}
+
+fn number(number: Option<u64>) -> String {
+    number.map_or_else(String::new, |number| number.to_string())
 }

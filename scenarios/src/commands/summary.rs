@@ -9,6 +9,7 @@ use steadfast_sim::sweep::{Explored, FaultFigures, ScenarioFigures};
 use steadfast_sim::trace::Digest;
 
 use super::annotations;
+use super::domains::{Rows, domain};
 use super::failures::{capsule_command, report};
 use super::junit::JunitFile;
 use super::kinds::Kind;
@@ -20,7 +21,7 @@ use crate::exit_code::ExitCode;
 const RED: Style = AnsiColor::Red.on_default().bold();
 const GREEN: Style = AnsiColor::Green.on_default();
 
-/// The circumstances in which a sweep ended.
+/// How a sweep ended, and how much of it to print.
 #[derive(Default)]
 pub(super) struct Ending {
     /// Number of planned runs, if the sweep is incomplete.
@@ -31,6 +32,8 @@ pub(super) struct Ending {
     pub(super) error: Option<ExitCode>,
     /// Number of distinct failures to report in full.
     pub(super) reports: usize,
+    /// Whether to print a row for every scenario and fault.
+    pub(super) verbose: bool,
 }
 
 /// The report that is printed at the end of a sweep.
@@ -231,7 +234,7 @@ impl Summary {
             }
         }
         self.write_scenarios(output)?;
-        if !self.faults.is_empty() {
+        if self.ending.verbose && !self.faults.is_empty() {
             output.line("")?;
             self.write_faults(output)?;
         }
@@ -266,18 +269,30 @@ impl Summary {
     }
 
     fn write_scenarios(&self, output: &mut Output) -> Result<(), CommandError> {
-        let mut headings = vec!["SCENARIO", "RUNS"];
+        let Rows { are_grouped, rows } = Rows::new(&self.scenarios, self.ending.verbose, |it| {
+            (&it.name, domain(&it.name))
+        });
+        let mut headings = match are_grouped {
+            true => vec!["DOMAIN", "SCENARIOS", "RUNS"],
+            false => vec!["SCENARIO", "RUNS"],
+        };
         let has_failed = self.total.passed < self.total.runs;
         if has_failed {
             headings.push("FAILED");
         }
         headings.extend(["FAULTS", "MESSAGES", "TASKS", "SIMULATED"]);
         let mut columns = Columns::new(&headings, 1..headings.len());
-        let total = (self.scenarios.len() > 1).then_some(&self.total);
-        let rows: Vec<_> = self.scenarios.iter().chain(total).collect();
-        for figures in &rows {
+        let total = (rows.len() > 1).then(|| ("all", self.scenarios.iter().collect()));
+        // The first line is the header.
+        let mut failing = vec![false];
+        for (label, members) in rows.into_iter().chain(total) {
+            let mut figures = members[0].clone();
+            members[1..].iter().for_each(|it| figures.absorb(it));
             let failed = figures.runs - figures.passed;
-            let mut cells = vec![figures.name.clone(), short(figures.runs)];
+            failing.push(failed > 0);
+            let mut cells = vec![label.to_owned()];
+            cells.extend(are_grouped.then(|| members.len().to_string()));
+            cells.push(short(figures.runs));
             if has_failed {
                 cells.push(short(failed));
             }
@@ -289,10 +304,7 @@ impl Summary {
             ]);
             columns.row(cells);
         }
-        // The first line is the header.
-        let mut failed = vec![false];
-        failed.extend(rows.iter().map(|figures| figures.passed < figures.runs));
-        for (line, has_failed) in columns.lines().into_iter().zip(failed) {
+        for (line, has_failed) in columns.lines().into_iter().zip(failing) {
             if has_failed {
                 output.line(format!("{RED}{line}{RED:#}"))?;
             } else {

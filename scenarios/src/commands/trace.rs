@@ -8,7 +8,7 @@ use steadfast_sim::Outcome;
 use steadfast_sim::sweep::{Keep, PlannedRun, Watchdog, run_isolated};
 use steadfast_sim::trace::file::{self, Footer, Header, TraceFile};
 use steadfast_sim::trace::render::{Options, Renderer};
-use steadfast_sim::trace::{SHIVIZ_EXPRESSION, shiviz_of};
+use steadfast_sim::trace::{FilterError, SHIVIZ_EXPRESSION, shiviz_of};
 use steadfast_sim::view::Diagram;
 
 use super::failures::current_build;
@@ -64,9 +64,19 @@ fn check(arguments: &TraceArguments) -> Result<(), CommandError> {
             "omit --numbers or --format",
         ));
     }
+    if format == TraceFormat::Stable && arguments.stable().is_none() {
+        return Err(CommandError::usage(
+            "--format stable does not support --story, --time, --around or --node world",
+            "select events with --domain, --subject or --node n1",
+        ));
+    }
     let is_for_people = matches!(
         format,
-        TraceFormat::Text | TraceFormat::Json | TraceFormat::Mermaid | TraceFormat::Shiviz
+        TraceFormat::Text
+            | TraceFormat::Stable
+            | TraceFormat::Json
+            | TraceFormat::Mermaid
+            | TraceFormat::Shiviz
     );
     if !is_for_people && arguments.output.is_none() && io::stdout().is_terminal() {
         return Err(CommandError::usage(
@@ -118,6 +128,8 @@ struct Shown<'a> {
     arguments: &'a TraceArguments,
     /// Indices of the selected records, or `None` for all records.
     places: Option<Vec<usize>>,
+    /// The text for `--format stable`, or empty for any other format.
+    stable: String,
 }
 
 impl<'a> Shown<'a> {
@@ -125,13 +137,21 @@ impl<'a> Shown<'a> {
         let selected = arguments
             .filter()
             .map(|filter| filter.select(&trace.records));
-        let places = selected.transpose().map_err(|error| {
+        let unmatched = |error: FilterError| {
             CommandError::usage(error.to_string(), "omit this filter to see all events")
-        })?;
+        };
+        let places = selected.transpose().map_err(unmatched)?;
+        let stable = match arguments.stable() {
+            Some(stable) if arguments.format == TraceFormat::Stable => {
+                stable.render(&trace.records).map_err(unmatched)?
+            }
+            Some(_) | None => String::new(),
+        };
         Ok(Self {
             trace,
             arguments,
             places,
+            stable,
         })
     }
 
@@ -147,6 +167,7 @@ impl<'a> Shown<'a> {
         }
         match self.arguments.format {
             TraceFormat::Text => self.write_lines(out),
+            TraceFormat::Stable => out.write_all(self.stable.as_bytes()),
             TraceFormat::Json => file::write(&mut out, header, records, footer),
             TraceFormat::Html => picture.html(out),
             TraceFormat::Mermaid => picture.mermaid(out),

@@ -14,9 +14,60 @@ fn a_sweep_that_passes_leaves_nothing_behind() {
     let steadfast = Steadfast::new();
     let said = steadfast.say("run storm_one_for_all journal locks --seeds 0..4");
     assert_eq!(said.code, 0, "{said:?}");
-    assert!(said.stdout.ends_with("passed\n"), "{said:?}");
+    assert!(said.stdout.contains("\npassed\n"), "{said:?}");
     assert!(said.stderr.is_empty(), "{said:?}");
     assert!(steadfast.files().is_empty(), "{:?}", steadfast.files());
+}
+
+/// Asserts that `stdout` fits in 24 lines of 80 columns when the command is run from a
+/// checkout. Returns the first word of each line in its first table.
+fn rows_on_one_screen(stdout: &str) -> Vec<&str> {
+    let shown = stdout.replace(env!("CARGO_BIN_EXE_steadfast"), "target/release/steadfast");
+    assert!(shown.lines().count() <= 24, "{shown}");
+    assert!(shown.lines().all(|line| line.len() <= 80), "{shown}");
+    let table = stdout.lines().take_while(|line| !line.is_empty());
+    table.filter_map(|line| line.split(' ').next()).collect()
+}
+
+#[test]
+fn many_scenarios_are_summarized_by_domain_unless_verbose() {
+    let steadfast = Steadfast::new();
+    let line = "run journal adapter_model crdt_model status_model state_machine_model \
+        membership_model registry_race failure_model mailbox_model boot_model storm_one_for_all \
+        --seeds 0..1";
+    let summary = steadfast.say(line).stdout;
+    let domains = "DOMAIN supervision membership registry store coordination runtime all";
+    assert_eq!(rows_on_one_screen(&summary).join(" "), domains);
+    let supervision = summary.lines().nth(1).unwrap().split_whitespace();
+    assert_eq!(
+        supervision.take(3).collect::<Vec<_>>(),
+        ["supervision", "4", "4"]
+    );
+    let verbose = steadfast.say(&format!("{line} --verbose")).stdout;
+    for row in ["\nmailbox_model ", "\nFAULT ", "\ncrash "] {
+        assert!(verbose.contains(row) && !summary.contains(row), "{verbose}");
+    }
+    let few = steadfast.say("run journal crdt_model --seeds 0..1").stdout;
+    assert_eq!(
+        rows_on_one_screen(&few),
+        ["SCENARIO", "journal", "crdt_model", "all"]
+    );
+}
+
+#[test]
+fn suggested_command_prints_a_failure_report() {
+    let steadfast = Steadfast::new();
+    for line in [
+        "run journal --seeds 0..1",
+        "run --specimens unsupervised_spawn",
+    ] {
+        let stdout = steadfast.say(line).stdout;
+        rows_on_one_screen(&stdout);
+        let (_, suggested) = stdout.split_once(env!("CARGO_BIN_EXE_steadfast")).unwrap();
+        let failed = steadfast.say(suggested.lines().next().unwrap());
+        assert_eq!(failed.code, 10, "{failed:?}");
+        assert!(failed.stdout.contains("reproduce with:"), "{failed:?}");
+    }
 }
 
 #[test]
@@ -144,6 +195,26 @@ fn an_interrupted_sweep_tells_what_was_run_by_then() {
     assert_eq!(sweep.wait().unwrap().code(), Some(10), "{text}");
     assert!(text.contains("INTERRUPTED after "), "{text}");
     assert!(text.contains(" of 1,000,000 runs"), "{text}");
+}
+
+/// GNU `timeout` signals the process and then its process group.
+#[test]
+fn two_signals_in_quick_succession_still_print_the_summary() {
+    let steadfast = Steadfast::new();
+    let mut command = steadfast.command("run journal --seeds 0..1000000 --jobs 1");
+    let sweep = command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let sweep = sweep.spawn().unwrap();
+    await_listener(sweep.id(), 15);
+    // A stopped process receives both signals together when it resumes. They must differ,
+    // because pending signals of the same kind are merged.
+    let id = sweep.id().to_string();
+    for signal in ["-STOP", "-INT", "-TERM", "-CONT"] {
+        let sent = Command::new("kill").args([signal, &id]).status().unwrap();
+        assert!(sent.success());
+    }
+    let said = said(&sweep.wait_with_output().unwrap());
+    assert_eq!(said.code, 130, "{said:?}");
+    assert!(said.stdout.contains("INTERRUPTED after "), "{said:?}");
 }
 
 /// Waits until the process listens to the signal.

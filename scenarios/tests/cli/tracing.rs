@@ -142,11 +142,30 @@ fn filters_choose_lines_and_say_what_there_is() {
         ),
         ("--time 5", "a range such as 1.2s..3s"),
         ("--context 3", "--around"),
+        ("--format stable --time ..3s", "does not support"),
+        ("--format stable --node world", "does not support"),
         ("--format json --node n1", "a trace file must be complete"),
     ] {
         let said = steadfast.say(&format!("trace run.json {filter}"));
         assert_eq!(said.code, 2, "{filter}: {said:?}");
         assert!(said.stderr.contains(what), "{filter}: {said:?}");
+    }
+}
+
+#[test]
+fn stable_format_omits_times_and_applies_each_filter() {
+    let steadfast = Steadfast::new();
+    steadfast.say("trace registry_split --seed 0 --format json --output run.json");
+    let stable = |filter: &str| {
+        let said = steadfast.say(&format!("trace run.json --format stable {filter}"));
+        assert_eq!(said.code, 0, "{filter}: {said:?}");
+        said.stdout
+    };
+    let all = stable("");
+    assert!(all.contains("\n  on ") && !all.contains("+0."), "{all}");
+    for filter in ["--node n1", "--domain supervision", "--subject top"] {
+        let length = stable(filter).len();
+        assert!(0 < length && length < all.len(), "{filter}");
     }
 }
 

@@ -14,6 +14,10 @@ pub(crate) struct MergeArguments {
     /// Output format.
     #[arg(long, value_enum, default_value_t = Format::Text)]
     pub(crate) format: Format,
+    /// Print the full tables, with a row for every scenario and fault, instead of a summary
+    /// by domain.
+    #[arg(long, short)]
+    pub(crate) verbose: bool,
     /// Also write the results to this file as JUnit XML.
     #[arg(long, value_name = "FILE")]
     pub(crate) junit: Option<PathBuf>,

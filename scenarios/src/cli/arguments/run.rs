@@ -74,6 +74,10 @@ pub(crate) struct RunArguments {
     /// Output format.
     #[arg(help_heading = RESULTS, long, value_enum, default_value_t = Format::Text)]
     pub(crate) format: Format,
+    /// Print the full tables, with a row for every scenario and fault, instead of a summary
+    /// by domain.
+    #[arg(help_heading = RESULTS, long, short)]
+    pub(crate) verbose: bool,
     /// Also write the results to this file as JUnit XML.
     #[arg(help_heading = RESULTS, long, value_name = "FILE", conflicts_with = "specimens")]
     pub(crate) junit: Option<PathBuf>,

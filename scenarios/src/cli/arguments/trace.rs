@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use steadfast::runtime::NodeId;
-use steadfast_sim::trace::Filter;
 use steadfast_sim::trace::render::{Domain, Options};
+use steadfast_sim::trace::{Filter, StableTrace};
 
 use super::WatchdogArguments;
 
@@ -46,6 +46,9 @@ pub(crate) struct TraceArguments {
 pub(crate) enum TraceFormat {
     /// One line per event.
     Text,
+    /// The form for snapshots: grouped by object, without times, with renumbered IDs. Accepts
+    /// --node, --domain and --subject.
+    Stable,
     /// JSON Lines, the format of trace files.
     Json,
     /// A web page with a searchable, zoomable diagram.
@@ -130,6 +133,19 @@ impl TraceArguments {
             filter = filter.around(*record, *context);
         }
         Some(filter)
+    }
+
+    /// Returns the filters as a stable trace, or `None` if it does not support one of them.
+    pub(crate) fn stable(&self) -> Option<StableTrace> {
+        let filter = &self.filter;
+        if self.story || filter.time.is_some() || filter.around.is_some() {
+            return None;
+        }
+        let domains = filter.domains.iter().copied();
+        let stable = domains.fold(StableTrace::new(), StableTrace::domain);
+        let stable = filter.subjects.iter().fold(stable, StableTrace::subject);
+        let mut nodes = filter.nodes.iter();
+        nodes.try_fold(stable, |stable, Place(node)| Some(stable.node((*node)?)))
     }
 }
 

@@ -1,0 +1,51 @@
+//! Suggestions that follow a sweep in which every run passed.
+
+use super::summary::write_lines;
+use super::table::Columns;
+use crate::cli::{CommandError, Output, Subjects, program};
+
+/// A specimen that fails within a few seeds and has a short report.
+const EXAMPLE: &str = "early_acknowledgement";
+
+/// Prints the suggestions for a sweep of scenarios.
+pub(super) fn after_sweep(
+    subjects: &Subjects,
+    verbose: bool,
+    output: &mut Output,
+) -> Result<(), CommandError> {
+    let specimens = subjects.iter().filter(|it| it.caught_by.is_some());
+    let names = specimens.map(|specimen| specimen.scenario.name());
+    let example = names.min_by_key(|name| *name != EXAMPLE);
+    let example = example.map(|name| ("see a known bug fail", format!("{} run {name}", program())));
+    let seeds = ("run more seeds", "use --seeds A..B or --for 10m".to_owned());
+    write(example.into_iter().chain([seeds]), verbose, output)
+}
+
+/// Prints the suggestions for `--specimens`. `example` is a specimen and a seed that fails.
+pub(super) fn after_specimens(
+    example: Option<(&str, u64)>,
+    verbose: bool,
+    output: &mut Output,
+) -> Result<(), CommandError> {
+    let replay = example.map(|(name, seed)| format!("{} replay {name} --seed {seed}", program()));
+    write(
+        replay.map(|replay| ("see a report", replay)),
+        verbose,
+        output,
+    )
+}
+
+/// Prints pairs of a purpose and an instruction.
+fn write(
+    steps: impl IntoIterator<Item = (&'static str, String)>,
+    verbose: bool,
+    output: &mut Output,
+) -> Result<(), CommandError> {
+    let tables = (!verbose).then(|| ("show details", "add --verbose".to_owned()));
+    let mut columns = Columns::new(&["Next steps:", ""], 0..0);
+    for (purpose, instruction) in steps.into_iter().chain(tables) {
+        columns.row([format!("  {purpose}"), instruction]);
+    }
+    output.line("")?;
+    write_lines(columns, output)
+}
