@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_told_with_its_place() {
+    fn invalid_config_error_has_its_location() {
         for (text, reason) in [
             ("sedes = '0..5'", "unknown field `sedes`"),
             ("seeds = '5..0'", "reversed"),

@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_proposed_by_likeness() {
+    fn similar_names_are_suggested() {
         let names = ["crash_storm", "restart_loop", "boot_order"];
         assert_eq!(proposals("crashstorm", names.into_iter()), ["crash_storm"]);
         assert_eq!(

@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_median_is_over_all_hunts_and_not_over_those_that_caught_something() {
+    fn median_includes_unsuccessful_searches() {
         let mut way = Way::default();
         for (runs, is_caught) in [
             (9, true),

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_fault_has_its_own_word_and_story() {
+    fn every_fault_has_a_unique_name_and_description() {
         let mut words = ALL.map(|fault| fault.word());
         words.sort_unstable();
         assert!(words.windows(2).all(|pair| pair[0] != pair[1]));

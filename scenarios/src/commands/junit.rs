@@ -205,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_text_can_stand_in_a_document() {
+    fn any_text_is_escaped_to_valid_xml() {
         let hostile = "]]> <a href=\"x\">&amp;</a> 'q' \u{0}\u{1b}[31m\u{ffff}\t\r\nend";
         assert_eq!(
             escaped(hostile),

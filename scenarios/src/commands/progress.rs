@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_log_is_told_how_far_it_is_and_what_was_found() {
+    fn log_lines_report_progress_and_failures() {
         let result = |scenario, outcome| SeedResult {
             scenario,
             seed: 0,

@@ -380,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn a_portion_of_another_sweep_is_refused() {
+    fn batch_of_another_sweep_is_rejected() {
         let runs = Runs {
             scenarios: NAMES.len(),
             seeds: "0..1".parse().unwrap(),

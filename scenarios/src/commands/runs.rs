@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_goes_on_after_any_run() {
+    fn order_resumes_after_any_run() {
         let shard = runs(3, "5..12", "2/2");
         let all: Vec<_> = shard.after(None).collect();
         for (index, run) in all.iter().enumerate() {

@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn large_numbers_are_cut_to_their_beginning() {
+    fn large_numbers_are_abbreviated() {
         let numbers = [0, 99_999, 123_456, 1_234_567, 45_678_901, 2_999_999_999];
         let texts = numbers.map(short);
         assert_eq!(texts, ["0", "99,999", "123k", "1.2M", "45M", "2.9G"]);
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_column_goes_on_in_the_next_line() {
+    fn last_column_wraps() {
         let mut columns = Columns::new(&["name", ""], 0..0);
         columns.row(["locks", "one holder at a time, whatever happens"]);
         let lines = columns.wrapped(30).lines();

@@ -1,10 +1,10 @@
-//! What cannot be done is told in one message, and nothing is touched.
+//! Invalid input produces one error message and changes no files.
 
 use std::fs;
 
 use crate::steadfast::Steadfast;
 
-/// Runs a line that cannot be performed; the message must name all of `names`.
+/// Runs an invalid command line; the message must name all of `names`.
 fn refused(steadfast: &Steadfast, line: &str, names: &[&str]) {
     let before = steadfast.files();
     let said = steadfast.say(line);
@@ -18,7 +18,7 @@ fn refused(steadfast: &Steadfast, line: &str, names: &[&str]) {
 }
 
 #[test]
-fn unknown_names_are_told_with_what_may_have_been_meant() {
+fn unknown_name_error_suggests_similar_names() {
     let steadfast = Steadfast::new();
     refused(
         &steadfast,
@@ -52,7 +52,7 @@ fn unknown_names_are_told_with_what_may_have_been_meant() {
 }
 
 #[test]
-fn ranges_and_numbers_are_told_with_their_form() {
+fn invalid_range_or_number_error_shows_the_syntax() {
     let steadfast = Steadfast::new();
     refused(&steadfast, "run --seeds 9..3", &["9..3", "reversed"]);
     refused(&steadfast, "run --seeds 3..3", &["3..3", "empty"]);
@@ -73,7 +73,7 @@ fn ranges_and_numbers_are_told_with_their_form() {
 }
 
 #[test]
-fn broken_capsules_are_told_with_file_and_field() {
+fn invalid_capsule_error_names_file_and_field() {
     let steadfast = Steadfast::new();
     let write = |name: &str, text: &str| fs::write(steadfast.path().join(name), text).unwrap();
     write("cut.json", "{\"format_version\": 1, \"build\"");
@@ -122,7 +122,7 @@ fn broken_capsules_are_told_with_file_and_field() {
 }
 
 #[test]
-fn places_that_cannot_be_written_to_are_told_before_anything_is_run() {
+fn unwritable_path_is_rejected_before_any_run() {
     let steadfast = Steadfast::new();
     fs::write(steadfast.path().join("file"), "mine").unwrap();
     refused(

@@ -1,4 +1,4 @@
-//! `steadfast check`: verdicts, witnesses, bounds, and files that are no histories.
+//! `steadfast check`: verdicts, witnesses, limits and invalid files.
 
 use std::fs;
 use std::io::Write;
@@ -32,7 +32,7 @@ fn check_text(steadfast: &Steadfast, options: &str, text: &str) -> Said {
 }
 
 #[test]
-fn every_recorded_history_is_judged_right() {
+fn recorded_histories_get_the_expected_verdict() {
     let steadfast = Steadfast::new();
     let verdicts = fs::read_to_string(histories().join("verdicts.txt")).unwrap();
     let mut judged = 0;
@@ -56,7 +56,7 @@ fn every_recorded_history_is_judged_right() {
 }
 
 #[test]
-fn a_verdict_for_programs_has_the_witness() {
+fn json_verdict_includes_the_witness() {
     let steadfast = Steadfast::new();
     let file = histories().join("kv_c01-bad.txt");
     let said = check(&steadfast, "--model kv --format json", &file);
@@ -82,7 +82,7 @@ fn a_verdict_for_programs_has_the_witness() {
 }
 
 #[test]
-fn standard_input_and_our_own_lines_are_read() {
+fn reads_standard_input_and_the_native_format() {
     let steadfast = Steadfast::new();
     let text = "\
 {\"history_version\":1}
@@ -106,7 +106,7 @@ fn standard_input_and_our_own_lines_are_read() {
 }
 
 #[test]
-fn a_bound_that_is_hit_is_told_and_never_passes() {
+fn reached_limit_is_reported_and_does_not_pass() {
     let steadfast = Steadfast::new();
     let file = histories().join("etcd_002.log");
     let few = check(&steadfast, "--model register --steps 20", &file);
@@ -117,7 +117,7 @@ fn a_bound_that_is_hit_is_told_and_never_passes() {
         "{few:?}"
     );
     assert!(few.stdout.contains("--steps"), "{few:?}");
-    // To see that nothing explains the last look, every order of the texts must be tried.
+    // Rejecting the last read requires trying every order of the strings.
     let (mut lines, mut seen) = (String::new(), String::new());
     for writer in 0..20 {
         lines += &format!("{writer} :invoke :append [k t{writer}]\n");
@@ -136,7 +136,7 @@ fn a_bound_that_is_hit_is_told_and_never_passes() {
 }
 
 #[test]
-fn what_is_no_history_is_told_with_file_line_and_reason() {
+fn invalid_history_error_has_file_line_and_reason() {
     let steadfast = Steadfast::new();
     let write = |name: &str, text: &str| fs::write(steadfast.path().join(name), text).unwrap();
     write(
@@ -193,7 +193,7 @@ fn what_is_no_history_is_told_with_file_line_and_reason() {
 }
 
 #[test]
-fn the_first_value_of_registers_can_be_said_and_is_proposed_where_it_decides() {
+fn initial_value_is_applied_and_suggested_if_it_changes_the_verdict() {
     let steadfast = Steadfast::new();
     let text = "4 :invoke :read nil\n4 :ok :read 0\n1 :invoke :write 3\n1 :ok :write 3\n";
     let check = |options: &str, text: &str| check_text(&steadfast, options, text);
@@ -206,7 +206,7 @@ fn the_first_value_of_registers_can_be_said_and_is_proposed_where_it_decides() {
         "{wrong:?}"
     );
     assert_eq!(check("--model register --initial 0", text).code, 0);
-    // Where something else is wrong, too, the first value decides nothing.
+    // With a second violation, the initial value does not change the verdict.
     let stale = format!("{text}1 :invoke :read nil\n1 :ok :read 0\n");
     let stale = check("--model register", &stale);
     assert_eq!(stale.code, 10, "{stale:?}");
@@ -238,7 +238,7 @@ fn the_first_value_of_registers_can_be_said_and_is_proposed_where_it_decides() {
 }
 
 #[test]
-fn an_empty_text_after_a_delete_is_wrong_unless_it_means_missing() {
+fn empty_string_after_delete_fails_unless_empty_is_missing() {
     let steadfast = Steadfast::new();
     let event = |fields: &str| format!("{{\"process\":0,{fields}}}\n");
     let mut text = String::new();
@@ -262,7 +262,7 @@ fn an_empty_text_after_a_delete_is_wrong_unless_it_means_missing() {
 }
 
 #[test]
-fn every_key_without_an_order_is_told() {
+fn every_non_linearizable_key_is_reported() {
     let steadfast = Steadfast::new();
     let lines = |keys: std::ops::Range<u8>| -> String {
         keys.map(|key| {
@@ -292,7 +292,7 @@ fn every_key_without_an_order_is_told() {
 }
 
 #[test]
-fn what_repeats_additions_in_json_is_told() {
+fn add_that_returns_its_operand_gets_a_hint() {
     let steadfast = Steadfast::new();
     let mut text = String::new();
     for _ in 0..2 {
@@ -319,7 +319,7 @@ fn what_repeats_additions_in_json_is_told() {
 }
 
 #[test]
-fn places_are_events_where_a_line_holds_several() {
+fn positions_count_events_if_a_line_has_several() {
     let steadfast = Steadfast::new();
     let text = "[{\"process\":0,\"type\":\"invoke\",\"op\":\"read\"},{\"process\":0,\"type\":\"ok\",\"value\":[1,2]}]";
     let said = check_text(&steadfast, "--model register --initial 5", text);
@@ -328,7 +328,7 @@ fn places_are_events_where_a_line_holds_several() {
 }
 
 #[test]
-fn the_help_says_how_histories_are_written() {
+fn help_describes_the_history_formats() {
     let said = Steadfast::new().say("check --help");
     assert_eq!(said.code, 0);
     for word in [

@@ -2,10 +2,10 @@
 
 use crate::steadfast::{Said, Steadfast};
 
-/// What a report may take.
+/// Maximum number of lines in a report.
 const LINES_MAX: usize = 40;
 
-/// Specimens with plans that fail; what a seed draws may change.
+/// Failing plans of specimens. They are stored because a seed's plan may change.
 macro_rules! plans {
     ($($name:literal)*) => {
         [$(($name, include_str!(concat!("plans/", $name, ".json")))),*]
@@ -30,7 +30,7 @@ fn replay(specimen: &str) -> Said {
     with_plans().say(&format!("replay {specimen}.json"))
 }
 
-/// The report without what differs between builds and machines.
+/// Returns the report without the parts that differ between builds and machines.
 fn report(said: &Said) -> String {
     let lines = said.stdout.lines().skip(1);
     let lines = lines.take_while(|line| !line.starts_with("  full trace"));
@@ -43,7 +43,7 @@ fn report(said: &Said) -> String {
 
 #[test]
 fn reports_name_the_cause() {
-    // What is wrong in each, and the line that gives it away.
+    // Each specimen, and the line that reveals its bug.
     let causes = [
         (
             "early_acknowledgement",
@@ -133,7 +133,7 @@ fn a_failing_run_is_compared_with_one_that_passes() {
 }
 
 #[test]
-fn two_traces_are_the_same_or_part_somewhere() {
+fn diff_reports_identical_and_diverging_traces() {
     let steadfast = Steadfast::new();
     steadfast.say("trace journal --seed 1 --format json --output a.jsonl");
     let same = steadfast.say("diff journal a.jsonl --seed 1");
@@ -146,7 +146,7 @@ fn two_traces_are_the_same_or_part_somewhere() {
 }
 
 #[test]
-fn a_failure_that_was_inevitable_always_comes() {
+fn inevitable_failure_survives_reseeding() {
     let steadfast = with_plans();
     let said = steadfast.say("replay early_acknowledgement.json --reseed-after +2.8s --runs 3");
     assert_eq!(said.code, 0, "{said:?}");

@@ -3,7 +3,7 @@
 use crate::steadfast::Steadfast;
 
 #[test]
-fn the_coverage_names_faults_phases_and_what_never_happened() {
+fn coverage_lists_faults_phases_and_missing_events() {
     let steadfast = Steadfast::new();
     let line = "coverage node_crash storm_one_for_one --seeds 0..4";
     let said = steadfast.say(line);
@@ -39,7 +39,7 @@ fn the_coverage_names_faults_phases_and_what_never_happened() {
 }
 
 #[test]
-fn a_guided_sweep_ends_when_nothing_new_comes_and_says_so() {
+fn guided_sweep_stops_when_coverage_is_stable() {
     let steadfast = Steadfast::new();
     let said = steadfast.say("run flapping_agent --guided --until-stable=3 --seeds 0..200");
     assert_eq!(said.code, 0, "{said:?}");
@@ -63,7 +63,7 @@ fn a_failure_of_a_guided_run_is_a_capsule_that_replays() {
 }
 
 #[test]
-fn specimens_are_compared_over_three_ways_and_shrunk() {
+fn specimens_are_compared_across_three_strategies_and_shrunk() {
     let steadfast = Steadfast::new();
     let line = "run --specimens unsupervised_spawn --compare --shrink 1s";
     let said = steadfast.say(line);

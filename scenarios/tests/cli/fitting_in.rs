@@ -1,4 +1,4 @@
-//! What other programs read and write: CI systems, shells, `man`, `steadfast.toml`.
+//! Integration with other programs: CI systems, shells, `man`, `steadfast.toml`.
 
 use std::fs;
 use std::process::Command;
@@ -6,7 +6,7 @@ use std::process::Command;
 use crate::steadfast::{Steadfast, said};
 
 #[test]
-fn ci_systems_are_told_of_each_kind_of_failure() {
+fn junit_and_annotations_report_each_distinct_failure() {
     let steadfast = Steadfast::new();
     fs::write(steadfast.path().join("result.xml"), "an old one").unwrap();
     let mut command =
@@ -34,7 +34,7 @@ fn ci_systems_are_told_of_each_kind_of_failure() {
 }
 
 #[test]
-fn a_sweep_that_is_not_whole_is_no_green_result() {
+fn incomplete_sweep_is_a_junit_error() {
     let steadfast = Steadfast::new();
     let line = "run unsupervised_spawn --seeds 0..9 --fail-fast --shrink 0 --junit result.xml";
     assert_eq!(steadfast.say(line).code, 10);
@@ -46,7 +46,7 @@ fn a_sweep_that_is_not_whole_is_no_green_result() {
 }
 
 #[test]
-fn arguments_come_before_the_file_and_the_file_before_defaults() {
+fn arguments_override_the_config_file_which_overrides_defaults() {
     let steadfast = Steadfast::new();
     let config = "scenarios = ['journal', 'unsupervised_spawn']\nseeds = '0..3'\nshrink = \
         '0'\nout = 'found'\n";
@@ -87,7 +87,7 @@ fn arguments_come_before_the_file_and_the_file_before_defaults() {
 }
 
 #[test]
-fn shells_and_man_are_served() {
+fn generates_completions_and_man_pages() {
     let steadfast = Steadfast::new();
     let script = steadfast.say("completions bash");
     fs::write(steadfast.path().join("script"), &script.stdout).unwrap();
@@ -137,7 +137,7 @@ fn tables_fit_eighty_columns() {
 }
 
 #[test]
-fn certificates_are_made_once_and_more_are_added() {
+fn certificates_reuse_the_authority_and_are_never_overwritten() {
     let steadfast = Steadfast::new();
     let said = steadfast.say("certificates --cluster shop --nodes 1,2 --out tls");
     assert_eq!(said.code, 0, "{said:?}");

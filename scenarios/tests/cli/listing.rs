@@ -46,7 +46,7 @@ fn names_are_unique() {
 }
 
 #[test]
-fn the_help_tells_commands_and_exit_codes() {
+fn help_lists_commands_and_exit_codes() {
     let steadfast = Steadfast::new();
     for line in ["--help", "run --help", "replay --help"] {
         let help = steadfast.say(line);
@@ -64,7 +64,7 @@ fn the_help_tells_commands_and_exit_codes() {
 }
 
 #[test]
-fn nothing_is_coloured_where_nobody_sees_it() {
+fn redirected_output_has_no_colour() {
     let steadfast = Steadfast::new();
     for line in [
         "--help",

@@ -5,7 +5,7 @@ use std::fs;
 use crate::steadfast::Steadfast;
 
 #[test]
-fn a_scenario_passes_on_processes_and_none_of_them_is_left() {
+fn real_run_passes_and_leaves_no_processes() {
     let steadfast = Steadfast::new();
     // A seed in whose plan nodes are killed.
     let told = steadfast.json("run --world real outages --seeds 1 --for 5s --format json");
@@ -23,7 +23,7 @@ fn a_scenario_passes_on_processes_and_none_of_them_is_left() {
 }
 
 #[test]
-fn cuts_act_on_packets_in_a_network_namespace() {
+fn partitions_drop_packets_in_a_network_namespace() {
     let steadfast = Steadfast::new();
     // A seed in whose plan a link is cut.
     let line = "run --world real outages --seeds 5 --for 8s --namespace --format json";
@@ -57,7 +57,7 @@ fn a_planted_bug_is_caught_on_processes_and_its_trace_can_be_read() {
 }
 
 #[test]
-fn what_cannot_be_played_is_refused_before_anything_is_started() {
+fn unsupported_real_run_is_rejected_before_it_starts() {
     let steadfast = Steadfast::new();
     let cases = [
         (
@@ -81,7 +81,7 @@ fn what_cannot_be_played_is_refused_before_anything_is_started() {
 }
 
 #[test]
-fn the_manual_says_of_every_scenario_whether_it_can_be_played_on_processes() {
+fn manual_lists_real_process_support_of_every_scenario() {
     let manual = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/real-processes.md");
     let manual = fs::read_to_string(manual).unwrap();
     for scenario in steadfast_scenarios::catalogue() {

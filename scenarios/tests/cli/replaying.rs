@@ -1,4 +1,4 @@
-//! `steadfast replay`: the same, or where it differs.
+//! `steadfast replay`: identical and diverging replays.
 
 use std::fs;
 
@@ -56,7 +56,7 @@ fn a_capsule_replays_with_the_digest_that_it_holds() {
 }
 
 #[test]
-fn a_capsule_that_is_not_reproduced_says_from_which_event_on() {
+fn diverging_replay_reports_the_first_different_event() {
     let steadfast = Steadfast::new();
     let mut capsule = capsule(&steadfast);
     capsule["digest"] = json!("0".repeat(32));
@@ -72,7 +72,7 @@ fn a_capsule_that_is_not_reproduced_says_from_which_event_on() {
 }
 
 #[test]
-fn a_changed_plan_is_another_run() {
+fn edited_plan_diverges_from_its_capsule() {
     let steadfast = Steadfast::new();
     let mut capsule = capsule(&steadfast);
     capsule["plan"]["scheduler_seed"] = json!(987_654);
@@ -99,10 +99,10 @@ fn a_capsule_of_another_build_is_run_and_its_digest_not_compared() {
     }
     let quiet = steadfast.say("replay --any-build --watchdog 70 foreign.json");
     assert_eq!((quiet.code, quiet.stderr.as_str()), (10, ""), "{quiet:?}");
-    // What it says can be pasted.
+    // The suggested command works as printed.
     let again = " replay foreign.json --any-build --watchdog 70\n";
     assert!(quiet.stdout.ends_with(again), "{quiet:?}");
-    // A plan that this build cannot read is told with the build that wrote it.
+    // A plan that this build cannot read is reported with the build that wrote it.
     capsule["plan"]["weather"] = json!("fine");
     write(&steadfast, "later.json", &capsule);
     let said = steadfast.say("replay later.json");
@@ -134,7 +134,7 @@ fn a_plan_without_a_capsule_is_replayed() {
 
 /// Files of commit 23b4237, which every later build reads.
 #[test]
-fn what_was_released_is_still_read() {
+fn released_files_are_still_readable() {
     let steadfast = Steadfast::new();
     let replayed = steadfast.say(&format!("replay {}", repository("released/capsule.json")));
     assert_eq!(replayed.code, 10, "{replayed:?}");
@@ -151,7 +151,7 @@ fn what_was_released_is_still_read() {
 }
 
 #[test]
-fn files_are_read_however_they_were_saved() {
+fn files_are_read_in_any_supported_encoding() {
     let steadfast = Steadfast::new();
     let saved = |name: &str, text: &str| {
         let units = format!("\u{feff}{}", text.replace('\n', "\r\n"));
@@ -168,7 +168,7 @@ fn files_are_read_however_they_were_saved() {
     assert_eq!(steadfast.say("trace trace.jsonl").stdout, plain.stdout);
 }
 
-/// A file beside the tests of the repository.
+/// Returns the path of a file in the repository's tests.
 fn repository(file: &str) -> String {
     format!("{}/../tests/{file}", env!("CARGO_MANIFEST_DIR"))
 }

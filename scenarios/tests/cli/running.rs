@@ -6,11 +6,11 @@ use std::process::{Command, Stdio};
 
 use crate::steadfast::{Steadfast, said};
 
-/// What a report may take.
+/// Maximum number of lines in a report.
 const LINES_MAX: usize = 40;
 
 #[test]
-fn a_sweep_that_passes_leaves_nothing_behind() {
+fn passing_sweep_writes_no_files() {
     let steadfast = Steadfast::new();
     let said = steadfast.say("run storm_one_for_all journal locks --seeds 0..4");
     assert_eq!(said.code, 0, "{said:?}");
@@ -109,7 +109,7 @@ fn a_failure_fits_a_screen_and_ends_with_the_command_that_repeats_it() {
     let steadfast = Steadfast::new();
     let said = steadfast.say("run unsupervised_spawn --seeds 0..3");
     let parts: Vec<_> = said.stdout.split("\n\n").collect();
-    // First what is told at once, then the report of the small run.
+    // The immediate notice comes first, then the report of the shrunk run.
     for report in &parts[..2] {
         assert!(report.starts_with("unsupervised_spawn seed "), "{report}");
         assert!(report.lines().count() <= LINES_MAX, "{report}");
@@ -132,7 +132,7 @@ fn a_failure_fits_a_screen_and_ends_with_the_command_that_repeats_it() {
 }
 
 #[test]
-fn every_failed_seed_leaves_a_capsule_where_it_is_asked_for() {
+fn every_failed_seed_writes_a_capsule_to_the_output_directory() {
     let steadfast = Steadfast::new();
     let first = steadfast.say("run unsupervised_spawn --seeds 0..3 --out here/deep");
     assert_eq!(first.code, 10);
@@ -179,12 +179,12 @@ fn a_specimen_is_caught_or_the_command_fails() {
 }
 
 #[test]
-fn an_interrupted_sweep_tells_what_was_run_by_then() {
+fn interrupted_sweep_prints_partial_results() {
     let steadfast = Steadfast::new();
     let line = "run unsupervised_spawn --seeds 0..1000000 --jobs 1";
     let mut command = steadfast.command(line);
     let mut sweep = command.stdout(Stdio::piped()).spawn().unwrap();
-    // The first seed fails, and is told at once.
+    // The first seed fails, and is reported immediately.
     let mut told = BufReader::new(sweep.stdout.take().unwrap());
     let mut text = String::new();
     told.read_line(&mut text).unwrap();
@@ -217,7 +217,7 @@ fn two_signals_in_quick_succession_still_print_the_summary() {
     assert!(said.stdout.contains("INTERRUPTED after "), "{said:?}");
 }
 
-/// Waits until the process listens to the signal.
+/// Waits until the process has a handler for the signal.
 fn await_listener(process: u32, signal: u32) {
     let status = format!("/proc/{process}/status");
     loop {
@@ -232,12 +232,12 @@ fn await_listener(process: u32, signal: u32) {
 }
 
 #[test]
-fn an_interrupted_hunt_tells_what_was_caught_by_then() {
+fn interrupted_specimen_search_prints_partial_results() {
     let steadfast = Steadfast::new();
     let mut command = steadfast.command("run --specimens --jobs 1");
     let hunt = command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let hunt = hunt.spawn().unwrap();
-    // The last signal that it learns to listen to.
+    // SIGTERM is the last handler to be installed.
     await_listener(hunt.id(), 15);
     let id = hunt.id().to_string();
     let asked = Command::new("kill").args(["-INT", &id]).status().unwrap();

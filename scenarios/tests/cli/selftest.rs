@@ -1,4 +1,4 @@
-//! `steadfast selftest`: the same in two processes, or what differs.
+//! `steadfast selftest`: determinism across two processes.
 
 use std::path::Path;
 use std::process::Command;

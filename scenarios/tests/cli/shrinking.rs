@@ -1,4 +1,4 @@
-//! `steadfast shrink`: the same failure, with less.
+//! `steadfast shrink`: smaller runs with the same failure.
 
 use std::fs;
 
@@ -11,7 +11,7 @@ fn read(steadfast: &Steadfast, name: &str) -> String {
 }
 
 #[test]
-fn a_failing_seed_becomes_a_small_capsule_and_a_test() {
+fn failing_seed_shrinks_to_a_capsule_and_a_test() {
     let steadfast = Steadfast::new();
     let said = steadfast.say("shrink swallowed_send_error --seed 0");
     assert_eq!(said.code, 10, "{said:?}");
@@ -29,7 +29,7 @@ fn a_failing_seed_becomes_a_small_capsule_and_a_test() {
     let replayed = steadfast.say(&format!("replay {capsule}"));
     assert_eq!(replayed.code, 10, "{replayed:?}");
     assert!(replayed.stdout.starts_with("same digest"), "{replayed:?}");
-    // Once more changes nothing: the capsule and the test are there.
+    // Shrinking again changes nothing: the capsule and the test already exist.
     let files = steadfast.files();
     let again = steadfast.say(&format!("shrink {capsule} --time 5s"));
     assert_eq!(again.code, 10, "{again:?}");

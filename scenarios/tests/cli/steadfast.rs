@@ -1,4 +1,4 @@
-//! Runs the built command and takes what it says.
+//! Runs the built command and captures its output.
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
@@ -11,7 +11,7 @@ pub(crate) struct Steadfast {
     pub(crate) folder: TempDir,
 }
 
-/// What the command said.
+/// The exit code and output of the command.
 #[derive(Debug)]
 pub(crate) struct Said {
     pub(crate) code: i32,
@@ -39,18 +39,18 @@ impl Steadfast {
         command
     }
 
-    /// Runs the command with these arguments, apart at spaces.
+    /// Runs the command with these space-separated arguments.
     pub(crate) fn say(&self, line: &str) -> Said {
         said(&self.command(line).output().unwrap())
     }
 
-    /// The same, with one JSON value as the answer.
+    /// Runs the command and parses its output as JSON.
     pub(crate) fn json(&self, line: &str) -> Value {
         let said = self.say(line);
         serde_json::from_str(&said.stdout).unwrap_or_else(|error| panic!("{error}: {said:?}"))
     }
 
-    /// The files in the folder, its own folders with them, by name.
+    /// Returns the sorted paths of all files and subdirectories.
     pub(crate) fn files(&self) -> Vec<String> {
         let mut names = Vec::new();
         collect(self.path(), "", &mut names);

@@ -8,10 +8,10 @@ use serde_json::Value;
 
 use crate::steadfast::{Steadfast, said};
 
-/// One that passes and one that always fails, both fast.
+/// Two fast scenarios: one passes and one always fails.
 const SWEEP: &str = "run storm_one_for_all unsupervised_spawn --shrink 0 --format json";
 
-/// What must be the same however a sweep was done.
+/// Returns the fields that must not depend on how a sweep was executed.
 fn result(summary: &Value) -> [&Value; 6] {
     [
         "digest",
@@ -76,13 +76,13 @@ fn merged_shards_are_the_whole_sweep() {
 }
 
 #[test]
-fn a_killed_sweep_goes_on_whatever_of_its_journal_was_written() {
+fn sweep_resumes_from_a_truncated_journal() {
     let steadfast = Steadfast::new();
     let line = format!("{SWEEP} --seeds 0..8 --journal the.journal");
     let whole = steadfast.json(&line);
     let path = steadfast.path().join("the.journal");
     let journal = fs::read(&path).unwrap();
-    // A finished sweep is told again without a run.
+    // A finished sweep is reported again without running anything.
     assert_eq!(result(&steadfast.json(&line)), result(&whole));
     assert_eq!(fs::read(&path).unwrap(), journal);
     let last_line = journal[..journal.len() - 1]
@@ -104,7 +104,7 @@ fn a_killed_sweep_goes_on_whatever_of_its_journal_was_written() {
     }
 }
 
-/// Waits until the file has so many lines.
+/// Waits until the file has `count` lines.
 fn await_lines(path: &Path, count: usize) {
     while fs::read(path).map_or(0, |text| text.iter().filter(|byte| **byte == b'\n').count())
         < count
@@ -114,7 +114,7 @@ fn await_lines(path: &Path, count: usize) {
 }
 
 #[test]
-fn a_sweep_that_was_ended_by_a_signal_goes_on_where_it_was() {
+fn sweep_resumes_after_a_signal() {
     let steadfast = Steadfast::new();
     let line = format!("{SWEEP} --seeds 0..40");
     let whole = steadfast.json(&line);
@@ -125,7 +125,7 @@ fn a_sweep_that_was_ended_by_a_signal_goes_on_where_it_was() {
         let sweep = command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let sweep = sweep.spawn().unwrap();
         await_lines(&path, lines);
-        // Nobody else can write the same journal meanwhile.
+        // The journal is locked against a second sweep.
         if signal == "-INT" {
             let other = steadfast.say(&line);
             assert_eq!(other.code, 2, "{other:?}");
@@ -147,7 +147,7 @@ fn a_sweep_that_was_ended_by_a_signal_goes_on_where_it_was() {
 }
 
 #[test]
-fn a_journal_of_something_else_is_refused_and_left_alone() {
+fn foreign_journal_is_rejected_and_unchanged() {
     let steadfast = Steadfast::new();
     let path = steadfast.path().join("the.journal");
     let run = |line: &str| steadfast.say(&format!("run {line} --journal the.journal"));
@@ -179,7 +179,7 @@ fn a_journal_of_something_else_is_refused_and_left_alone() {
 }
 
 #[test]
-fn the_first_failure_ends_a_sweep_that_is_to_fail_fast() {
+fn fail_fast_stops_at_the_first_failure() {
     let steadfast = Steadfast::new();
     let run = |jobs: u8| {
         let line = "run journal wait_without_limit --seeds 0..1000 --fail-fast --format json";
@@ -193,7 +193,7 @@ fn the_first_failure_ends_a_sweep_that_is_to_fail_fast() {
 }
 
 #[test]
-fn a_sweep_that_ends_with_its_time_is_one_of_fewer_seeds() {
+fn time_limited_sweep_equals_a_sweep_of_fewer_seeds() {
     let steadfast = Steadfast::new();
     let line = "run storm_one_for_all journal --format json";
     let timed = steadfast.json(&format!("{line} --for 300ms --date 2026-12-20"));
@@ -208,7 +208,7 @@ fn a_sweep_that_ends_with_its_time_is_one_of_fewer_seeds() {
 }
 
 #[test]
-fn the_script_for_slurm_does_one_shard_for_each_task() {
+fn slurm_script_runs_one_shard_per_task() {
     let steadfast = Steadfast::new();
     let program = Path::new(env!("CARGO_BIN_EXE_steadfast"));
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy/slurm.sh");

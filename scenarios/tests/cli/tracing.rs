@@ -1,4 +1,4 @@
-//! `steadfast trace`: text, files, and readers that leave.
+//! `steadfast trace`: text, files, and closed pipes.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -25,7 +25,7 @@ fn a_trace_is_the_same_text_each_time_and_a_story_is_shorter() {
 }
 
 #[test]
-fn the_trace_of_a_failure_says_what_failed_and_at_which_record() {
+fn failed_trace_ends_with_the_violation_and_its_record() {
     let steadfast = Steadfast::new();
     let failed = steadfast.say("replay unsupervised_spawn --seed 0");
     let (_, record) = failed.stdout.split_once(", record ").unwrap();
@@ -39,7 +39,7 @@ fn the_trace_of_a_failure_says_what_failed_and_at_which_record() {
 }
 
 #[test]
-fn a_trace_file_is_shown_like_the_run_it_is_of() {
+fn trace_file_renders_like_its_run() {
     let steadfast = Steadfast::new();
     let written = steadfast.say("trace node_crash --seed 5 --format json --output trace.json");
     assert_eq!((written.code, written.stdout.as_str()), (0, ""));
@@ -50,7 +50,7 @@ fn a_trace_file_is_shown_like_the_run_it_is_of() {
     );
     let text = fs::read_to_string(steadfast.path().join("trace.json")).unwrap();
     assert_eq!(steadfast.say("trace trace.json --format json").stdout, text);
-    // A file that was changed is not believed.
+    // A truncated file is rejected.
     fs::write(steadfast.path().join("cut.json"), &text[..text.len() / 2]).unwrap();
     let cut = steadfast.say("trace cut.json");
     assert_eq!(cut.code, 2, "{cut:?}");
@@ -72,7 +72,7 @@ fn no_file_is_overwritten() {
 }
 
 #[test]
-fn what_cannot_be_traced_leaves_no_file() {
+fn failed_export_leaves_no_file() {
     let steadfast = Steadfast::new();
     let said = steadfast.say("trace nothing_like_it --seed 5 --output new.txt");
     assert_eq!(said.code, 2, "{said:?}");
@@ -80,7 +80,7 @@ fn what_cannot_be_traced_leaves_no_file() {
 }
 
 #[test]
-fn a_reader_that_leaves_ends_the_command_quietly() {
+fn closed_pipe_exits_quietly() {
     let steadfast = Steadfast::new();
     for line in [
         "trace node_crash --seed 5",
@@ -104,7 +104,7 @@ fn a_reader_that_leaves_ends_the_command_quietly() {
 }
 
 #[test]
-fn filters_choose_lines_and_say_what_there_is() {
+fn filters_select_events_and_errors_list_valid_values() {
     let steadfast = Steadfast::new();
     steadfast.say("trace node_crash --seed 5 --format json --output run.json");
     let shown = |filter: &str| {

@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn traces_part_at_their_first_difference() {
+    fn traces_diverge_at_their_first_difference() {
         let left = trace(&["a", "b", "c", "d", "e", "left", "f"]);
         let right = trace(&["a", "b", "c", "d", "e"]);
         assert_eq!(parting(&left, &left), None);

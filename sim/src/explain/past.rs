@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_has_heard_what_was_sent_to_it_over_others_and_no_more() {
+    fn causal_past_follows_message_chains_only() {
         let records = trace(&[
             (1, 0, 0, false),
             (1, 1, 2, true),

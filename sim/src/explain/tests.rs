@@ -1,4 +1,4 @@
-//! What is found in traces, and what is left out.
+//! The records that an explanation includes and omits.
 
 use std::time::Duration;
 
@@ -73,7 +73,7 @@ fn both_holders_of_a_lock_are_found_and_other_locks_are_not() {
     let explanation = explain(&records, &violated(&records, detail));
     assert_eq!(explanation.records(), [2_001, 3_002]);
     let lines = explanation.lines(10);
-    // A name that is a verb is not read as one, and what nobody knew is said.
+    // Names are quoted, and events that the failing node had not seen are marked.
     assert!(lines[0].contains("lock \"failed\" granted to"), "{lines:?}");
     assert!(lines[0].ends_with("not yet visible to n2"), "{lines:?}");
     assert_eq!(
@@ -104,7 +104,7 @@ fn lost_data_and_crashes_are_found_whatever_the_failure_names() {
 }
 
 #[test]
-fn an_explanation_keeps_to_its_lines_and_takes_any_part_of_a_trace() {
+fn explanation_respects_the_line_limit_and_accepts_partial_traces() {
     let events = (0..80)
         .map(|token| (1, granted("left", 1, token)))
         .collect();

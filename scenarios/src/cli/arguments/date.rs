@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_date_is_refused() {
+    fn invalid_date_is_rejected() {
         for text in [
             "",
             "2026-02-30",

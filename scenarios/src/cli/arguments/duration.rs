@@ -26,7 +26,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moments_are_read_as_traces_write_them() {
+    fn parses_times_in_trace_format() {
         assert_eq!(
             parse_moment("+1.250000000s"),
             Ok(Duration::from_millis(1_250))
@@ -36,7 +36,7 @@ mod tests {
     }
 
     #[test]
-    fn spans_are_read_with_their_unit() {
+    fn parses_durations_with_units() {
         let seconds = |text| parse_duration(text).map(|span| span.as_secs_f64());
         assert_eq!(seconds("0"), Ok(0.0));
         assert_eq!(seconds("500ms"), Ok(0.5));

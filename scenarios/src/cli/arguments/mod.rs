@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lines_of_the_manual_are_understood() {
+    fn command_lines_in_the_manual_parse() {
         let manual = include_str!("../../../../docs/sweeps.md");
         let lines = manual
             .lines()

@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_read_as_traces_write_them() {
+    fn parses_time_ranges_in_trace_format() {
         let ms = Duration::from_millis;
         assert_eq!(time("1.2s..3s"), Ok((ms(1_200), ms(3_000))));
         assert_eq!(

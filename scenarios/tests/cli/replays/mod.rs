@@ -12,7 +12,7 @@ use steadfast_sim::{Capsule, Outcome, Run, RunReport, Violation, replay};
 mod node_crash_9;
 
 #[test]
-fn the_test_that_is_written_is_one_that_runs() {
+fn generated_test_matches_the_compiled_copy() {
     let capsule: Capsule = serde_json::from_str(include_str!("node_crash-9-small.json")).unwrap();
     let violation = Violation {
         checker: "orphans".to_owned(),
@@ -36,7 +36,7 @@ fn the_test_that_is_written_is_one_that_runs() {
     );
 }
 
-/// What a stored run says when it fails its test.
+/// Returns the panic message of a stored run that fails its test.
 fn complaint(scenario: &str) -> String {
     let mut specimens = specimens().into_iter().map(|specimen| specimen.scenario);
     let scenario = specimens

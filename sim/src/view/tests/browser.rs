@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 
 const PROGRAMS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 
-/// Opens a page with a script at its end, whose `result` is answered; `None` if there is no
+/// Opens a page with a script at its end, and returns its `result`; `None` if there is no
 /// browser. Scripts may wait: time passes at once. With `real_time` it is that of the
 /// machine, and they may not.
 pub(super) fn open<R: DeserializeOwned>(page: &[u8], script: &str, real_time: bool) -> Option<R> {
@@ -26,7 +26,7 @@ pub(super) fn open<R: DeserializeOwned>(page: &[u8], script: &str, real_time: bo
     );
     std::fs::write(&path, ended).unwrap();
     let mut command = Command::new(program);
-    // Whoever is root, as CI is, has no sandbox. The only page is ours.
+    // The sandbox is unavailable to root, as in CI. The only page is ours.
     command.args(["--headless", "--no-sandbox", "--disable-gpu"]);
     command.args(["--disable-background-networking", "--no-first-run"]);
     command.args(["--window-size=1400,900", "--enable-logging=stderr"]);
@@ -74,7 +74,7 @@ fn browser() -> Option<&'static str> {
         let what = "there is no Chromium; install it with `sudo apt-get install chromium`";
         let required = std::env::var_os("STEADFAST_REQUIRE_CHROMIUM").is_some();
         assert!(!required, "{what}");
-        // Not by a macro: what those write is shown for failed tests only.
+        // Output of `eprintln!` would be shown only for failed tests.
         let skipped = format!("\nskipped: a page in a browser: {what}\n");
         std::io::stderr().write_all(skipped.as_bytes()).unwrap();
     }

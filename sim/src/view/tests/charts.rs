@@ -1,4 +1,4 @@
-//! What is drawn as a bar, and how it looks.
+//! The intervals that become bars, and their styles.
 
 use std::fmt::Write;
 
@@ -31,12 +31,12 @@ fn bars(run: &SampleRun) -> String {
 }
 
 #[test]
-fn what_lasts_is_a_bar_that_ends_as_it_did() {
+fn intervals_become_bars_with_their_outcome() {
     insta::assert_snapshot!("bars", bars(&failed()));
 }
 
 #[test]
-fn operations_have_their_places_in_an_order_that_explains_them() {
+fn operations_are_numbered_in_linearization_order() {
     // The second write begins first, and the read between them has seen neither.
     let run = told(&[
         ("a", "invoke", "write", "2"),

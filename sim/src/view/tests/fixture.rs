@@ -1,4 +1,4 @@
-//! Runs for pictures: a short one that fails and holds names that mean something to browsers
+//! Runs for diagrams: a short one that fails and has names that need escaping in browsers
 //! and diagrams, and a long one.
 
 use std::time::Duration;
@@ -17,14 +17,14 @@ use crate::trace::{
     DropCause, FaultEvent, MessageId, NetEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent,
 };
 
-/// Ends the element it stands in and harms the page, unless it is taken for text.
+/// A name that closes its element and corrupts the page unless it is escaped.
 pub(super) const HOSTILE: &str =
     "</script><script>harmed=1</script><img src=x onerror=harmed=1>'\"`;#%%";
 
 const FIRST: Incarnation = Incarnation(1);
 const CUT: Fault = Fault::Cut { in_flight: true };
 
-/// A run, as it grows.
+/// A run under construction.
 pub(super) struct SampleRun {
     pub(super) plan: Plan,
     pub(super) records: Vec<Record>,
@@ -49,7 +49,7 @@ impl SampleRun {
         run
     }
 
-    /// An event, a tenth of a millisecond after the one before. Answers its number.
+    /// Appends an event 0.1 ms after the previous one, and returns its index.
     fn tell(&mut self, node: impl Into<Option<u32>>, event: TraceEvent) -> u64 {
         let index = self.records.len() as u64;
         self.records.push(Record {
@@ -207,7 +207,7 @@ pub(super) fn failed() -> SampleRun {
     run
 }
 
-/// A run in which clients ask and are told: who, what kind of event, the operation and the
+/// A run with a client history. Each entry has the client, event kind, operation and
 /// value, each of which may be empty.
 pub(super) fn told(events: &[(&str, &str, &str, &str)]) -> SampleRun {
     let mut run = SampleRun::new(1);
@@ -227,7 +227,7 @@ pub(super) fn told(events: &[(&str, &str, &str, &str)]) -> SampleRun {
     run
 }
 
-/// About as many events as are asked for, of which most are messages, as in real runs.
+/// Roughly the requested number of events, of which most are messages, as in real runs.
 pub(super) fn long(events: usize) -> SampleRun {
     let mut run = failed();
     let outcome = run.outcome.clone();

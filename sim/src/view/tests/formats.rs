@@ -19,7 +19,7 @@ fn a_sequence_diagram_shows_what_led_to_the_failure() {
 }
 
 #[test]
-fn a_sequence_diagram_is_short_and_says_what_it_leaves_out() {
+fn sequence_diagram_is_bounded_and_reports_omissions() {
     let run = long(2_000);
     assert!(drawn(&run).lines().count() < 50);
     let picture = Diagram::new(&run.plan, &run.records, &run.outcome);
@@ -33,7 +33,7 @@ fn a_sequence_diagram_is_short_and_says_what_it_leaves_out() {
     assert!(text.contains("960 events omitted"), "{text}");
 }
 
-/// The events of a file, by what they are.
+/// Returns the events of a file, grouped by kind.
 fn events(run: &SampleRun) -> BTreeMap<String, Vec<Value>> {
     let mut file = Vec::new();
     perfetto(&mut file, &run.plan, &run.records, &run.outcome).unwrap();

@@ -1,4 +1,4 @@
-//! What somebody sees who opens a page.
+//! The page as a browser displays it.
 
 use serde::Deserialize;
 
@@ -21,7 +21,7 @@ fn page(run: &SampleRun) -> Vec<u8> {
 }
 
 #[test]
-fn a_page_needs_nothing_from_elsewhere_and_no_name_ends_its_scripts() {
+fn page_is_self_contained_and_escapes_names() {
     let page = String::from_utf8(page(&failed())).unwrap();
     for elsewhere in ["http:", "https:", "@import", "url(", "<link", "import("] {
         assert!(!page.contains(elsewhere), "{elsewhere}");
@@ -104,7 +104,7 @@ fn a_failed_run_opens_at_its_failure_and_can_be_searched() {
         "{seen:?}"
     );
     assert!(seen.failure.contains("read -> old"), "{seen:?}");
-    // The answer that no order explains, and not the end of the run.
+    // The non-linearizable response, not the end of the run.
     assert_eq!(seen.chosen, run.records.len() as u64 - 2);
     assert!(seen.in_sight, "{seen:?}");
     assert!(seen.led > 0 && seen.led < seen.all, "{seen:?}");
@@ -115,7 +115,7 @@ fn a_failed_run_opens_at_its_failure_and_can_be_searched() {
     assert_eq!(seen.deliveries, "x,,d,l");
     assert_eq!(seen.found.len(), 1, "{:#?}", seen.found);
     assert!(seen.found[0].contains("granted to session 6"), "{seen:?}");
-    // Both processes begin and one ends; a lock of a like name is not about them.
+    // Both processes begin and one ends; a lock with a similar name does not match.
     assert_eq!(seen.about, 3);
     assert_eq!(seen.none, 0);
     assert!(seen.help);
