@@ -185,3 +185,17 @@ fn a_page_of_50_000_events_opens_and_searches_within_two_seconds() {
         }
     }
 }
+
+#[test]
+fn bar_that_lies_within_another_is_drawn() {
+    let script = r#"
+const result = [];
+diagram.paintBar = (bar) => result.push(bar.text);
+diagram.showAll();
+diagram.paintRow(layout.lines.find(({ group, row }) => group.id === "leaders" && row));
+"#;
+    let Some(drawn) = browser::open::<Vec<String>>(&page(&failed()), script, false) else {
+        return;
+    };
+    assert_eq!(drawn, ["n3 leads in term 1", "n2 leads in term 2"]);
+}

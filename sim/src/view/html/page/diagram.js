@@ -189,7 +189,8 @@ class Diagram {
 
   paintRow(line) {
     const isLane = line.group.id === "nodes";
-    let last = -1;
+    // The right edge of the last bar drawn, for each level of stacked bars.
+    const last = new Map();
     const { bars } = line.row;
     for (const [number, bar] of bars.entries()) {
       const [from, to] = [this.x(bar.from), this.x(bar.to)];
@@ -197,10 +198,10 @@ class Diagram {
         continue;
       }
       // Draw only one of the bars that fall on the same pixel.
-      if (!bar.marked && Math.max(to, from + 1) <= last && bar.style !== "wrong") {
+      if (!bar.marked && Math.max(to, from + 1) <= (last.get(bar.level) ?? -1) && bar.style !== "wrong") {
         continue;
       }
-      last = Math.max(from, to);
+      last.set(bar.level, Math.max(from, to));
       if (isLane) {
         this.paintLife(bar, from, to, line);
       } else {
@@ -208,7 +209,7 @@ class Diagram {
         this.paintBar(bar, from, to, line, next ? this.x(next.from) : this.width);
       }
     }
-    if (last < 0 && !isLane && line.group.id === "faults") {
+    if (last.size === 0 && !isLane && line.group.id === "faults") {
       this.paintHint(line);
     }
   }
@@ -545,7 +546,8 @@ class Diagram {
     const mark = row.hasChildren && group.open ? (row.folded ? "▸ " : "▾ ") : "";
     const left = 10 + (group.open ? depth * 10 : 0) + (mark === "" && group.id === "processes" ? 12 : 0);
     const name = row.path[group.open ? row.path.length - 1 : 0];
-    const path = group.open ? name : row.path.join("/");
+    const label = group.open ? name : row.path.join("/");
+    const path = group.id === "faults" ? label.replace(/^\d+/, "fault $&:") : label;
     const node = group.id === "processes" && (depth === 0 || !group.open) ? `n${row.node} ` : "";
     const text = fitted(context, `${mark}${node}${path}`, this.gutter - left - 6);
     if (group.id === "nodes") {
