@@ -132,7 +132,7 @@ mod tests {
             (
                 wrong_count.build(),
                 "violated/expected_events/events_are_announced",
-                "event `coordination.lock.released` was emitted 1 times, expected 2",
+                "the count of `coordination.lock.released` events was 1, expected 2",
             ),
         ] {
             let run = || run_plan(&*scenario, &scenario.plan(0), Capture::All).report;

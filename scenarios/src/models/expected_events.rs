@@ -81,7 +81,7 @@ impl Checker for ExpectedEvents {
             let count = self.take(event);
             if expected.parse() != Ok(count) && (expected != SOME || count == 0) {
                 let detail =
-                    format!("event `{event}` was emitted {count} times, expected {expected}");
+                    format!("the count of `{event}` events was {count}, expected {expected}");
                 findings.violated("events_are_announced", detail);
             }
         }

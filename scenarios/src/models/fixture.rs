@@ -62,9 +62,7 @@ pub(super) fn builder(
             let outside = world.clone();
             let process = node.start(ProcessSpec::new("client"), |context| async move {
                 if let Err(error) = client(world.clone(), context).await {
-                    // The text before the error's first colon is the invariant, by which
-                    // failures are grouped.
-                    world.note(format!("{}{error}", Claims::PREFIX));
+                    world.note(claim(&error));
                 }
             })?;
             let reason = node.exited(process).await;
@@ -75,6 +73,22 @@ pub(super) fn builder(
                 Err(reason.to_string().into())
             }
         })
+}
+
+/// A check of the model that failed.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}\nchecked at {1}")]
+struct FailedCheck(String, &'static Location<'static>);
+
+/// Returns the note that fails the run. The text before the error's first colon is the
+/// invariant, by which failures are grouped.
+fn claim(error: &TestError) -> String {
+    let text = error.to_string();
+    if error.is::<FailedCheck>() {
+        return format!("{}{text}", Claims::PREFIX);
+    }
+    let invariant = text.split(": ").next().unwrap_or_default();
+    format!("{}{invariant}: unexpected error: {text}", Claims::PREFIX)
 }
 
 /// Returns the operations of the plan, each with a random generator for its arguments. Each
@@ -143,7 +157,8 @@ pub(super) fn promptly<T>(
         let deadline = world.time() + limit;
         let result = world.within(limit, call).await;
         result.filter(|_| world.time() < deadline).ok_or_else(|| {
-            format!("{what} ends in time: timed out after {limit:?}\nchecked at {location}").into()
+            let text = format!("{what} ends in time: timed out after {limit:?}");
+            FailedCheck(text, location).into()
         })
     }
 }
@@ -154,9 +169,8 @@ pub(super) fn mismatch(what: &str, expression: &str, found: &dyn Debug, expected
     // `stringify!` breaks long expressions into lines.
     let one_line = |code: &str| code.lines().map(str::trim).collect::<Vec<_>>().join(" ");
     let (expression, expected) = (one_line(expression).replace(" .", "."), one_line(expected));
-    let location = Location::caller();
-    let observed = format!("`{expression}` was {found:?}, expected {expected}");
-    Err(format!("{what}: {observed}\nchecked at {location}").into())
+    let text = format!("{what}: `{expression}` was {found:?}, expected {expected}");
+    Err(FailedCheck(text, Location::caller()).into())
 }
 
 /// Implements [`expect_eq`].

@@ -8,15 +8,16 @@ use steadfast::event::{Event, FailureEvent, StoreEvent};
 use super::relevance::Ranked;
 use super::subject::{Kind, Subject, subjects};
 use crate::check::Claims;
-use crate::trace::{Record, RunEvent, TraceEvent};
+use crate::trace::{FaultEvent, Record, RunEvent, TraceEvent};
 
 /// Prefix of notes that state an expectation. They describe the test, not the system.
 const EXPECTATION: &str = "expected: ";
 
-/// Maximum number of significant events, of routine events and of events before the step.
+/// Maximum number of significant events.
 const SIGNIFICANT_MAX: usize = 12;
-const ROUTINE_MAX: usize = 4;
-const EARLIER_MAX: usize = 4;
+
+/// Maximum number of errors, of routine events, and of events before the step.
+const CONTEXT_MAX: usize = 3;
 
 /// Maximum number of objects that [`objects`] returns.
 const OBJECTS_MAX: usize = 3;
@@ -37,11 +38,16 @@ pub(super) fn rank(records: &[Record], start: usize, ranked: &[Ranked]) -> Vec<R
         )
     };
     let earlier = ranked.iter().map(|ranked| ranked.place);
-    let earlier = earlier.filter(|place| *place < start && !is_note(place));
+    let mut earlier: Vec<_> = earlier
+        .filter(|place| *place < start && !is_note(place))
+        .collect();
+    // Faults, crashes and data loss come before library events.
+    earlier.sort_by_key(|place| matches!(records[*place].event, TraceEvent::Core(_)));
     let places = (Some(start).into_iter().filter(is_note))
         .chain(latest(Role::Significant, SIGNIFICANT_MAX))
-        .chain(earlier.take(EARLIER_MAX))
-        .chain(latest(Role::Routine, ROUTINE_MAX));
+        .chain(latest(Role::Error, CONTEXT_MAX))
+        .chain(earlier.into_iter().take(CONTEXT_MAX))
+        .chain(latest(Role::Routine, CONTEXT_MAX));
     let ranked = |(place, worth)| Ranked {
         place,
         worth,
@@ -54,6 +60,8 @@ pub(super) fn rank(records: &[Record], start: usize, ranked: &[Ranked]) -> Vec<R
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
     Significant,
+    /// An error delivered to a caller. Retries can produce hundreds.
+    Error,
     /// Accompanies nearly every step.
     Routine,
 }
@@ -61,19 +69,22 @@ enum Role {
 impl Role {
     fn of(event: &TraceEvent) -> Option<Self> {
         match event {
-            TraceEvent::Core(
-                Event::Store(StoreEvent::Stored { .. } | StoreEvent::Applied { .. })
-                | Event::Failure(FailureEvent::Settled { .. }),
-            ) => Some(Self::Routine),
+            TraceEvent::Core(Event::Store(
+                StoreEvent::Stored { .. } | StoreEvent::Applied { .. },
+            )) => Some(Self::Routine),
+            TraceEvent::Core(Event::Failure(FailureEvent::Delivered { .. })) => Some(Self::Error),
             TraceEvent::Run(RunEvent::Note { text }) => {
                 let is_check = text.starts_with(EXPECTATION) || text.starts_with(Claims::PREFIX);
                 (!is_check).then_some(Self::Significant)
             }
+            TraceEvent::Core(Event::Failure(FailureEvent::Settled { .. }))
+            | TraceEvent::Fault(FaultEvent::Armed { .. } | FaultEvent::Effective { .. })
+            | TraceEvent::Run(_)
+            | TraceEvent::Task(_)
+            | TraceEvent::Net(_)
+            | TraceEvent::Disk(_) => None,
             TraceEvent::Core(_) | TraceEvent::Node(_) | TraceEvent::Fault(_) => {
                 Some(Self::Significant)
-            }
-            TraceEvent::Run(_) | TraceEvent::Task(_) | TraceEvent::Net(_) | TraceEvent::Disk(_) => {
-                None
             }
         }
     }
