@@ -33,14 +33,12 @@ pub(super) fn run_guided(
     let (exploration, count) = exploration(arguments);
     let seeds = arguments.range(count)?;
     let mut failures = Failures::open(arguments)?;
-    let mut junit = arguments
-        .junit
-        .as_deref()
-        .map(JunitFile::open)
-        .transpose()?;
+    let junit = arguments.junit.as_deref().map(JunitFile::open);
+    let mut junit = junit.transpose()?;
     junit.as_mut().map_or(Ok(()), JunitFile::begin)?;
     let interruption = Interruption::awaited()?;
-    let bar = progress(names.len() as u64 * seeds.count());
+    let planned = names.len() as u64 * seeds.count();
+    let bar = progress(planned);
     let mut figures = Figures::new(names.iter().copied());
     let mut kinds = Kinds::default();
     let mut trouble = None;
@@ -84,7 +82,6 @@ pub(super) fn run_guided(
         kinds,
         wall,
     };
-    let planned = names.len() as u64 * seeds.count();
     let ending = Ending {
         planned: interruption.is_wanted().then_some(planned),
         was_interrupted: interruption.is_wanted(),

@@ -13,7 +13,7 @@ use super::next_steps;
 use super::run::{chosen, failed, progress, seeds_or, sweep};
 use super::summary::write_lines;
 use super::table::{Columns, counted};
-use crate::cli::{CommandError, Format, Interruption, Output, RunArguments, Subjects, program};
+use crate::cli::{CommandError, Format, Interruption, Output, RunArguments, Subjects};
 use crate::exit_code::ExitCode;
 use crate::specimens::CaughtBy;
 
@@ -98,11 +98,9 @@ pub(super) fn run_specimens(
         // Omit specimens without a completed search.
         hunted.retain(|specimen| specimen.hunts > 0);
     }
-    let caught = hunted.iter().all(Hunted::is_caught);
-    let mut code = if caught {
-        ExitCode::Passed
-    } else {
-        ExitCode::Violated
+    let mut code = match hunted.iter().all(Hunted::is_caught) {
+        true => ExitCode::Passed,
+        false => ExitCode::Violated,
     };
     if interruption.is_wanted() {
         code = code.max(ExitCode::Interrupted);

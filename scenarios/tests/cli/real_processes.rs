@@ -62,7 +62,7 @@ fn unsupported_real_run_is_rejected_before_it_starts() {
     let cases = [
         (
             "run --world real store_members",
-            "its operator asks all nodes",
+            "its driver queries all nodes",
         ),
         ("run --world real journal --nodes 3", "no other number"),
         ("run --world real locks --nodes 10", "1..=9"),
