@@ -140,7 +140,7 @@ impl BrokenLock {
             since: began,
             released: false,
         };
-        place.announce_grant(within);
+        place.announce_grant(place.lock.runtime.now().since(began));
         Some(place)
     }
 
