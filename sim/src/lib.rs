@@ -8,10 +8,14 @@
 //!
 //! # Getting started
 //!
+//! Build with `--cfg madsim`: set both `rustflags` and `rustdocflags` to `["--cfg", "madsim"]`
+//! under `[build]` in `.cargo/config.toml`.
+//!
 //! - [`test()`] builds a simulated test for `cargo test` or `cargo nextest`.
 //! - [`Clients`] generates a random workload and checks its history for linearizability.
 //! - [`ScenarioBuilder`] builds a reusable [`Scenario`], and [`run_plan`] runs it once.
 //! - [`replay()`] turns a stored failure into a regression test.
+//! - [`StableTrace`](trace::StableTrace) and [`assert_trace_snapshot!`] snapshot a protocol.
 //!
 //! # Concepts
 //!
@@ -41,11 +45,8 @@
 //! | | [`check`] | checkers that verify invariants over the trace |
 //! | | [`history`] | client histories, the input of the linearizability checker |
 //! | explore | [`sweep`] | parallel runs over many seeds |
-//! | | [`isolation`] | one forked process per run, with a watchdog |
 //! | | [`coverage`] | the faults, events and features that runs have reached |
-//! | | [`guided`] | coverage-guided mutation of plans |
 //! | | `strategy` | proptest strategies for plans (feature `proptest`) |
-//! | | [`real`] | the same scenarios on operating-system processes |
 //! | debug | [`shrink`] | minimization of failing plans |
 //! | | [`mod@explain`] | extraction of the events that led to a failure |
 //! | | [`report`] | failure reports as text |
@@ -58,12 +59,15 @@ pub mod coverage;
 pub mod etcd;
 pub mod explain;
 pub mod fault;
+#[doc(hidden)]
 pub mod guided;
 pub mod history;
+#[doc(hidden)]
 pub mod isolation;
 mod keyed;
 mod outcome;
 mod plan;
+#[doc(hidden)]
 pub mod real;
 pub mod report;
 mod run;

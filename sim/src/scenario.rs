@@ -77,14 +77,14 @@ pub trait Scenario: Send + Sync + 'static {
     }
 
     /// Returns the reason why the scenario can only run in simulation, if there is one. On
-    /// [real processes](crate::real), nodes share nothing but messages:
+    /// real processes, nodes share nothing but messages:
     /// [`drive`](Self::drive) performs only the operations of its own node, and
     /// [`settle`](Self::settle) is called on each node separately.
     fn simulated_only(&self) -> Option<&'static str> {
         None
     }
 
-    /// Returns whether, on [real processes](crate::real), all tasks of a node must run on
+    /// Returns whether, on real processes, all tasks of a node must run on
     /// one thread because the scenario compares state at a single instant. Otherwise a node
     /// is multi-threaded.
     fn single_threaded(&self) -> bool {

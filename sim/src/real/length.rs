@@ -33,7 +33,7 @@ pub enum LengthError {
         reason: &'static str,
     },
     /// The scenario has a fixed number of nodes.
-    #[error("{scenario} has {nodes} nodes and supports no other number")]
+    #[error("{scenario} has a fixed number of nodes ({nodes})")]
     FixedNodes {
         /// The name of the scenario.
         scenario: &'static str,
@@ -243,7 +243,7 @@ mod tests {
             "script needs 3 to 9 nodes, not 10"
         );
         let fixed = refused(with(2), script());
-        assert_eq!(fixed, "script has 3 nodes and supports no other number");
+        assert_eq!(fixed, "script has a fixed number of nodes (3)");
         let simulated = script().simulated_only("it looks at two nodes at one instant");
         let refused = refused(Length::default(), simulated);
         assert!(

@@ -104,7 +104,7 @@ pub struct Test {
 ///
 /// # Process isolation
 ///
-/// Every seed runs in its own forked process (see [`isolation`](crate::isolation)). It
+/// Every seed runs in its own forked process. It
 /// therefore behaves the same regardless of the seeds before it, can be killed if it hangs,
 /// and does not affect other seeds if it crashes. Test harnesses run each test on a thread,
 /// and a multi-threaded process cannot fork safely, so the test executable is re-executed
