@@ -1,5 +1,5 @@
-//! The examples run, and stop in good order when they are asked to. `cargo test` builds
-//! them; `cargo test --test examples` alone does not.
+//! Checks that the examples run and shut down gracefully. `cargo test` builds them;
+//! `cargo test --test examples` alone does not.
 
 #![cfg(all(unix, feature = "raft", feature = "tokio"))]
 #![allow(clippy::unwrap_used, reason = "everything here is part of a test")]
@@ -12,7 +12,7 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread;
 use std::time::Duration;
 
-/// What some programs print, line by line.
+/// The output lines of one or more programs.
 struct Lines(Receiver<String>);
 
 impl Lines {
@@ -30,7 +30,7 @@ impl Lines {
         (Self(receiver), writer)
     }
 
-    /// Reads on until there is a line that begins or ends so.
+    /// Reads until a line starts or ends with `part`.
     fn until(&self, part: &str) -> String {
         let mut seen = Vec::new();
         loop {
@@ -43,12 +43,12 @@ impl Lines {
     }
 }
 
-/// Killed if the test fails.
+/// A child process, killed if the test fails.
 struct Program(Child);
 
 impl Program {
     fn start(example: &str, arguments: &[&str], output: &PipeWriter) -> Self {
-        // This test lies in `deps`, the examples beside that.
+        // The test binary is in `deps`, a sibling of `examples`.
         let test = std::env::current_exe().unwrap();
         let programs = test.ancestors().nth(2).unwrap();
         let mut command = Command::new(programs.join("examples").join(example));
@@ -56,7 +56,7 @@ impl Program {
         Self(command.spawn().unwrap())
     }
 
-    /// Asks it to stop as a service manager does. Whether it ended without an error.
+    /// Sends `SIGTERM` and returns whether the program exited successfully.
     fn stops(mut self) -> bool {
         let process = self.0.id().to_string();
         let asked = Command::new("kill")
@@ -69,7 +69,7 @@ impl Program {
 
 impl Drop for Program {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // It may have exited already.
         drop(self.0.kill());
         drop(self.0.wait());
     }
@@ -117,7 +117,7 @@ fn three_nodes_do_jobs_also_when_the_one_that_hands_them_out_is_killed() {
     assert!(journal.lines().count() > 3, "{journal}");
 }
 
-/// The configuration of the example, with free ports and other files.
+/// Writes the example's configuration with free ports and a different data directory.
 fn write_config(config: &Path, files: &Path) {
     let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/job_service/config.toml");
     let mut text = std::fs::read_to_string(example).unwrap();

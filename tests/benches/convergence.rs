@@ -1,10 +1,9 @@
-//! How long nodes that share a registry take to agree after a split, and what that and
-//! their idleness cost.
+//! Convergence time of a replicated registry after a partition, and its traffic during
+//! convergence and when idle.
 //!
-//! Half of the nodes cannot see the other half. Ten thousand names are registered, and
-//! a hundred more on both sides; then all are told that they see each other. Who is in
-//! the cluster is told by hand, so that the figures are the registry's alone. With
-//! `--bench` up to a hundred nodes take part, without it five.
+//! The cluster is partitioned in half. Ten thousand names are registered, plus a hundred on
+//! both sides; then the partition heals. Membership is set manually, so the figures cover
+//! only the registry. Uses up to a hundred nodes with `--bench`, and five without.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -27,13 +26,13 @@ use steadfast_sim::{BoxFuture, Outcome, Plan, Scenario, SimRuntime, World, run_p
 const NAMES: usize = 10_000;
 const CONTESTED: usize = 100;
 const SCOPE: &str = "names";
-/// How long is looked at what idle nodes send.
+/// Duration of the idle traffic measurement.
 const IDLE: Duration = Duration::from_secs(20);
 
-/// How long a step may take.
+/// Timeout for each step.
 const LIMIT: Duration = Duration::from_secs(15);
 
-/// Messages and bytes that were sent.
+/// Counts of sent messages and bytes.
 #[derive(Default)]
 struct Traffic {
     messages: AtomicU64,
@@ -47,7 +46,7 @@ impl Traffic {
     }
 }
 
-/// Counts what is sent, and finds nothing wrong with it.
+/// A checker that counts traffic and never reports a violation.
 struct Counter(Arc<Traffic>);
 
 impl Checker for Counter {
@@ -63,7 +62,7 @@ impl Checker for Counter {
     }
 }
 
-/// What was measured.
+/// The measured results.
 #[derive(Debug, Clone, Copy, Default)]
 struct Figures {
     time: Duration,
@@ -92,7 +91,7 @@ struct Healing {
 async fn boot(node: Node<SimRuntime>) -> Result<(), String> {
     let runtime = node.runtime();
     let feed = ManualFeed::default();
-    // A loser goes on without the name: here it holds others as well.
+    // The loser of a conflict keeps running, because it holds other names too.
     let config = ReplicatedConfig::default().on_conflict(OnConflict::Tell);
     let mut made = None;
     let registry = Registry::with_backend(&node, "names", |host| {
@@ -198,7 +197,7 @@ async fn measure(world: World, nodes: u32, traffic: Arc<Traffic>) -> Result<Figu
         return Err("no agreement".to_owned());
     }
     let (agreed, between) = (world.time(), traffic.read());
-    // What is still under way is not idleness.
+    // Let in-flight messages drain before measuring idle traffic.
     world.sleep(Duration::from_secs(3)).await;
     let idle = traffic.read();
     world.sleep(IDLE).await;

@@ -1,5 +1,5 @@
-//! Judging histories of ten thousand operations by ten clients: good ones, ones with a
-//! stale read near the end, and ones in which many outcomes are unknown.
+//! Checks histories of ten thousand operations by ten clients: linearizable ones, ones with
+//! a late stale read, and ones with many indeterminate outcomes.
 //!
 //! Without `--bench`, as `cargo test --benches` runs it, criterion does each once.
 
@@ -14,7 +14,7 @@ use steadfast_sim::history::{Completion, History, HistoryOf, Moment, Value};
 const OPERATIONS: usize = 10_000;
 const CLIENTS: u64 = 10;
 
-/// How a model says that a number is written or read.
+/// A model's representation of reads and writes of a number.
 struct Words<M: Model> {
     read: M::Call,
     write: fn(u64) -> M::Call,
@@ -22,17 +22,17 @@ struct Words<M: Model> {
     written: M::Answer,
 }
 
-/// What a client waits for.
+/// A client's pending operation.
 struct Open<M: Model> {
     process: Label,
-    /// What it writes; `None` if it reads.
+    /// The written value, or `None` for a read.
     writes: Option<u64>,
     answer: Option<M::Answer>,
 }
 
-/// The history of a real object in which each write is of another number. Of a thousand
-/// writes the outcome of `unknown` is not, and if `stale`, one late read sees what was
-/// overwritten long before.
+/// Generates a history in which each write has a distinct value. `unknown` writes per
+/// thousand are indeterminate. If `stale` is set, one late read returns a value overwritten
+/// long before.
 fn history<M: Model>(words: &Words<M>, unknown: u64, stale: bool) -> HistoryOf<M>
 where
     M::Call: Clone,

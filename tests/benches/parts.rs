@@ -1,4 +1,4 @@
-//! Parts of the core and of the simulator, each by itself.
+//! Microbenchmarks of the core and the simulator.
 //!
 //! Without `--bench`, as `cargo test --benches` runs it, criterion does each once.
 
@@ -16,7 +16,7 @@ use steadfast_sim::isolation::on_fresh_thread;
 use steadfast_sim::run_plan;
 use steadfast_sim::trace::{Capture, MessageId, NetEvent, Recorder, TraceEvent};
 
-/// One message into a mailbox and out of it again.
+/// Sends and receives one mailbox message.
 fn mailboxes(criterion: &mut Criterion) {
     let (address, mut mailbox) = mailbox::<u64>(64, FullPolicy::Reject);
     criterion.bench_function("mailbox: send and receive", |bencher| {
@@ -27,8 +27,8 @@ fn mailboxes(criterion: &mut Criterion) {
     });
 }
 
-/// A limit of one second for something that waits once, on a runtime of known type and on
-/// the same behind [`AnyRuntime`].
+/// Applies a one-second timeout to a future that waits once, on a concrete runtime and
+/// through [`AnyRuntime`].
 fn timers(criterion: &mut Criterion) {
     let executor = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -64,7 +64,7 @@ async fn limited(clock: &impl Clock) {
         .expect("it takes no second");
 }
 
-/// One event into the digest of a trace.
+/// Adds one event to a trace digest.
 fn records(criterion: &mut Criterion) {
     let mut recorder = Recorder::new(Capture::Nothing, u64::MAX);
     let mut ordinal = 0;

@@ -1,4 +1,4 @@
-//! What the registry says that it takes up, against what it allocates.
+//! Compares the registry's memory estimate with its actual allocations.
 
 use std::alloc::System;
 
@@ -8,7 +8,7 @@ use steadfast::registry::{Keys, Local, MemoryOptions, Metadata, Registration, Re
 use steadfast::runtime::NodeId;
 use steadfast::runtime::tokio::TokioRuntime;
 
-/// How far the estimate may be off.
+/// Maximum relative error of the estimate.
 const TOLERANCE: f64 = 0.25;
 
 const ROWS: u32 = 20_000;
@@ -17,7 +17,7 @@ const ROWS: u32 = 20_000;
 #[global_allocator]
 static HELD: Cap<System> = Cap::new(System, usize::MAX);
 
-/// What `fill` makes the registry say and allocate.
+/// Fills a registry using `fill` and compares its estimate with its allocations.
 fn filled(what: &str, fill: impl Fn(u32) -> Registration) {
     let executor = tokio::runtime::Builder::new_current_thread();
     let executor = { executor }
@@ -66,7 +66,7 @@ fn the_bytes_in_the_stats_are_within_a_quarter_of_what_is_allocated() {
         incarnation: steadfast::runtime::Incarnation(1),
         local: 1,
     };
-    // In no order, as names come.
+    // Unordered, like real names.
     let name = |row: u32| format!("agent/{:08x}", row.wrapping_mul(0x9e37_79b1));
     filled("names", |row| Registration::new("s", name(row), nobody));
     filled("metadata", |row| {

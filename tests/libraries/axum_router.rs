@@ -1,4 +1,4 @@
-//! `axum::serve` as it is, with a graceful shutdown.
+//! Unmodified `axum::serve` with a graceful shutdown.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ async fn stop(State(stopped): State<Arc<Notify>>) {
     stopped.notify_one();
 }
 
-/// Ends after a request to stop.
+/// Serves until it receives a stop request.
 async fn serve(listener: TcpListener) -> Result<(), TestError> {
     let stopped = Arc::new(Notify::new());
     let app = Router::new()
@@ -53,7 +53,7 @@ async fn ask(address: String) -> Result<(), TestError> {
     answer.into_body().collect().await?;
     let answer = client.send_request(request("POST", "/stop")?).await?;
     assert_eq!(answer.status(), StatusCode::OK);
-    // The server closes the connection, and takes no other.
+    // The server closes the connection and accepts no new ones.
     connection.await??;
     assert!(TcpStream::connect(&address).await.is_err());
     Ok(())

@@ -60,7 +60,7 @@ fn bad_links() -> Vec<Episode> {
         .to_vec()
 }
 
-/// More than any buffer on the way holds.
+/// Returns a string larger than any buffer on the path.
 fn long_text() -> String {
     "0123456789".repeat(20_000)
 }

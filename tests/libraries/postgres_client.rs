@@ -1,4 +1,4 @@
-//! tokio-postgres over a stream that it is given, against a server that knows one statement.
+//! tokio-postgres over a supplied stream, against a server that supports one statement.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use steadfast_sim::TestError;
@@ -8,7 +8,7 @@ use tokio_postgres::NoTls;
 
 use crate::in_both_worlds;
 
-/// What the server calls the type `text`.
+/// The OID of the type `text`.
 const TEXT: i32 = 25;
 
 /// Adds one message: its kind, its length, its content.
@@ -44,7 +44,7 @@ fn parameter(mut message: Bytes) -> Result<String, TestError> {
     Ok(String::from_utf8(message[..len].to_vec())?)
 }
 
-/// Answers `SELECT upper($1)`.
+/// Serves `SELECT upper($1)`.
 async fn session(mut stream: TcpStream) -> Result<(), TestError> {
     let len = stream.read_i32().await? as usize;
     stream.read_exact(&mut vec![0; len - 4]).await?;

@@ -1,4 +1,4 @@
-//! tungstenite over a stream that it is given.
+//! tungstenite over a supplied stream.
 
 use futures_util::{SinkExt, StreamExt};
 use steadfast_sim::TestError;

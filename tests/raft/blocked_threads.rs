@@ -18,7 +18,7 @@ use crate::fixture::NODES;
 const ANY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 const THREADS: usize = 2;
 
-/// Long enough for a machine that is busy with others.
+/// Long enough for a loaded machine.
 const ELECTION: Duration = Duration::from_millis(1500);
 const SESSION: Duration = Duration::from_secs(3);
 
@@ -32,7 +32,7 @@ struct Site {
 }
 
 impl Site {
-    /// Who leads in which term, as far as it knows.
+    /// Returns the term and leader known to this node.
     fn led(&self) -> Option<(u64, NodeId)> {
         let status = self.raft.status()?;
         Some((status.term, status.leader?))
@@ -97,8 +97,8 @@ fn start(files: &TempDir) -> Vec<Site> {
     sites.collect()
 }
 
-/// Waits until all know the same leader: one of an earlier term may not know yet that
-/// another one leads.
+/// Waits until all nodes agree on the leader. A deposed leader may not have seen the new
+/// term yet.
 #[expect(clippy::disallowed_methods, reason = "there is no executor here")]
 fn agreed(sites: &[Site]) -> (u64, NodeId) {
     loop {

@@ -1,4 +1,5 @@
-//! Nodes on directories: of their own cluster, of another one, and of an earlier release.
+//! Nodes started on data directories of their own cluster, another cluster or an earlier
+//! release.
 
 use std::fs;
 use std::path::Path;
@@ -37,7 +38,7 @@ struct Started {
 }
 
 impl Started {
-    /// Starts a voter of these, each of which has a directory.
+    /// Starts one of `voters` on its data directory.
     fn new(
         (id, directory): (NodeId, &Path),
         voters: &[NodeId],
@@ -67,7 +68,7 @@ impl Started {
         self.raft.status()?.cluster
     }
 
-    /// Whether it was reported that something with these words happened.
+    /// Returns whether an incident containing all these words was reported.
     fn reported(&self, words: &[&str]) -> bool {
         let incidents = self.incidents.lock().expect("nobody panics");
         let fits = |what: &String| words.iter().all(|word| what.contains(word));
@@ -173,7 +174,7 @@ fn a_node_on_the_directory_of_another_cluster_is_refused_and_disturbs_nobody() {
         };
         assert_ne!(first, second);
 
-        // Two nodes of the first cluster, and one on what was that of the second.
+        // Two nodes of the first cluster, and one on a directory of the second.
         let nodes = start(root.path(), ["first1", "first2", "second3"])?;
         for node in &nodes[..2] {
             let found = node.raft.store().get("whose").await?;
@@ -265,7 +266,7 @@ fn all_members_of_a_cluster_without_an_identity_get_the_same_one_also_who_comes_
             node.until(|node| node.cluster().is_some()).await?;
         }
         stop(nodes).await;
-        // The first release wrote the same files but this one.
+        // The first release wrote the same files except this one.
         for name in names {
             fs::remove_file(root.path().join(name).join("store+cluster"))?;
         }
@@ -279,7 +280,8 @@ fn all_members_of_a_cluster_without_an_identity_get_the_same_one_also_who_comes_
         for number in 0..20 {
             one.raft.store().put("b", number.to_string()).await?;
         }
-        // A member that is away would be a stranger if they had an identity already.
+        // If they already had a cluster ID, the absent member would be treated as an
+        // unknown peer.
         assert_eq!((one.cluster(), two.cluster()), (None, None));
         let nodes = [one, two, start(2)?];
         for node in &nodes {

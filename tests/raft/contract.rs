@@ -1,4 +1,4 @@
-//! The promises of engines, on three nodes in simulation.
+//! The store contract, on three simulated nodes.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What was answered survives crashes with torn disks, cuts and lost messages.
+//! Acknowledged writes survive crashes with torn writes, partitions and message loss.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -15,13 +15,14 @@ use steadfast_sim::{Key, TestError, World, test};
 
 use crate::fixture::{Cluster, NODES, SimParts, WATCHDOG, boot};
 
-/// How long a client waits for a node, which may have crashed.
+/// Client timeout, since the node may have crashed.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
-/// How long a test with faults takes.
+/// Duration of a test with faults.
 const STORY: Duration = Duration::from_secs(9);
 
-/// Crashes, one node at a time, on disks that tear; cuts and losses beside them.
+/// Generates crashes with torn writes, one node at a time, plus partitions and message
+/// loss.
 pub(crate) fn random_faults(seed: u64) -> Vec<Episode> {
     let key = Key::new(seed, "weather");
     let mut episodes = vec![Episode {
@@ -49,7 +50,7 @@ pub(crate) fn random_faults(seed: u64) -> Vec<Episode> {
     episodes
 }
 
-/// What one client was answered.
+/// The results that one client received.
 #[derive(Default)]
 struct Book {
     put: BTreeMap<String, u64>,
@@ -57,7 +58,7 @@ struct Book {
     unknown: u64,
 }
 
-/// Adds one, if nobody else did meanwhile.
+/// Increments the counter with a compare-and-swap.
 async fn increment(store: &Store) -> Result<bool, TransactError> {
     let Ok(found) = store.get("counter").await else {
         return Ok(false);
@@ -100,7 +101,7 @@ async fn client(world: World, node: NodeId) -> Book {
     book
 }
 
-/// Runs all clients to their ends.
+/// Runs all clients to completion.
 async fn together(mut clients: [impl Future<Output = Book> + Unpin; 3]) -> Vec<Book> {
     let mut books = [None, None, None];
     std::future::poll_fn(|task| {
@@ -121,7 +122,7 @@ async fn together(mut clients: [impl Future<Output = Book> + Unpin; 3]) -> Vec<B
     books.into_iter().flatten().collect()
 }
 
-/// Everything that was answered is there, once, on every node alike.
+/// Checks that every acknowledged write was applied exactly once on every node.
 async fn audit(world: &World, books: &[Book]) -> Result<(), TestError> {
     let harness = Cluster::of(world).await;
     let mut seen = Vec::new();
@@ -156,7 +157,7 @@ async fn audit(world: &World, books: &[Book]) -> Result<(), TestError> {
     Ok(())
 }
 
-/// Lets clients work under faults, and looks at what they were answered.
+/// Runs clients under faults and checks their results.
 pub(crate) async fn play(world: &World) -> Result<(), TestError> {
     let clients = NODES.map(|node| Box::pin(client(world.clone(), node)));
     let books = together(clients).await;
@@ -164,8 +165,8 @@ pub(crate) async fn play(world: &World) -> Result<(), TestError> {
     audit(world, &books).await
 }
 
-/// The rules of votes and logs (the first four cases) are looked after by the checkers of
-/// every run; that all nodes have the same, by the test.
+/// The checkers verify the voting and log rules (the first four cases) in every run. The
+/// test itself verifies that all nodes have the same state.
 #[test]
 fn i01_i02_i04_i05_i12_i19_whoever_crashes_the_log_keeps_its_rules_and_what_was_answered() {
     test("raft_crashes")

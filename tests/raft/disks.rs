@@ -1,4 +1,4 @@
-//! Nodes that lose their disks, and the beginning of a store while some nodes are away.
+//! Disk loss, and bootstrap while some nodes are unavailable.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ fn cut(node: NodeId, begin: Duration, end: Duration) -> Episode {
     Episode::during(fault, Target::Node(node), begin..end)
 }
 
-/// Waits until every node belongs to one cluster; answers which.
+/// Waits until all nodes belong to one cluster and returns its ID.
 async fn cluster(world: &World) -> Result<ClusterId, TestError> {
     let parts = world.shared_state::<SimParts>();
     let common = || {
@@ -39,7 +39,7 @@ async fn cluster(world: &World) -> Result<ClusterId, TestError> {
     Err(format!("they have no common cluster: {:?}", parts.statuses()).into())
 }
 
-/// Puts a key at one node until that is confirmed.
+/// Retries a put at one node until it is acknowledged.
 async fn put_at_last(world: &World, node: NodeId, key: &str) -> Result<Revision, TestError> {
     let begun = world.time();
     loop {
@@ -186,7 +186,7 @@ fn a_store_is_founded_by_a_majority_and_whoever_comes_up_late_belongs_to_it() {
             let early = NODES.into_iter().find(|node| *node != late);
             let early = early.ok_or("there are three")?;
             world.sleep(SECOND / 10).await;
-            // Within the time limit that a handle has if nobody sets one.
+            // Within the handle's default timeout.
             let written = put(&world, early, "a").await?;
             world.sleep_until(SECOND * 7).await;
             let found = put_at_last(&world, late, "b").await?;
@@ -199,7 +199,7 @@ fn a_store_is_founded_by_a_majority_and_whoever_comes_up_late_belongs_to_it() {
         });
 }
 
-/// Cuts, losses and crashes while the store begins.
+/// Generates partitions, message loss and crashes during bootstrap.
 fn at_the_beginning(seed: u64) -> Vec<Episode> {
     let key = Key::new(seed, "beginning");
     let episodes = (0..4_u64).map(|number| {

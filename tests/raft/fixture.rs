@@ -1,4 +1,4 @@
-//! Three nodes with a supervised part of the store each, in either world.
+//! Three nodes, each with a supervised Raft replica, on tokio or in simulation.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,15 +12,15 @@ use steadfast::store::{Limits, RaftOptions, RaftStatus, RaftStore, Revision, Sto
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 use steadfast_sim::{SimRuntime, TestError, World};
 
-/// How long a seed may take on a machine that is busy with others.
+/// Timeout for one seed on a loaded machine.
 pub(crate) const WATCHDOG: Duration = Duration::from_secs(300);
 
 pub(crate) const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
-/// How long to wait before another look.
+/// Polling interval.
 const PACE: Duration = Duration::from_millis(5);
 
-/// One node's part of the store, in its present incarnation.
+/// One node's replica, in its current incarnation.
 pub(crate) struct Part<R: Runtime> {
     pub(crate) node: Node<R>,
     pub(crate) supervisor: SupervisorRef<R>,
@@ -43,7 +43,7 @@ impl<R: Runtime> Part<R> {
         self.node.runtime().node()
     }
 
-    /// Starts a supervised part of the store.
+    /// Starts a supervised replica.
     pub(crate) async fn start(node: Node<R>, options: RaftOptions) -> Result<Self, TestError> {
         let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
         let spec = SupervisorSpec::new(Strategy::OneForOne)
@@ -58,7 +58,7 @@ impl<R: Runtime> Part<R> {
     }
 }
 
-/// The parts of all nodes, as they were started last.
+/// The most recently started replica of each node.
 pub(crate) struct Parts<R: Runtime>(Mutex<BTreeMap<NodeId, Part<R>>>);
 
 pub(crate) type SimParts = Parts<SimRuntime>;
@@ -82,7 +82,7 @@ impl<R: Runtime> Parts<R> {
         self.lock().get(&node).cloned()
     }
 
-    /// What the nodes know, of those that run.
+    /// Returns the status of each running node.
     pub(crate) fn statuses(&self) -> Vec<(NodeId, RaftStatus)> {
         let parts: Vec<_> = self.lock().values().cloned().collect();
         let known = parts.iter().filter_map(|part| {
@@ -94,7 +94,7 @@ impl<R: Runtime> Parts<R> {
 
     /// The latest leader that any node knows of.
     pub(crate) fn leader(&self) -> Option<NodeId> {
-        // A node that votes in a later term does not know yet who will lead in it.
+        // A node that is voting in a later term does not know that term's leader yet.
         let led = self.statuses().into_iter();
         let led = led.filter_map(|(_, status)| Some((status.term, status.leader?)));
         led.max().map(|(_, leader)| leader)
@@ -108,7 +108,7 @@ pub(crate) fn options() -> RaftOptions {
         .snapshot_after(60, 20)
 }
 
-/// What every simulated node does at each start.
+/// The boot function of every simulated node.
 pub(crate) async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     let parts = node.runtime().shared_state::<SimParts>();
     let part = Part::start(node, options()).await?;
@@ -116,7 +116,7 @@ pub(crate) async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     Ok(())
 }
 
-/// The store as those who use it see it.
+/// The store as seen by its clients.
 pub(crate) struct Cluster<R: Runtime> {
     pub(crate) parts: Arc<Parts<R>>,
     clock: R,
@@ -194,7 +194,7 @@ impl<R: Runtime> Harness for Cluster<R> {
     }
 }
 
-/// The part of whoever leads, once somebody does.
+/// Waits for a leader and returns its replica.
 pub(crate) async fn leader(world: &World) -> Result<Part<SimRuntime>, TestError> {
     let parts = world.shared_state::<SimParts>();
     let led = || {

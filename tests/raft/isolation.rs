@@ -1,4 +1,4 @@
-//! A leader whom nobody hears.
+//! An isolated leader.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::fixture::{WATCHDOG, boot, leader, put};
 const CUT: Duration = Duration::from_secs(3);
 const HEALED: Duration = Duration::from_secs(63);
 
-/// Asks for more and more, with a lease that is due all the time.
+/// Keeps submitting requests while a lease is continuously due to expire.
 async fn ask_in_vain(world: World) -> Result<(), TestError> {
     let first = leader(&world).await?;
     let store = first.raft.store();

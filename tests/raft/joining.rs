@@ -1,5 +1,5 @@
-//! A cluster that is founded on one node: others join by themselves, are replaced and removed, and
-//! a backup makes a new one.
+//! A cluster bootstrapped on one node: automatic joins, replacement and removal of nodes,
+//! and restore from a backup.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -19,22 +19,22 @@ use crate::fixture::{Part, SimParts, WATCHDOG, leader, put};
 
 const LIMIT: Duration = Duration::from_secs(5);
 
-/// The node on which the cluster is founded.
+/// The node that bootstraps the cluster.
 const FIRST: NodeId = NodeId(1);
 
-/// What there is outside of the nodes.
+/// State kept outside the nodes.
 #[derive(Default)]
 struct Outside {
-    /// The clusters that were founded.
+    /// The clusters bootstrapped so far.
     clusters: Mutex<Vec<ClusterId>>,
-    /// What the next cluster is made from.
+    /// The backup to restore the next cluster from.
     backup: Mutex<Option<Vec<u8>>>,
-    /// The files of the present cluster: checkers tell stores apart by them.
+    /// The file label of the current cluster, which checkers use to distinguish stores.
     files: Mutex<Option<Label>>,
 }
 
-/// Founds a cluster on the first node if there is none, or a backup is to be restored, and lets
-/// every node join.
+/// Bootstraps a cluster on the first node if there is none or a backup is to be restored.
+/// Every node then joins.
 async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     let (runtime, parts) = (node.runtime(), node.runtime().shared_state::<SimParts>());
     let outside = runtime.shared_state::<Outside>();
@@ -80,7 +80,7 @@ fn nodes(nodes: impl IntoIterator<Item = u32>) -> BTreeSet<NodeId> {
     nodes.into_iter().map(NodeId).collect()
 }
 
-/// Waits until a node says so of the store.
+/// Waits until a node's status satisfies a condition.
 async fn until(
     world: &World,
     node: u32,
@@ -100,7 +100,7 @@ fn votes(voters: &BTreeSet<NodeId>) -> impl Fn(&RaftStatus) -> bool {
     move |status| status.voters == *voters && status.changing_to.is_none()
 }
 
-/// A node that loses its disk and starts again when the story says so.
+/// Returns an episode that wipes and restarts a node when the test emits `note`.
 fn replaced(target: Target, note: &'static str) -> Episode {
     Episode {
         fault: Fault::Crash { wipe_disk: true },
@@ -119,7 +119,7 @@ async fn come_and_go(world: World) -> Result<(), TestError> {
     until(&world, 5, "five voters", votes(&all)).await?;
     put(&world, NodeId(5), "a").await?;
 
-    // A voter is replaced: the same number, another disk.
+    // Replace a voter: same node ID, new disk.
     world.note("replace");
     let down = || !world.is_up(NodeId(2));
     expect(world.until(LIMIT, down).await, || {
@@ -134,7 +134,7 @@ async fn come_and_go(world: World) -> Result<(), TestError> {
     })
     .await?;
 
-    // The leader is removed, as a follower asks.
+    // Remove the leader through a follower.
     let removed = leader(&world).await?.node();
     let other = all
         .iter()
@@ -150,18 +150,18 @@ async fn come_and_go(world: World) -> Result<(), TestError> {
     rest.remove(&removed);
     until(&world, other.node().0, "four voters", votes(&rest)).await?;
     put(&world, removed, "b").await?;
-    // It asks only once it has heard no leader for a while.
+    // It checks only after it has had no contact with a leader for a while.
     let ended = timeout(leaving.node.runtime(), LIMIT * 4, changes.next()).await;
     expect(matches!(ended, Ok(Err(_))), || {
         format!("{removed} was removed, and its watch: {ended:?}")
     })?;
-    // It does not come back by itself.
+    // It does not rejoin automatically.
     world.sleep(Duration::from_secs(4)).await;
     until(&world, other.node().0, "four voters still", votes(&rest)).await?;
     let learners = other.raft.status().ok_or("it runs")?.learners;
     expect(learners.is_empty(), || format!("{learners:?} learn"))?;
 
-    // On an empty disk it does.
+    // With an empty disk, it does.
     if removed == FIRST {
         world.note("again");
         until(&world, other.node().0, "five voters again", votes(&all)).await?;

@@ -1,5 +1,5 @@
-//! The replicated store: keeps the promises of engines, in simulation and over loopback,
-//! and what is expected of consensus (the I cases), under faults.
+//! Tests of the replicated store: the store contract in simulation and over loopback, and
+//! the consensus cases (I) under faults.
 
 mod blocked_threads;
 mod clusters;

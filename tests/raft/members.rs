@@ -1,4 +1,4 @@
-//! Who decides is changed on request, one change after the other.
+//! Membership changes, applied one at a time.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::fixture::{NODES, Part, SimParts, WATCHDOG, leader, options, put};
 
 const LIMIT: Duration = Duration::from_secs(3);
 
-/// The first of the nodes that do not decide from the beginning.
+/// The first node that is not an initial voter.
 const NEW: NodeId = NodeId(4);
 
 async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
@@ -36,7 +36,7 @@ async fn come_and_go(world: World) -> Result<(), TestError> {
     let parts = world.shared_state::<SimParts>();
     let first = leader(&world).await?;
     put(&world, first.node(), "a").await?;
-    // A node that follows no log yet is not made a voter.
+    // A node that is not yet a learner cannot become a voter.
     let all = NODES.into_iter().chain([NEW]);
     let early = first.raft.change_voters(all.clone(), LIMIT).await;
     if !matches!(early, Err(ChangeMembersError::Refused { .. })) {
@@ -60,7 +60,7 @@ async fn come_and_go(world: World) -> Result<(), TestError> {
     }
     put(&world, NEW, "b").await?;
 
-    // The leader itself goes; the others elect one of them, and it disturbs nobody.
+    // Remove the leader. The others elect a new one, and the old one does not disrupt them.
     let rest = NODES.into_iter().chain([NEW]);
     let rest: Vec<NodeId> = rest.filter(|node| *node != first.node()).collect();
     first.raft.change_voters(rest.clone(), LIMIT).await?;
@@ -95,7 +95,7 @@ async fn change_alone(world: World) -> Result<(), TestError> {
     put(&world, first.node(), "a").await?;
     first.raft.add_learner(NEW, LIMIT).await?;
     world.sleep_until(Duration::from_secs(4)).await;
-    // Everyone is cut off from everyone: the change is in the log, and undecided.
+    // All nodes are isolated: the change is appended but not committed.
     let all = NODES.into_iter().chain([NEW]);
     let short = Duration::from_millis(300);
     let alone = first.raft.change_voters(all.clone(), short).await;
@@ -112,7 +112,7 @@ async fn change_alone(world: World) -> Result<(), TestError> {
         format!("whoever asks next is told {told:?}")
     })?;
     world.sleep_until(Duration::from_secs(9)).await;
-    // Whether it happened is up to the next leader; then the next one can.
+    // The next leader determines the outcome; then another change can proceed.
     let second = leader(&world).await?;
     second.raft.change_voters(all, LIMIT).await?;
     put(&world, NEW, "b").await?;
@@ -139,7 +139,7 @@ fn expect(holds: bool, what: impl FnOnce() -> String) -> Result<(), TestError> {
     if holds { Ok(()) } else { Err(what().into()) }
 }
 
-/// The voters of whoever leads now, if no change of them is under way.
+/// Returns the current leader's voters, unless a change is in progress.
 fn settled(world: &World) -> Option<Vec<NodeId>> {
     let parts = world.shared_state::<SimParts>();
     let status = parts.of(parts.leader()?)?.raft.status()?;
@@ -147,7 +147,7 @@ fn settled(world: &World) -> Option<Vec<NodeId>> {
     is_settled.then(|| status.voters.into_iter().collect())
 }
 
-/// Begins to change the voters at a leader, and gives up between the two steps.
+/// Starts a voter change at the leader and cancels it between its two steps.
 async fn give_up_midway(world: &World, first: &Part<SimRuntime>, voters: &[NodeId]) {
     let mut change = pin!(first.raft.change_voters(voters.iter().copied(), LIMIT));
     let midway = || {
@@ -167,14 +167,14 @@ async fn give_up_midway(world: &World, first: &Part<SimRuntime>, voters: &[NodeI
     .await;
 }
 
-/// What is to become of a change that nobody waits for.
+/// The outcome of an abandoned change.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Then {
     /// Its leader completes it.
     Completed,
     /// Its leader crashes, and the next one completes it.
     Inherited,
-    /// Somebody wants the old voters again.
+    /// A new request restores the old voters.
     TakenBack,
 }
 
@@ -186,7 +186,7 @@ async fn leave_unfinished(world: World, then: Then) -> Result<(), TestError> {
     let all: Vec<NodeId> = NODES.into_iter().chain([NEW]).collect();
     give_up_midway(&world, &first, &all).await;
     if then != Then::Inherited {
-        // Until old and new voters decide together.
+        // Wait for joint consensus.
         world.sleep(Duration::from_millis(20)).await;
     }
     match then {
@@ -265,7 +265,7 @@ fn a_change_whose_leader_is_gone_is_completed_by_the_next() {
         .run(|world| leave_unfinished(world, Then::Inherited));
 }
 
-/// Removes the leader, and then a follower; both go on to use the store.
+/// Removes the leader and then a follower. Both continue to use the store.
 async fn use_from_outside(world: World) -> Result<(), TestError> {
     let first = leader(&world).await?;
     put(&world, first.node(), "a").await?;
@@ -284,13 +284,13 @@ async fn use_from_outside(world: World) -> Result<(), TestError> {
     })?;
     ask_from(&world, first.node()).await?;
 
-    // One that follows is told nothing of its removal.
+    // A follower is not notified of its removal.
     let second = leader(&world).await?;
     let gone = rest.iter().position(|node| *node != second.node());
     let gone = rest.remove(gone.ok_or("there are three")?);
     second.raft.change_voters(rest.clone(), LIMIT).await?;
     ask_from(&world, gone).await?;
-    // Whom it took for the leader leads no more.
+    // Its last known leader steps down.
     let third = rest.iter().find(|node| **node != second.node());
     let third = *third.ok_or("there are two")?;
     second.raft.transfer_lead(third, LIMIT).await?;
@@ -303,7 +303,7 @@ fn leads(world: &World, nodes: &[NodeId]) -> bool {
     leader.is_some_and(|leader| nodes.contains(&leader))
 }
 
-/// Writes, reads and keeps a lease, all at one node.
+/// Writes, reads and keeps a lease alive through one node.
 async fn ask_from(world: &World, node: NodeId) -> Result<(), TestError> {
     let part = world
         .shared_state::<SimParts>()

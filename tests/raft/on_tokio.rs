@@ -1,4 +1,4 @@
-//! The same promises in real time: three nodes over loopback, with files of their own.
+//! The store contract in real time: three nodes over loopback, with real files.
 
 use std::future::Future;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -17,10 +17,10 @@ use crate::fixture::{Cluster, NODES, Part, Parts, options};
 
 const ANY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
-/// How many stores run at a time: cases mostly wait.
+/// Number of concurrent clusters. Cases mostly wait.
 const AT_A_TIME: usize = 6;
 
-/// How long a node may take to stop.
+/// Timeout for stopping a node.
 const STOP: Duration = Duration::from_secs(10);
 
 struct Nodes {
@@ -81,7 +81,7 @@ impl Nodes {
 
 type Running<'a> = Pin<Box<dyn Future<Output = Option<String>> + 'a>>;
 
-/// Runs a case; answers how it is broken, if it is.
+/// Runs a case and returns its failure, if any.
 fn run(case: &Case<Cluster<TokioRuntime>>) -> Running<'_> {
     Box::pin(async move {
         let nodes = Nodes::start().await;
@@ -163,7 +163,7 @@ fn another_node_leads_once_the_leader_has_gone() {
         let other = NODES.into_iter().find(|node| *node != leader);
         let other = nodes.cluster.parts.of(other.expect("there are three"));
         let store = other.expect("it was started").raft.store();
-        // One request may fail while nobody leads; what it asks for happens at most once.
+        // A request may fail while there is no leader. It takes effect at most once.
         let mut attempts = 0;
         let second = loop {
             match store.put("b", "1").await {
@@ -186,7 +186,7 @@ fn another_node_leads_once_the_leader_has_gone() {
     });
 }
 
-/// The latest term that a node knows of, and who leads in it.
+/// Returns the highest term known to any node, and its leader.
 fn latest(nodes: &Nodes) -> (u64, Option<NodeId>) {
     let statuses = nodes.cluster.parts.statuses().into_iter();
     let known = statuses.map(|(_, status)| (status.term, status.leader));

@@ -1,4 +1,4 @@
-//! Who leads, who follows, and what becomes of those who wait for an answer.
+//! Leader changes and their effect on pending requests.
 
 use std::pin::Pin;
 use std::task::Poll;
@@ -15,7 +15,7 @@ use crate::fixture::{Cluster, NODES, SimParts, WATCHDOG, boot, leader, put};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// When the fault of a node begins and ends; one after the other, with time between.
+/// Returns the start and end of a node's fault. The intervals do not overlap.
 fn turn(node: usize) -> (Duration, Duration) {
     let begin = SECOND * 3 + SECOND * 7 * node as u32;
     (begin, begin + SECOND * 3)
@@ -50,7 +50,7 @@ async fn isolate_each(world: World) -> Result<(), TestError> {
         let led = leader(&world).await?.node();
         let before = term(&world, led)?;
         world.sleep_until(end - SECOND).await;
-        // The others go on, with another leader if they must.
+        // The others stay available, electing a new leader if necessary.
         put(&world, another(node), "meanwhile").await?;
         let alone = world
             .shared_state::<SimParts>()
@@ -124,7 +124,7 @@ async fn ask_everybody(world: World) -> Result<(), TestError> {
         }
         last = next;
     }
-    // Who reaches no leader says so.
+    // A node that cannot reach a leader reports that.
     world.sleep_until(turn(0).0 + SECOND).await;
     let alone = world
         .shared_state::<SimParts>()
@@ -153,7 +153,7 @@ fn i16_a_follower_hands_on_what_it_is_asked_or_says_that_it_does_not_lead() {
         .run(ask_everybody);
 }
 
-/// Has many things asked at once, deposes who leads, and counts the answers.
+/// Submits many concurrent requests, deposes the leader and counts the responses.
 async fn ask_and_depose(world: World) -> Result<(), TestError> {
     let cluster = Cluster::of(&world).await;
     let first = leader(&world).await?;
@@ -202,7 +202,7 @@ fn i17_whoever_waits_when_the_leader_goes_gets_one_answer() {
         .run(ask_and_depose);
 }
 
-/// After the last fault is over.
+/// Checks recovery after the last fault heals.
 async fn recover(world: World) -> Result<(), TestError> {
     let healed = world.plan().episodes.iter();
     let healed = healed.filter_map(|episode| match (&episode.start, episode.duration) {
@@ -252,7 +252,7 @@ fn i20_once_all_faults_are_over_one_leads_and_all_have_the_same_log() {
         .run(recover);
 }
 
-/// Reads more in one transaction than a message takes.
+/// Reads more in one transaction than fits in a message.
 async fn read_much(world: World) -> Result<(), TestError> {
     let parts = world.shared_state::<SimParts>();
     let store = leader(&world).await?.raft.store();

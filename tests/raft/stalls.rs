@@ -1,4 +1,4 @@
-//! Sessions, clients and the lead while a disk does not answer.
+//! Sessions, clients and leadership during a disk stall.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -13,7 +13,7 @@ use steadfast_sim::{SimRuntime, TestError, World, test};
 
 use crate::fixture::{Part, SimParts, WATCHDOG, leader, put};
 
-/// Begins a stall of the leader's disk.
+/// The note that triggers a stall of the leader's disk.
 const STALL: &str = "stall";
 
 /// Enough for several elections.
@@ -36,7 +36,8 @@ async fn boot(node: Node<SimRuntime>, nodes: u32) -> Result<(), TestError> {
     Ok(())
 }
 
-/// A store on so many nodes, whose leader's disk stalls for so long once `STALL` is noted.
+/// Runs a store on `nodes` nodes. The leader's disk stalls for `stall` once `STALL` is
+/// noted.
 fn stalled<F>(name: &'static str, nodes: u32, stall: Duration, story: fn(World) -> F)
 where
     F: Future<Output = Result<(), TestError>> + Send + 'static,
@@ -61,8 +62,7 @@ where
         .run(story);
 }
 
-/// One that writes on every node again and again: a leader whose disk is never needed does
-/// not notice that it is stalled.
+/// Starts a continuous writer on every node. An idle leader would not detect the stall.
 fn writers(world: &World) -> Result<(), TestError> {
     for node in world.plan().topology.ids() {
         let part = world
@@ -73,7 +73,7 @@ fn writers(world: &World) -> Result<(), TestError> {
         part.node
             .start(ProcessSpec::new("writer"), move |context| async move {
                 for number in 0..250_u32 {
-                    // Some are lost while nobody leads.
+                    // Some writes fail while there is no leader.
                     drop(store.put("busy", number.to_string()).await);
                     context.runtime().sleep(Duration::from_millis(100)).await;
                 }
@@ -82,7 +82,7 @@ fn writers(world: &World) -> Result<(), TestError> {
     Ok(())
 }
 
-/// Sessions with this time to live on all nodes, which renew throughout a stall.
+/// Opens a session with this TTL on every node and keeps it alive throughout a stall.
 async fn keep_sessions(world: World, ttl: Duration, stall: Duration) -> Result<(), TestError> {
     leader(&world).await?;
     let nodes: Vec<NodeId> = world.plan().topology.ids().collect();
@@ -143,7 +143,7 @@ fn sessions_outlive_a_stalled_disk_of_the_only_node() {
     });
 }
 
-/// What every node says of who leads.
+/// Returns the leader reported by each node.
 fn leaders(world: &World) -> Vec<Option<NodeId>> {
     let statuses = world.shared_state::<SimParts>().statuses().into_iter();
     statuses.map(|(_, status)| status.leader).collect()

@@ -1,4 +1,4 @@
-//! The lead is handed over on request, or stays where it is.
+//! Leadership transfer, successful and failed.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::fixture::{NODES, SimParts, WATCHDOG, boot, leader, put};
 
 const LIMIT: Duration = Duration::from_secs(2);
 
-/// A voter that is none of these.
+/// Returns a voter that is not in `than`.
 fn another(than: &[NodeId]) -> NodeId {
     let other = NODES.into_iter().find(|node| !than.contains(node));
     other.expect("there are three")
@@ -50,7 +50,7 @@ async fn hand_around(world: World) -> Result<(), TestError> {
     let status = follower.status().ok_or("it runs")?;
     expect(&status, "who leads", status.leader == Some(heir))?;
     let taken = world.time() - asked;
-    // Nobody had to wait until the old leader was given up.
+    // The transfer did not wait for an election timeout.
     expect(
         taken,
         "how long it took",

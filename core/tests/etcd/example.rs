@@ -1,4 +1,4 @@
-//! The example of a lock in etcd, started twice.
+//! Runs two instances of the etcd lock example.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
-//! The store over a real etcd, which these tests start, kill and start again.
+//! Tests of the store against a real etcd, which they start, kill and restart.
 //!
-//! Without `etcd` on the path they are skipped, and say so, unless
+//! If `etcd` is not on the path, the tests print a notice and are skipped, unless
 //! `STEADFAST_REQUIRE_ETCD` is set.
 
 #![expect(

@@ -1,4 +1,4 @@
-//! The promises of engines, kept over a real etcd.
+//! The store contract, checked against a real etcd.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -51,12 +51,12 @@ impl Harness for Real {
     }
 
     fn slack(&self) -> Duration {
-        // It looks for leases that are over twice a second, and other tests run, too.
+        // etcd checks for expired leases twice a second, and other tests add load.
         Duration::from_secs(3)
     }
 }
 
-/// How many promises are checked at the same time: most of it is waiting.
+/// Number of concurrent contract cases. Cases mostly wait.
 const AT_ONCE: usize = 6;
 
 #[test]

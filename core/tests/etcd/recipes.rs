@@ -68,7 +68,7 @@ fn a_lock_over_a_real_etcd_outlives_a_restart_of_the_server() {
         let wait = Mutex::new(&two, "a").lock(Duration::from_secs(4)).await;
         assert!(matches!(wait, Err(LockError::TimedOut { .. })), "{wait:?}");
         assert!(held.is_held(), "the restart took the lock");
-        // The holder goes without a word; the lock is free when its lease ends.
+        // The holder stops renewing; the lock is released when its lease expires.
         one.orphan();
         let next = Mutex::new(&two, "a").lock(PATIENCE).await.unwrap();
         assert!(next.token() > held.token());

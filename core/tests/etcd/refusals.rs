@@ -1,4 +1,4 @@
-//! What a real etcd refuses, and what comes of it.
+//! Handling of requests that a real etcd rejects.
 
 use std::time::Duration;
 
@@ -14,12 +14,12 @@ use super::server::{Server, all, is_missing, node, over, run, serves};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// A server that is full soon.
+/// Starts a server with a small storage quota.
 fn small() -> Server {
     Server::with(["--quota-backend-bytes", "1000000"])
 }
 
-/// Puts at the same time until the store refuses. Answers which keys it refused.
+/// Writes concurrently until the store rejects a put. Returns the rejected keys.
 async fn fill(store: &Store) -> Vec<String> {
     for round in 0..100 {
         let puts = (0..16).map(async |number| {
@@ -42,12 +42,12 @@ async fn fill(store: &Store) -> Vec<String> {
     panic!("the store is never full")
 }
 
-/// Does what the error tells an operator to do.
+/// Applies the remedy that the error message recommends.
 async fn make_room(server: &Server, store: &Store) {
     store.delete(KeyRange::prefix("fill/")).await.unwrap();
     let mut client = server.client().await;
     let present = store.read(Read::new(KeyRange::key("any"))).await.unwrap();
-    // Waits until it is done: what is still there is not defragmented away.
+    // Wait for compaction to finish: defragmentation frees only compacted data.
     let options = CompactionOptions::new().with_physical();
     let compacted = client.compact(present.revision.0 as i64, Some(options));
     compacted.await.unwrap();
@@ -73,7 +73,7 @@ fn a_full_store_says_what_makes_room_and_that_nobody_knows_what_was_done() {
         let refused = fill(&store).await;
         let granted = store.grant(PATIENCE).await.unwrap_err().to_string();
         assert!(granted.contains("outcome is unknown"), "{granted}");
-        // Deletes go on, but make no room by themselves.
+        // Deletes still succeed, but do not free space by themselves.
         for key in &refused {
             store.delete(KeyRange::key(key.as_str())).await.unwrap();
         }
@@ -131,7 +131,7 @@ fn a_member_that_only_follows_is_passed_over() {
         let (server, node) = (Server::start(), node());
         serves(&node, &over(&node, [&server])).await;
         let learner = Server::learner_of(&server).await;
-        // Until it runs it is passed over for another reason.
+        // Until the learner is running, it is skipped for a different reason.
         let follows = timeout(node.runtime(), PATIENCE, async {
             let mut client = learner.client().await;
             while let Err(error) = client.get("a", None).await
@@ -141,7 +141,7 @@ fn a_member_that_only_follows_is_passed_over() {
             }
         });
         Box::pin(follows).await.unwrap();
-        // Each begins with the learner.
+        // Each store tries the learner first.
         let store = || over(&node, [&learner, &server]);
         let first = store().put("a", "").await.unwrap();
         assert!(store().get("a").await.unwrap().is_some());
@@ -168,7 +168,7 @@ fn the_longest_times_there_are_end_no_connection() {
             .watch_timeout(Duration::MAX);
         let store = EtcdStore::connect(node.runtime().clone(), cluster, options);
         let store = store.within(Duration::MAX);
-        // The store itself has no limit now.
+        // The store itself has no timeout here.
         let told = timeout(node.runtime(), PATIENCE, async {
             let mut watch = store.watch(KeyRange::all()).await.unwrap();
             let put = store.put("a", "").await.unwrap();

@@ -1,4 +1,4 @@
-//! A store goes on when an etcd is killed and started again, and its watches miss nothing.
+//! A store recovers from etcd restarts, and its watches miss no events.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -13,14 +13,13 @@ use steadfast::store::{KeyRange, Read, Revision, Store, TransactError, WatchErro
 
 use super::server::{Server, all, is_missing, node, over, run, serves};
 
-/// How many write at the same time, so that every kill meets requests on their way.
+/// Number of concurrent writers, enough for every kill to hit in-flight requests.
 const WRITERS: usize = 8;
 
-/// How many keys each writes at most: one read answers all.
+/// Maximum number of keys per writer, so that one read returns all keys.
 const KEYS_MAX: usize = 1_200;
 
-/// Puts one key after the other until it is told to end. Answers the revisions that are
-/// certain.
+/// Writes keys sequentially until `end` is set. Returns the acknowledged revisions.
 async fn write(
     store: Store,
     writer: usize,
@@ -40,14 +39,14 @@ async fn write(
     Ok(put)
 }
 
-/// Lets all write until they are told to end. Answers what is certain.
+/// Runs all writers until `end` is set. Returns the acknowledged writes.
 async fn write_all(store: &Store, end: &AtomicBool) -> BTreeMap<String, Revision> {
     let writers = (0..WRITERS).map(|writer| write(store.clone(), writer, end));
     let written = all(writers).await.into_iter();
     written.flat_map(Result::unwrap).collect()
 }
 
-/// What one watch tells, which is never begun anew here, up to the key `w/end`.
+/// Collects the events of a single watch, without recreating it, up to the key `w/end`.
 async fn follow(store: Store) -> Result<Vec<(String, Revision)>, WatchError> {
     let mut watch = store
         .watch_from(KeyRange::prefix("w/"), Revision(1))
@@ -65,8 +64,7 @@ async fn follow(store: Store) -> Result<Vec<(String, Revision)>, WatchError> {
     }
 }
 
-/// Kills the servers one after the other and starts each again; then tells the writers
-/// to end.
+/// Kills and restarts the servers in turn, then stops the writers.
 async fn disturb(
     node: &Node<TokioRuntime>,
     servers: &mut [Server],
@@ -84,8 +82,8 @@ async fn disturb(
     end.store(true, Ordering::Relaxed);
 }
 
-/// Writes, watches and disturbs at the same time. Answers which puts are certain, and
-/// what the watch told.
+/// Writes, watches and restarts servers concurrently. Returns the acknowledged puts and the
+/// watch events.
 async fn play(
     node: &Node<TokioRuntime>,
     store: &Store,
@@ -124,7 +122,7 @@ async fn play(
     (put.unwrap(), told.unwrap())
 }
 
-/// What was told is compared with what was answered and with what is there.
+/// Compares the watch events with the acknowledged writes and the final contents.
 async fn story(mut servers: Vec<Server>, times: usize) {
     let node = node();
     let store = over(&node, &servers).within(Duration::from_secs(10));
@@ -176,10 +174,11 @@ fn a_store_without_a_server_says_why() {
         serves(&node, &store).await;
         server.kill();
         let store = store.within(Duration::from_millis(500));
-        // The first one may be on its way when the connection breaks.
+        // The first request may be in flight when the connection breaks.
         store.get("a").await.unwrap_err();
         let error = store.put("a", "1").await.unwrap_err();
-        // It found no connection, so that it is certain, and says what it found.
+        // There was no connection, so the failure is definite and the error names the
+        // cause.
         assert!(!matches!(error, TransactError::Unknown(_)), "{error}");
         assert!(error.to_string().contains("connect"), "{error}");
     });
@@ -193,7 +192,7 @@ fn a_lease_is_renewed_while_whoever_uses_the_store_blocks_its_threads() {
     run(async {
         let (server, node, ttl) = (Server::start(), node(), Duration::from_secs(60));
         let store = over(&node, [&server]);
-        // Whoever uses the store first does so on an executor that then stands still.
+        // The store is first used on an executor that then stops being driven.
         let using = || {
             let blocked = tokio::runtime::Builder::new_current_thread()
                 .enable_all()

@@ -1,4 +1,4 @@
-//! Users and passwords, and encrypted connections.
+//! Password authentication and TLS.
 
 use std::path::Path;
 use std::pin::pin;
@@ -17,7 +17,7 @@ use super::server::{Server, all, is_missing, makes_no_certificates, node, over, 
 
 const PASSWORD: &str = "of a test";
 
-/// Lets nobody in without a password.
+/// Enables password authentication.
 async fn enable_users(server: &Server) {
     let mut client = server.client().await;
     client.user_add("root", PASSWORD, None).await.unwrap();
@@ -25,7 +25,7 @@ async fn enable_users(server: &Server) {
     client.auth_enable().await.unwrap();
 }
 
-/// What an operator uses. Its token is old after each change of users that it makes.
+/// Connects as `root`. Each change to users invalidates this client's token.
 async fn operator(server: &Server) -> Client {
     let options = ConnectOptions::new().with_user("root", PASSWORD);
     Client::connect([server.address()], Some(options))
@@ -68,7 +68,7 @@ fn a_user_is_let_in_by_the_password_also_after_a_restart() {
         let first = store.put("a", "1").await.unwrap();
         let mut watch = store.watch_from(KeyRange::all(), first).await.unwrap();
         assert_eq!(watch.next().await.unwrap().revision, first);
-        // It forgets what it gave for the password. The watch is the first to notice.
+        // The restart invalidates the auth token. The watch detects this first.
         server.kill();
         server.run();
         let another = as_user(&server, PASSWORD);
@@ -81,7 +81,7 @@ fn a_user_is_let_in_by_the_password_also_after_a_restart() {
     });
 }
 
-/// Runs `openssl` with arguments as one would type them.
+/// Runs `openssl` with space-separated arguments.
 fn openssl(directory: &Path, arguments: &str) {
     let made = Command::new("openssl")
         .args(arguments.split(' '))
@@ -104,7 +104,7 @@ fn a_change_of_users_that_makes_all_tokens_old_ends_nothing() {
         openssl(directory.path(), "genrsa -out key 2048");
         openssl(directory.path(), "rsa -in key -pubout -out public");
         let file = |name: &str| directory.path().join(name).display().to_string();
-        // Tokens of this sort hold the revision of the users.
+        // JWT tokens contain the auth revision.
         let token = format!(
             "jwt,pub-key={},priv-key={},sign-method=RS256,ttl=10m",
             file("public"),
@@ -213,7 +213,7 @@ fn a_user_of_a_prefix_needs_no_permission_for_anything_else() {
     });
 }
 
-/// An authority, and what it signed for a server and a client.
+/// Creates a CA and signs a server and a client certificate.
 fn certificates() -> tempfile::TempDir {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();

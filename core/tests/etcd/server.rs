@@ -1,4 +1,4 @@
-//! A real etcd: how it is found, started, killed and started again.
+//! Locates, starts, kills and restarts a real etcd.
 
 use std::io::Write as _;
 use std::net::TcpListener;
@@ -14,13 +14,13 @@ use steadfast::runtime::{Clock as _, NodeId};
 use steadfast::store::Store;
 use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
 
-/// Whether there is no etcd to test with. A test that misses it is skipped, in plain
-/// sight, or fails if it must not be.
+/// Returns `true` and prints a skip notice if etcd is not installed. Panics instead if etcd
+/// is required.
 pub(crate) fn is_missing(test: &str) -> bool {
     misses(test, "etcd", "--version", "etcd-server")
 }
 
-/// As [`is_missing`], of what makes certificates.
+/// Like [`is_missing`], for `openssl`.
 pub(crate) fn makes_no_certificates(test: &str) -> bool {
     misses(test, "openssl", "version", "openssl")
 }
@@ -37,7 +37,7 @@ fn misses(test: &str, program: &str, argument: &str, package: &str) -> bool {
     let what = format!("there is no {program}; install it with `sudo apt-get install {package}`");
     let required = std::env::var_os("STEADFAST_REQUIRE_ETCD").is_some();
     assert!(!required, "{what}");
-    // Not by a macro: what those write is shown for failed tests only.
+    // Not `eprintln!`, whose output is shown only for failed tests.
     let skipped = format!("\nskipped: {test}: {what}\n");
     std::io::stderr().write_all(skipped.as_bytes()).unwrap();
     true
@@ -53,7 +53,7 @@ pub(crate) fn run<F: Future>(test: F) -> F::Output {
     executor.block_on(test)
 }
 
-/// Does all of it at the same time. Answers in order.
+/// Runs the futures concurrently and returns their outputs in order.
 pub(crate) async fn all<F: Future>(work: impl IntoIterator<Item = F>) -> Vec<F::Output> {
     let work = work.into_iter().map(|one| (Box::pin(one), None));
     let mut work: Vec<_> = work.collect();
@@ -75,7 +75,7 @@ pub(crate) async fn all<F: Future>(work: impl IntoIterator<Item = F>) -> Vec<F::
     work.into_iter().filter_map(|(_, output)| output).collect()
 }
 
-/// The node of whoever uses a store.
+/// Creates a client node.
 pub(crate) fn node() -> Node<TokioRuntime> {
     Node::new(TokioRuntime::builder(NodeId(1)).build().unwrap())
 }
@@ -90,17 +90,17 @@ pub(crate) fn over<'a>(
     EtcdStore::connect(node.runtime().clone(), cluster, EtcdOptions::default())
 }
 
-/// Where ports are looked for: below those that systems give to connections, one of which
-/// could take the port of a server that is being started again.
+/// Candidate ports. They are below the ephemeral range, because an outgoing connection
+/// could otherwise take the port of a restarting server.
 const PORTS: std::ops::Range<u32> = 20_000..32_000;
 
-/// How many ports were looked at.
+/// Number of ports probed so far.
 static LOOKED_AT: AtomicU32 = AtomicU32::new(0);
 
-/// A port that nobody listens on, and that is given out once.
+/// Returns an unused port that has not been returned before.
 fn free_port() -> u16 {
     loop {
-        // Other processes begin elsewhere.
+        // Each process starts at a different offset.
         let first = std::process::id().wrapping_mul(131);
         let number = LOOKED_AT
             .fetch_add(1, Ordering::Relaxed)
@@ -112,13 +112,13 @@ fn free_port() -> u16 {
     }
 }
 
-/// A member, with its files.
+/// An etcd member and its data directory.
 pub(crate) struct Server {
     name: String,
     scheme: &'static str,
     client_port: u16,
     peer_port: u16,
-    /// All members of its cluster, as etcd wants to be told.
+    /// All cluster members, in the format of `--initial-cluster`.
     cluster: String,
     more: Vec<String>,
     directory: tempfile::TempDir,
@@ -126,12 +126,12 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// The only member of a cluster, running.
+    /// Starts a single-member cluster.
     pub(crate) fn start() -> Self {
         Self::cluster(1).remove(0)
     }
 
-    /// The only member of a cluster, running, with more arguments.
+    /// Starts a single-member cluster with extra arguments.
     pub(crate) fn with<A: Into<String>>(more: impl IntoIterator<Item = A>) -> Self {
         let more = more.into_iter().map(Into::into).collect();
         let mut server = Self::new("m0".to_owned(), "http", more);
@@ -140,8 +140,8 @@ impl Server {
         server
     }
 
-    /// A second member for the cluster of a server, running, that follows and does not
-    /// serve.
+    /// Adds a learner to the cluster of `first` and starts it. Learners do not serve
+    /// requests.
     pub(crate) async fn learner_of(first: &Self) -> Self {
         let more = ["--initial-cluster-state", "existing"].map(str::to_owned);
         let mut server = Self::new("m1".to_owned(), "http", more.into());
@@ -154,14 +154,14 @@ impl Server {
         server
     }
 
-    /// What an operator uses, as nobody.
+    /// Connects an unauthenticated admin client.
     pub(crate) async fn client(&self) -> etcd_client::Client {
         etcd_client::Client::connect([self.address()], None)
             .await
             .unwrap()
     }
 
-    /// All members of a cluster, running.
+    /// Starts a cluster and returns its members.
     pub(crate) fn cluster(members: usize) -> Vec<Self> {
         let mut servers: Vec<_> = (0..members)
             .map(|number| Self::new(format!("m{number}"), "http", Vec::new()))
@@ -174,8 +174,7 @@ impl Server {
         servers
     }
 
-    /// The only member of a cluster, running, that speaks as the files in `directory`
-    /// allow.
+    /// Starts a single-member TLS cluster with the certificates in `directory`.
     pub(crate) fn with_certificates(directory: &Path) -> Self {
         let file = |name: &str| directory.join(name).display().to_string();
         let more = [
@@ -208,12 +207,12 @@ impl Server {
         format!("{}=http://127.0.0.1:{}", self.name, self.peer_port)
     }
 
-    /// Where it is asked.
+    /// Returns the client URL.
     pub(crate) fn address(&self) -> String {
         format!("{}://127.0.0.1:{}", self.scheme, self.client_port)
     }
 
-    /// Starts it, with the files that it left.
+    /// Starts the server on its existing data directory.
     pub(crate) fn run(&mut self) {
         let (client, peer) = (
             self.address(),
@@ -228,7 +227,7 @@ impl Server {
             ("--listen-peer-urls", &peer),
             ("--initial-advertise-peer-urls", &peer),
             ("--initial-cluster", &self.cluster),
-            // A short time to an election allows for short leases.
+            // A short election timeout allows short leases.
             ("--heartbeat-interval", "20"),
             ("--election-timeout", "200"),
             ("--experimental-watch-progress-notify-interval", "300ms"),
@@ -245,7 +244,7 @@ impl Server {
         self.running = Some(child);
     }
 
-    /// Kills it, as the system does with one that uses too much memory.
+    /// Kills the server abruptly, as the OOM killer would.
     pub(crate) fn kill(&mut self) {
         if let Some(mut child) = self.running.take() {
             child.kill().unwrap();
@@ -260,7 +259,7 @@ impl Drop for Server {
     }
 }
 
-/// Waits until the store answers.
+/// Waits until the store serves requests.
 pub(crate) async fn serves(node: &Node<TokioRuntime>, store: &Store) {
     let serving = async {
         while store.get("any").await.is_err() {

@@ -23,8 +23,8 @@ use crate::load::{self, Rhythm};
 /// The tag of all messages.
 const TAG: u64 = 1;
 
-/// Runs a seed on this thread, which must be a fresh one. Answers how many messages
-/// arrived.
+/// Runs a seed on this thread, which must be fresh. Returns the number of delivered
+/// messages.
 pub(crate) fn run(seed: u64, rhythm: Rhythm) -> u64 {
     let mut config = Config::default();
     config.net.send_latency = load::DELAY_MIN..load::DELAY_MAX;

@@ -1,7 +1,7 @@
-//! How fast a replicated store is simulated, by what its clients ask of it.
+//! Simulation speed of a replicated store, by client request rate.
 //!
-//! Three nodes, their messages and disks under faults, the standard checkers and that of
-//! linearizability on, every record of the trace in its digest.
+//! Runs three nodes with network and disk faults, the standard and linearizability
+//! checkers, and a digest of every trace record.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,25 +25,25 @@ const NODES: u32 = 3;
 const HISTORY: &str = "register";
 const KEY: &str = "register";
 
-/// How long a client waits for the store.
+/// Client request timeout.
 const LIMIT: Duration = Duration::from_secs(1);
 
 /// A replicated store with a client on each node.
 #[derive(Debug, Clone, Copy)]
 struct Group {
-    /// How many operations all clients begin in a simulated second; half of them write.
+    /// Operations started per simulated second by all clients. Half are writes.
     operations: u32,
-    /// Whether the history ends with a read of a value that nobody wrote.
+    /// Whether the history ends with a read of a value that was never written.
     is_violated: bool,
 }
 
-/// Asks one thing after the other, so often in a second, and records it.
+/// Issues sequential requests at the given rate and records them.
 async fn client(context: Context<SimRuntime>, store: Store, operations: u32) {
     let (runtime, itself) = (context.runtime(), context.id().node);
     let recorder = HistoryRecorder::of_node(runtime, HISTORY);
     let mut draw = runtime.stream("client");
     let between = Duration::from_secs(1) * NODES / operations;
-    // Values that differ from those of others, and of earlier runs of this node.
+    // Values are unique across nodes and across incarnations of this node.
     let mut value = u64::from(itself.0) << 32 | draw.below(1 << 16) << 16;
     loop {
         runtime
@@ -175,7 +175,7 @@ pub(crate) fn measure(rounds: u64, seeds: u64) {
     }
 }
 
-/// Prints what a run costs that finds a violation, keeps its trace and explains it.
+/// Prints the cost of a run that finds a violation, captures its trace and explains it.
 #[expect(clippy::print_stdout, reason = "the figures are the product")]
 pub(crate) fn measure_explanation(seeds: u64) {
     let time = |seed, is_violated| {

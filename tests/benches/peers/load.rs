@@ -1,18 +1,18 @@
-//! The load that every contender carries: a mesh of nodes, each sending to each other.
+//! The shared workload: a full mesh in which every node sends to every other node.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// How many nodes: `1` to `NODES`.
+/// Number of nodes, numbered `1` to `NODES`.
 pub(crate) const NODES: u32 = 5;
 
-/// How many messages each node sends to each other node.
+/// Messages sent from each node to each other node.
 pub(crate) const MESSAGES_PER_PAIR: u64 = 500;
 
-/// How many messages are sent in all, and arrive: nothing is lost.
+/// Total number of messages. None is lost.
 pub(crate) const MESSAGES: u64 = NODES as u64 * (NODES as u64 - 1) * MESSAGES_PER_PAIR;
 
-/// How many messages arrive at each node.
+/// Messages received by each node.
 pub(crate) const MESSAGES_PER_NODE: u64 = MESSAGES / NODES as u64;
 
 /// The time between two messages of a pair: 50 in a second.
@@ -24,13 +24,13 @@ pub(crate) const DELAY_MIN: Duration = Duration::from_millis(1);
 /// The longest delay of a message.
 pub(crate) const DELAY_MAX: Duration = Duration::from_millis(2);
 
-/// How long a contender may take, in simulated time.
+/// Timeout for a run, in simulated time.
 pub(crate) const LIMIT: Duration = Duration::from_millis(10_200);
 
 /// The port that all nodes listen on.
 pub(crate) const PORT: u16 = 700;
 
-/// The bytes of a message.
+/// Message size in bytes.
 pub(crate) const PAYLOAD_LEN: usize = 32;
 
 /// The nodes that a node sends to.
@@ -43,7 +43,7 @@ pub(crate) const fn ordinals() -> RangeInclusive<u64> {
     1..=MESSAGES_PER_PAIR
 }
 
-/// How the pairs send, one beside the other.
+/// Relative timing of the pairs' sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rhythm {
     /// All at the same instants.
@@ -53,7 +53,7 @@ pub(crate) enum Rhythm {
 }
 
 impl Rhythm {
-    /// When a pair sends a message, since the start.
+    /// Returns the send time of a message, relative to the start.
     pub(crate) fn due(self, from: u32, to: u32, ordinal: u64) -> Duration {
         let phase = match self {
             Self::Together => 0,
@@ -63,7 +63,7 @@ impl Rhythm {
     }
 }
 
-/// What a message says.
+/// Returns the payload of a message.
 pub(crate) const fn payload(ordinal: u64) -> [u8; PAYLOAD_LEN] {
     [ordinal as u8; PAYLOAD_LEN]
 }

@@ -1,4 +1,4 @@
-//! The simulator against its peers, on the same load and in one run.
+//! Compares the simulator with madsim and turmoil on the same workload.
 //!
 //! Prints the throughput of our network, of bare madsim and of turmoil, the cost of
 //! a process per seed, the resident memory over 10,000 seeds, how fast a replicated store is
@@ -25,7 +25,7 @@ fn main() {
     let thorough = arguments.iter().any(|argument| argument == "--bench");
     let words: Vec<&String> = arguments.iter().filter(|a| !a.starts_with('-')).collect();
     let picked = |part: &str| words.is_empty() || words.iter().any(|word| part.contains(*word));
-    // First, while this process holds no memory that every fork has to copy.
+    // Run first, while this process has little memory for each fork to copy.
     if picked("isolation") {
         separation::compare(if thorough { 11 } else { 1 }, if thorough { 40 } else { 2 });
     }

@@ -11,10 +11,10 @@ use steadfast_sim::sweep::{Seeds, Sweep, Watchdog};
 use steadfast_sim::trace::Capture;
 use steadfast_sim::{Scenario, run_plan};
 
-/// How long a run may take before the sweep gives it up.
+/// Watchdog timeout for a run.
 const WATCHDOG: Duration = Duration::from_secs(60);
 
-/// How many times memory is looked at.
+/// Number of memory samples.
 const LOOKS: u64 = 10;
 
 /// Runs `seeds` seeds of a scenario of the catalogue and prints the resident memory
@@ -90,7 +90,7 @@ fn resident(process: &str) -> u64 {
         .unwrap_or(0)
 }
 
-/// The process that this one has started, if there is one.
+/// Returns the PID of the child process, if any.
 fn only_child() -> Option<String> {
     let children = fs::read_to_string("/proc/thread-self/children").ok()?;
     children.split_whitespace().next().map(str::to_owned)

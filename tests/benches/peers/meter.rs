@@ -1,19 +1,19 @@
-//! What work costs in processor time, and how repeated measurements are summed up.
+//! CPU time measurement and summary statistics.
 
 use std::time::Duration;
 
 use nix::sys::resource::{Usage, UsageWho, getrusage};
 use nix::sys::time::TimeValLike as _;
 
-/// The processor time of `work`, of all its threads and of the processes that it
-/// waited for. Other load on the machine counts for little in it.
+/// Returns the CPU time of `work`, including its threads and awaited child processes. Other
+/// load on the machine has little effect on it.
 pub(crate) fn processor_time(work: impl FnOnce()) -> Duration {
     let before = used();
     work();
     used().saturating_sub(before)
 }
 
-/// The middle of some measurements with the outermost ones.
+/// The minimum, median and maximum of a set of measurements.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Spread {
     pub(crate) min: f64,
@@ -22,7 +22,7 @@ pub(crate) struct Spread {
 }
 
 impl Spread {
-    /// Sums measurements up; there must be one at least.
+    /// Summarizes the measurements, which must not be empty.
     pub(crate) fn of(mut measurements: Vec<f64>) -> Self {
         measurements.sort_by(f64::total_cmp);
         Self {

@@ -1,4 +1,4 @@
-//! The load on our own simulated network, digest of the trace on.
+//! The workload on Steadfast's simulated network, with the trace digest enabled.
 
 use std::sync::Arc;
 
@@ -10,10 +10,10 @@ use steadfast_sim::{BoxFuture, Outcome, Plan, Scenario, SimRuntime, World, run_p
 
 use crate::load::{self, Rhythm};
 
-/// What carries the load on a node.
+/// The unit of concurrency that runs the workload on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Carrier {
-    /// Tasks of the runtime, as in the peers, held by one process.
+    /// Runtime tasks owned by one process, comparable to madsim and turmoil.
     Tasks,
     /// A process for each task.
     Processes,
@@ -24,13 +24,13 @@ pub(crate) enum Carrier {
 pub(crate) struct Mesh {
     pub(crate) carrier: Carrier,
     pub(crate) rhythm: Rhythm,
-    /// Whether the standard checkers watch.
+    /// Whether the standard checkers are enabled.
     pub(crate) checked: bool,
 }
 
 impl Mesh {
-    /// Runs a seed on this thread, which must be a fresh one. Answers how many
-    /// messages arrived.
+    /// Runs a seed on this thread, which must be fresh. Returns the number of delivered
+    /// messages.
     pub(crate) fn run(&self, seed: u64) -> u64 {
         let run = run_plan(self, &self.plan(seed), Capture::Nothing);
         assert_eq!(run.report.outcome, Outcome::Passed, "{:?}", run.report);
@@ -101,7 +101,7 @@ fn start(node: &Node<SimRuntime>, rhythm: Rhythm) -> Result<(), steadfast::proce
     Ok(())
 }
 
-/// Starts the tasks of a node and waits for their ends.
+/// Spawns the tasks of a node and waits for them to finish.
 async fn hold(context: Context<SimRuntime>, rhythm: Rhythm) {
     let runtime = context.runtime();
     let mut tasks = vec![runtime.spawn("receiver".into(), receive(runtime.clone()))];

@@ -1,4 +1,4 @@
-//! What it costs to run each seed in a process of its own.
+//! The overhead of running each seed in its own process.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -18,11 +18,11 @@ const MESH: Mesh = Mesh {
     checked: true,
 };
 
-/// How long a run may take before the sweep gives it up.
+/// Watchdog timeout for a run.
 const WATCHDOG: Duration = Duration::from_secs(60);
 
-/// Runs the same seeds on fresh threads and as a sweep does, in turns, and prints
-/// what the second costs more.
+/// Runs the same seeds alternately on fresh threads and as a sweep, and prints the sweep's
+/// overhead.
 #[expect(clippy::print_stdout, reason = "the figures are the product")]
 pub(crate) fn compare(rounds: u64, seeds: u64) {
     let (mut processor, mut wall) = (Vec::new(), Vec::new());
@@ -55,8 +55,8 @@ fn measure(work: impl FnOnce()) -> (f64, f64) {
     (processor.as_secs_f64(), watch.elapsed().as_secs_f64())
 }
 
-/// In a process of its own: the memory that the runs leave behind would have to be
-/// copied for every run of the other side.
+/// Runs in a separate process. Otherwise every fork of the sweep would copy the memory that
+/// these runs leave behind.
 fn on_threads(seeds: Seeds) {
     let ended = isolate(WATCHDOG, || {
         for seed in seeds.range() {

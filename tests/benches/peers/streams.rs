@@ -23,7 +23,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use crate::load::{DELAY_MAX, DELAY_MIN, PORT};
 use crate::meter::{Spread, processor_time};
 
-/// Clients that each wait for an answer before they ask again.
+/// A closed-loop workload: each client waits for a response before its next request.
 #[derive(Debug, Clone, Copy)]
 struct Load {
     name: &'static str,
@@ -50,10 +50,10 @@ const LOADS: [Load; 2] = [
     },
 ];
 
-/// How long a run may take, in simulated time.
+/// Timeout for a run, in simulated time.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// A server that answers each request, and a client that counts its answers.
+/// Defines a server that responds to each request and a client that counts responses.
 macro_rules! program {
     ($module:ident, $listener:ty, $stream:ty, $spawn:path) => {
         mod $module {
@@ -171,7 +171,7 @@ fn run_madsim(seed: u64, load: Load) -> u64 {
         let node = |number| handle.create_node().ip(address(number).ip()).build();
         let server = node(1);
         drop(server.spawn(over_madsim::serve(load)));
-        // It listens before anybody connects.
+        // Let the server bind before the clients connect.
         madsim::time::sleep(Duration::from_millis(1)).await;
         let clients: Vec<_> = (0..load.clients)
             .map(|client| node(client + 2).spawn(over_madsim::ask(address(1), load)))
@@ -211,7 +211,7 @@ fn run_turmoil(seed: u64, load: Load) -> u64 {
     answered.load(Ordering::Relaxed)
 }
 
-/// One of those that carry the load: its name, a run, and the seeds in one measurement.
+/// A simulator under test: its name, run function and seeds per measurement.
 type Contender = (&'static str, fn(u64, Load) -> u64, u64);
 
 const CONTENDERS: [Contender; 3] = [
@@ -252,7 +252,7 @@ pub(crate) fn compare(rounds: u64) {
     }
 }
 
-/// Answers per second of processor time.
+/// Returns responses per second of CPU time.
 fn measure((name, run, seeds): &Contender, round: u64, load: Load) -> f64 {
     let first = round * seeds;
     let mut answered = 0;

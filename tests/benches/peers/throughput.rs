@@ -1,4 +1,4 @@
-//! Messages per second and core, of our network and of the peers.
+//! Messages per second per core in Steadfast, madsim and turmoil.
 
 use std::hint::black_box;
 
@@ -9,7 +9,7 @@ use crate::meter::{Spread, processor_time};
 use crate::ours::{Carrier, Mesh};
 use crate::{endpoint, ticks};
 
-/// One of those that carry the load.
+/// A simulator under test.
 struct Contender {
     name: &'static str,
     run: fn(u64, Rhythm) -> u64,

@@ -15,7 +15,7 @@ use turmoil::net::UdpSocket;
 
 use crate::load::{self, Rhythm};
 
-/// Runs a seed. Answers how many messages arrived.
+/// Runs a seed and returns the number of delivered messages.
 pub(crate) fn run(seed: u64, rhythm: Rhythm) -> u64 {
     let mut simulation = turmoil::Builder::new()
         .rng_seed(seed)

@@ -1,4 +1,4 @@
-//! Certificates for both clusters and their clients, of one authority.
+//! Certificates for both clusters and their clients, signed by one CA.
 
 use std::fs;
 use std::path::PathBuf;
@@ -13,7 +13,7 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use crate::grpc::text;
 
-/// An authority, and the folder of what it has signed.
+/// A CA and the directory of the certificates that it issued.
 pub(crate) struct Certificates {
     issuer: Issuer<'static, KeyPair>,
     folder: TempDir,
@@ -39,7 +39,8 @@ impl Certificates {
         self.folder.path().join("authority.pem")
     }
 
-    /// The files of a certificate for these names and addresses, and of its key.
+    /// Issues a certificate for these names and addresses. Returns the certificate and key
+    /// files.
     pub(crate) fn issue(&self, file: &str, names: &[&str]) -> Result<[PathBuf; 2], String> {
         let names: Vec<String> = names.iter().copied().map(str::to_owned).collect();
         let parameters = CertificateParams::new(names).map_err(text)?;
@@ -51,7 +52,7 @@ impl Certificates {
         Ok(files)
     }
 
-    /// What a client of etcd connects with.
+    /// Returns the TLS connector for an etcd client.
     pub(crate) fn client(&self) -> Result<TlsConnector, String> {
         let [certificate, key] = self.issue("client", &["client"])?;
         let mut roots = RootCertStore::empty();

@@ -15,7 +15,7 @@ use crate::grpc::{Channel, Content, field, put, text};
 use crate::load::{Figures, Load, drive, pause};
 use crate::{ELECTION, HEARTBEAT, VALUE_LEN};
 
-/// How long a cluster may take to elect its first leader.
+/// Timeout for the first leader election.
 const START_LIMIT: Duration = Duration::from_secs(20);
 
 struct Member {
@@ -27,7 +27,7 @@ struct Member {
 pub(crate) struct Cluster {
     members: Vec<Member>,
     tls: TlsConnector,
-    /// Serve the connections.
+    /// The tasks that drive the connections.
     tasks: JoinSet<()>,
     _files: (TempDir, Certificates),
 }
@@ -42,7 +42,7 @@ impl Drop for Cluster {
     }
 }
 
-/// Ports that nobody has at the moment.
+/// Returns currently unused ports.
 fn free_ports(count: usize) -> Result<Vec<u16>, String> {
     let bind = |_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0));
     let held: Result<Vec<_>, _> = (0..count).map(bind).collect();
@@ -56,7 +56,7 @@ fn free_ports(count: usize) -> Result<Vec<u16>, String> {
 }
 
 impl Cluster {
-    /// Starts three processes and waits until one leads.
+    /// Starts three processes and waits for a leader.
     pub(crate) async fn start(program: &Path) -> Result<Self, String> {
         let files = TempDir::new().map_err(text)?;
         let ports = free_ports(6)?;
@@ -114,7 +114,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Which member leads.
+    /// Returns the index of the leader.
     pub(crate) async fn leader(&mut self) -> Result<usize, String> {
         for member in 0..self.members.len() {
             let channel = self.channel(member).await?;
@@ -154,7 +154,7 @@ pub(crate) async fn write(channel: &Channel, key: &str) -> Result<(), String> {
     answer.map(drop)
 }
 
-/// How many clients share one connection: with more connections etcd is slower here.
+/// Clients per connection. etcd is slower here with more connections.
 const CLIENTS_PER_CHANNEL: usize = 16;
 
 /// Measures writes at the leader.

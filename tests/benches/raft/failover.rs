@@ -1,4 +1,4 @@
-//! How long no write succeeds after the leader was killed.
+//! Write unavailability after the leader is killed.
 
 use std::future::Future;
 use std::path::Path;
@@ -9,14 +9,14 @@ use tokio::time::{Instant, timeout_at};
 use crate::load::pause;
 use crate::{etcd, ours};
 
-/// How long one attempt to write may take: one that waits for a leader that has gone
-/// must not hide that there is another.
+/// Timeout for one write attempt. It is short so that waiting for the dead leader does not
+/// hide the new one.
 const ATTEMPT: Duration = Duration::from_millis(50);
 
-/// After that there will be no leader.
+/// Timeout for the failover.
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// Writes again and again until it succeeds; how long that took since `begun`.
+/// Retries a write until it succeeds. Returns the time elapsed since `begun`.
 async fn until_written<F>(begun: Instant, write: impl Fn() -> F) -> Result<Duration, String>
 where
     F: Future<Output = Result<(), String>>,
@@ -28,7 +28,7 @@ where
             Ok(Ok(())) => return Ok(begun.elapsed()),
             Ok(Err(error)) => {
                 last = error;
-                // One that fails at once is not to be repeated at once.
+                // Back off after an immediate failure.
                 pause(Duration::from_millis(5)).await;
             }
             Err(_) => {}

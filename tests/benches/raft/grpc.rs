@@ -1,5 +1,4 @@
-//! The least that is needed to ask etcd: unary gRPC over HTTP/2, and just enough of the
-//! encoding of its messages.
+//! A minimal etcd client: unary gRPC over HTTP/2 and a subset of protobuf encoding.
 
 use bytes::Bytes;
 use h2::client::SendRequest;
@@ -29,7 +28,7 @@ impl Channel {
         let stream = tls.connect(host, stream).await.map_err(text)?;
         let (send, connection) = h2::client::handshake(stream).await.map_err(text)?;
         tasks.spawn(async move {
-            // Whoever asks over it is told why it ended.
+            // Connection errors are reported to the callers of requests.
             drop(connection.await);
         });
         Ok(Self {
@@ -38,7 +37,7 @@ impl Channel {
         })
     }
 
-    /// Asks for a method with a message; answers with one.
+    /// Calls a method and returns the response message.
     pub(crate) async fn call(&self, method: &str, message: &[u8]) -> Result<Vec<u8>, String> {
         let mut send = self.send.clone().ready().await.map_err(text)?;
         let request = Request::post(format!("https://{}{method}", self.address))
@@ -70,12 +69,12 @@ impl Channel {
     }
 }
 
-/// The message of a write.
+/// Encodes a put request.
 pub(crate) fn put(key: &[u8], value: &[u8]) -> Vec<u8> {
     [bytes(1, key), bytes(2, value)].concat()
 }
 
-/// Bytes as a field of a message.
+/// Encodes a length-delimited field.
 pub(crate) fn bytes(field: u8, content: &[u8]) -> Vec<u8> {
     let mut message = Vec::with_capacity(content.len() + 3);
     message.push(field << 3 | 2);
@@ -84,7 +83,7 @@ pub(crate) fn bytes(field: u8, content: &[u8]) -> Vec<u8> {
     message
 }
 
-/// A number as a field of a message.
+/// Encodes a varint field.
 pub(crate) fn number(field: u8, value: u64) -> Vec<u8> {
     let mut message = vec![field << 3];
     varint(&mut message, value as usize);
@@ -112,7 +111,7 @@ fn read_varint(message: &mut &[u8]) -> Option<u64> {
     None
 }
 
-/// What a message has under a number: a number, or bytes.
+/// The value of a protobuf field.
 pub(crate) enum Content<'a> {
     Number(u64),
     Bytes(&'a [u8]),

@@ -1,5 +1,5 @@
-//! How long it takes from the release of a lock until the next in the queue has it. Both
-//! clients ask nodes that do not lead.
+//! Latency from the release of a lock to its acquisition by the next waiter. Both clients
+//! connect to followers.
 
 use std::future::Future;
 use std::path::Path;
@@ -14,15 +14,15 @@ use crate::grpc::{Channel, Content, bytes, field, number, text};
 use crate::load::pause;
 use crate::{etcd, ours};
 
-/// How long the next client has to get into the queue.
+/// Time allowed for the next client to enter the queue.
 const QUEUED: Duration = Duration::from_millis(10);
 
-/// After that a lock is not to be had.
+/// Timeout for acquiring the lock.
 const LIMIT: Duration = Duration::from_secs(20);
 
 const TTL: Duration = Duration::from_secs(30);
 
-/// Hands a lock from one client to the other and back; the time that each took.
+/// Passes a lock back and forth between two clients. Returns the latency of each handover.
 async fn measure<G, A, R>(
     times: usize,
     acquire: impl Fn(usize) -> A,

@@ -1,4 +1,4 @@
-//! Clients that write one after the other, and how many writes are committed.
+//! A closed-loop write workload that counts committed writes.
 
 use std::future::Future;
 use std::time::Duration;
@@ -6,19 +6,19 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// How many clients write for how long.
+/// The number of clients and the duration of a measurement.
 #[derive(Clone, Copy)]
 pub(crate) struct Load {
     pub(crate) clients: usize,
     pub(crate) time: Duration,
 }
 
-/// What was measured.
+/// The measured results.
 #[derive(Clone, Copy)]
 pub(crate) struct Figures {
     /// Committed writes a second.
     pub(crate) rate: f64,
-    /// The median of how long a write takes, in microseconds.
+    /// Median write latency, in microseconds.
     pub(crate) median_us: f64,
 }
 
@@ -40,7 +40,7 @@ pub(crate) fn key(client: usize, number: usize) -> String {
 
 /// Runs the clients; `put` makes the writer of one of them.
 ///
-/// A tenth of the time is given to warming up, and not counted.
+/// A tenth of the time is spent on warm-up and is not counted.
 pub(crate) async fn drive<W, F>(load: Load, writer: impl Fn(usize) -> W) -> Result<Figures, String>
 where
     W: Fn(String) -> F + Send + 'static,
@@ -81,7 +81,7 @@ where
     })
 }
 
-/// Waits before another look.
+/// Sleeps between polls.
 #[expect(
     clippy::disallowed_methods,
     reason = "what is measured runs by the clock of the operating system"

@@ -2,13 +2,13 @@
 //! every acknowledged write synced by a majority, all connections over TLS with
 //! certificates on both ends, in one run.
 //!
-//! Prints committed writes a second with 1, 16 and 128 clients, how long a lock takes from
-//! one client to the next, and how long no write succeeds after the leader was killed. The three nodes of ours share this process
-//! with their clients; etcd's are processes of their own (`/usr/bin/etcd` of Debian's
-//! `etcd-server`, or the path after `--etcd`), asked by gRPC over HTTP/2 with nothing
-//! in between. Clients of etcd ask its leader. Ours are measured twice: in the leader's
-//! process, as an embedded store is used, and at a node that forwards to the leader
-//! over the network, as a client of a server does.
+//! Prints committed writes per second with 1, 16 and 128 clients, lock handover latency,
+//! and write unavailability after the leader is killed. Steadfast's three nodes share this
+//! process with their clients. etcd's are separate processes (`/usr/bin/etcd` of Debian's
+//! `etcd-server`, or the path after `--etcd`), and its clients call the leader directly
+//! with gRPC over HTTP/2. Steadfast is measured twice: at the leader, as an embedded store
+//! is used, and at a node that forwards to the leader over the network, like the client of
+//! a server.
 //!
 //! Without `--bench`, as `cargo test --benches` runs it, everything is done once and
 //! quickly, to show that it still works, and etcd is left out if it is not installed.
@@ -27,15 +27,14 @@ use std::time::Duration;
 
 use load::{Figures, Load};
 
-/// What both are told: how often a leader shows that it is there, and after what time
-/// without that another one wants to lead.
+/// The heartbeat interval and the election timeout of both systems.
 pub(crate) const HEARTBEAT: Duration = Duration::from_millis(50);
 pub(crate) const ELECTION: Duration = Duration::from_millis(250);
 
-/// How long the value of each write is, in bytes.
+/// Size of each written value, in bytes.
 pub(crate) const VALUE_LEN: usize = 128;
 
-/// How long and how often it is measured.
+/// Duration and repetition counts of the measurements.
 #[derive(Clone, Copy)]
 struct Scale {
     time: Duration,

@@ -18,7 +18,7 @@ use crate::{ELECTION, HEARTBEAT, VALUE_LEN};
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 const ANY: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
-/// How long the nodes may take to elect their first leader.
+/// Timeout for the first leader election.
 const START_LIMIT: Duration = Duration::from_secs(20);
 
 struct Member {
@@ -33,7 +33,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Starts three nodes and waits until one leads.
+    /// Starts three nodes and waits for a leader.
     pub(crate) async fn start() -> Result<Self, String> {
         let files = TempDir::new().map_err(text)?;
         let certificates = Certificates::new()?;
@@ -78,14 +78,14 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Which member leads, once that has decided something.
+    /// Returns the index of the leader if it can commit a write.
     async fn settled(&self) -> Option<usize> {
         let leader = self.leader()?;
         let put = write(&self.store(leader), "first").await;
         put.is_ok().then_some(leader)
     }
 
-    /// Which member leads, as far as itself knows.
+    /// Returns the index of a member that considers itself the leader.
     pub(crate) fn leader(&self) -> Option<usize> {
         (0..self.members.len()).find(|member| {
             let status = self.members[*member].store.status();
@@ -97,7 +97,7 @@ impl Cluster {
         &self.members[member].node
     }
 
-    /// The store, asked at a member.
+    /// Returns the store handle of a member.
     pub(crate) fn store(&self, member: usize) -> Store {
         self.members[member].store.store()
     }
@@ -109,7 +109,7 @@ impl Cluster {
         node.stop(Duration::ZERO).await;
     }
 
-    /// Ends all members.
+    /// Stops all members.
     pub(crate) async fn stop(self) {
         for member in 0..self.members.len() {
             self.kill(member).await;

@@ -1,7 +1,7 @@
-//! What a registration costs.
+//! The cost of a registration.
 //!
-//! ractor names an actor only when it starts it, so two things are compared: the whole
-//! life of a process that has a name, and what the name adds to a life without one.
+//! ractor names an actor only at spawn, so two figures are compared: the full lifecycle of
+//! a named process, and its overhead over an unnamed one.
 
 use steadfast::Label;
 use steadfast::process::ProcessId;
@@ -13,7 +13,7 @@ use crate::names::{Name, SCOPE};
 use crate::ours::{Kind, Ours, executor};
 use crate::peers;
 
-/// What is measured of one registry, in nanoseconds a process.
+/// Measurements of one registry, in nanoseconds per process.
 #[derive(Default)]
 struct Lives {
     named: Vec<f64>,
@@ -114,7 +114,7 @@ async fn ractor_life(count: u32, named: bool) {
     peers::ractor_end(actors).await;
 }
 
-/// Ends processes, and waits.
+/// Kills the processes and waits for them to exit.
 pub(crate) async fn end(ours: &Ours, processes: Vec<ProcessId>) {
     for process in &processes {
         ours.node.kill(*process);
@@ -124,7 +124,7 @@ pub(crate) async fn end(ours: &Ours, processes: Vec<ProcessId>) {
     }
 }
 
-/// Gives each process a name, as ractor does, and takes it away again.
+/// Registers one name per process, as ractor does, then unregisters it.
 async fn there_and_back(ours: &Ours, processes: &[ProcessId]) {
     let scope = Label::from(SCOPE);
     for (number, process) in (0..).zip(processes) {

@@ -1,4 +1,4 @@
-//! What it costs when many processes with names end at once.
+//! The cost of many registered processes exiting at once.
 
 use steadfast::Label;
 

@@ -1,10 +1,9 @@
-//! Two stores for the same names, as the original had them: a native registry, and a
-//! backup table beside it. Both are written, one after the other; a look-up asks the
-//! native one, then the table, and each time whether the holder still lives.
+//! A baseline that keeps names in two stores: a native registry and a backup table. They
+//! are written sequentially. A lookup tries the native registry, then the table, and each
+//! time checks that the holder is alive.
 //!
-//! Each has a clean-up of its own. The native registry is linked to those that it has
-//! names of, and forgets them when they end. A row of the table goes when somebody looks
-//! for it after the end of its holder.
+//! Each store has its own cleanup. The native registry links to holders and removes their
+//! names when they exit. A table row is removed by the first lookup after its holder exits.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -18,7 +17,7 @@ use crate::names::{Name, SCOPE};
 use crate::ours::Ours;
 use crate::raw::{Map as _, Papaya};
 
-/// Holders with their names, and the names with their holders.
+/// Maps from names to holders and from holders to names.
 struct Native {
     names: Papaya<ProcessId>,
     held: Mutex<BTreeMap<ProcessId, u32>>,
@@ -57,7 +56,7 @@ impl Hybrid {
                         linked: true,
                         ..
                     } => names.forget(holder),
-                    // The request to end comes after all ends that were before it.
+                    // The exit request arrives after all earlier exit signals.
                     Signal::Exit { .. } | Signal::Down { .. } | Signal::ChildExited { .. } => {
                         return;
                     }
@@ -74,7 +73,7 @@ impl Hybrid {
         }
     }
 
-    /// With so many names, all of one process.
+    /// Creates the stores with `count` names, all held by one process.
     pub(crate) fn filled(ours: &Ours, count: u32) -> Self {
         let hybrid = Self::new(ours);
         let holder = ours.idler();
@@ -84,7 +83,7 @@ impl Hybrid {
         hybrid
     }
 
-    /// A process that waits for ever and is to have this name.
+    /// Starts an idle process that will hold this name.
     pub(crate) fn start(&self, number: u32) -> ProcessId {
         let keeper = self.keeper;
         let body = move |context: Context<TokioRuntime>| {
@@ -97,9 +96,8 @@ impl Hybrid {
         started.expect("the node is open")
     }
 
-    /// As with the original, a name that was registered directly is in the table alone,
-    /// and one that was registered by a via-name in the native registry too; here they
-    /// are half and half.
+    /// Returns whether a name is in the native registry as well as the table. This models
+    /// via-names, as opposed to direct registrations; half of the names are of each kind.
     const fn is_native(number: u32) -> bool {
         number.is_multiple_of(2)
     }
@@ -132,8 +130,8 @@ impl Hybrid {
         })
     }
 
-    /// Waits for the clean-up of both stores after the end of all holders of so many
-    /// names.
+    /// Waits for both stores to be cleaned up after the holders of `count` names have
+    /// exited.
     pub(crate) async fn cleaned(&self, count: u32) {
         self.node.exit(self.keeper, &ExitReason::SHUTDOWN);
         self.node.exited(self.keeper).await;

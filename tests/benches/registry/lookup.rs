@@ -1,4 +1,4 @@
-//! What a look-up costs, by the number of names and of threads.
+//! Lookup cost by number of names and threads.
 
 use std::hint::black_box;
 use std::sync::Barrier;
@@ -15,10 +15,10 @@ use crate::ours::{Kind, Ours, executor};
 use crate::peers;
 use crate::raw::{Dash, Locked, Map, Papaya, Scc, SccIndex, Stored, filled};
 
-/// Finds a name; says whether it was there.
+/// Looks up a name and returns whether it was found.
 type Find<'a> = Box<dyn Fn(&str) -> bool + Sync + 'a>;
 
-/// Whose figures these are.
+/// The category of a contender.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Group {
     Ours,
@@ -82,7 +82,7 @@ pub(crate) fn compare(thorough: bool, large: bool) {
     }
 }
 
-/// One after the other, since together they would not fit into memory.
+/// Measures the contenders sequentially, because they do not fit into memory together.
 fn at_ten_million(executor: &tokio::runtime::Runtime, rounds: usize, lookups: u32) {
     const COUNT: u32 = 10_000_000;
     for kind in Kind::ALL {
@@ -105,7 +105,7 @@ fn at_ten_million(executor: &tokio::runtime::Runtime, rounds: usize, lookups: u3
     }
 }
 
-/// How each bare map is built.
+/// Constructors of the bare maps.
 struct Bare<V>(V);
 
 impl<V: Stored> Bare<V> {
@@ -136,7 +136,8 @@ fn registries<'a>(ours: &'a Ours, many: &'a Ours) -> [Contender<'a>; 2] {
     ]
 }
 
-/// Whether there was something. The answer is used as it came, as those of bare maps are.
+/// Returns whether the lookup found an entry. The result is used unconverted, as for bare
+/// maps.
 #[inline(always)]
 fn is_found<T>(answer: Result<Option<T>, RegistryError>) -> bool {
     matches!(black_box(answer), Ok(Some(_)))
@@ -185,13 +186,13 @@ fn measure(what: &str, count: u32, contenders: &[Contender<'_>], rounds: usize, 
     }
 }
 
-/// Nanoseconds of a look-up, averaged over all threads.
+/// Returns nanoseconds per lookup, averaged over all threads.
 fn cost(find: &Find<'_>, count: u32, threads: u64, lookups: u32, seed: u64) -> f64 {
     let begin = Barrier::new(threads as usize);
     let run = |thread: u64| {
-        // Written before the clock runs: a text that has just been written byte by byte
-        // is read only after all reads before it have ended, so that look-ups would cost
-        // what the memory takes to answer one after the other.
+        // Build the names before timing starts. Reading a string that was just written byte
+        // by byte waits for all earlier loads, which would serialize lookups on memory
+        // latency.
         let order = shuffled(count, seed.wrapping_mul(2 * thread + 1));
         let names = order.take(lookups as usize).map(Name::of);
         let names: String = names.map(|name| name.as_str().to_owned()).collect();

@@ -1,11 +1,10 @@
 //! The registry against raw concurrent maps and against the registries of other actor
 //! libraries, on the same names and in one run.
 //!
-//! Prints what a look-up costs by the number of names and threads, what a registration
-//! costs and takes up, what the end of many processes costs, and how long changes wait for
-//! queries. A word given to `cargo bench -p steadfast-benches --bench registry -- WORD` picks
-//! one of `lookup`, `change`, `resident`, `death` and `query`; `large` adds 10 million
-//! names to `lookup`.
+//! Prints lookup cost by number of names and threads, the time and memory of a
+//! registration, the cost of mass exits, and how long queries delay writes.
+//! `cargo bench -p steadfast-benches --bench registry -- WORD` selects one of `lookup`,
+//! `change`, `resident`, `death` and `query`; `large` adds 10 million names to `lookup`.
 //!
 //! Times are of the processor, per thread, so that other load counts for little.
 //! Without `--bench`, as `cargo test --benches` runs it, everything is done once and

@@ -1,4 +1,4 @@
-//! Processor time of threads, and what repeated measurements come to.
+//! Per-thread CPU time and summary statistics.
 
 use std::time::Duration;
 
@@ -14,18 +14,18 @@ pub(crate) fn process_time() -> Duration {
     time(ClockId::CLOCK_PROCESS_CPUTIME_ID)
 }
 
-/// The time by the clock, since some instant.
+/// Returns the monotonic clock's reading.
 pub(crate) fn clock_time() -> Duration {
     time(ClockId::CLOCK_MONOTONIC)
 }
 
-/// The middle of some measurements.
+/// Returns the median.
 pub(crate) fn median(mut measurements: Vec<f64>) -> f64 {
     measurements.sort_by(f64::total_cmp);
     measurements[measurements.len() / 2]
 }
 
-/// Bytes of memory that are in use.
+/// Returns the resident memory in bytes.
 pub(crate) fn resident() -> usize {
     let pages = std::fs::read_to_string("/proc/self/statm").expect("the system counts pages");
     let resident = pages.split(' ').nth(1).expect("the second field");

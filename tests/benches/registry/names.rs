@@ -1,4 +1,4 @@
-//! The names that everybody stores and looks for.
+//! The names that all contenders store and look up.
 
 /// The scope of all names.
 pub(crate) const SCOPE: &str = "agents";
@@ -26,7 +26,7 @@ impl Name {
     }
 }
 
-/// Numbers below `count` in an order that no cache can guess.
+/// Returns numbers below `count` in pseudorandom order, to defeat prefetching.
 pub(crate) fn shuffled(count: u32, seed: u64) -> impl Iterator<Item = u32> {
     let mut state = seed | 1;
     std::iter::repeat_with(move || {

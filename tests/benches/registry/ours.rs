@@ -8,7 +8,7 @@ use steadfast::runtime::{Incarnation, NodeId};
 
 use crate::names::{Name, SCOPE};
 
-/// Which backend.
+/// The backend under test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Memory,
@@ -50,7 +50,7 @@ pub(crate) fn process(number: u32) -> ProcessId {
 }
 
 impl Ours {
-    /// With an open scope and no name.
+    /// Creates a registry with one empty scope.
     pub(crate) async fn new(kind: Kind) -> Self {
         let runtime = TokioRuntime::builder(NodeId(1)).build();
         let node = Node::new(runtime.expect("it is built inside of an executor"));
@@ -65,7 +65,7 @@ impl Ours {
         Self { node, registry }
     }
 
-    /// With so many names, all of one process.
+    /// Creates a registry with `count` names, all held by one process.
     pub(crate) async fn filled(kind: Kind, count: u32) -> Self {
         let ours = Self::new(kind).await;
         let holder = ours.idler();

@@ -49,7 +49,7 @@ async fn ractor_started(count: u32, name: impl Fn(u32) -> Option<String>) -> Vec
     actors
 }
 
-/// Ends actors of ractor, and waits.
+/// Kills ractor actors and waits for them to exit.
 pub(crate) async fn ractor_end(actors: Vec<ActorCell>) {
     for actor in &actors {
         actor.kill();
@@ -60,12 +60,12 @@ pub(crate) async fn ractor_end(actors: Vec<ActorCell>) {
     }
 }
 
-/// Who has a name at ractor.
+/// Looks up a name in ractor.
 pub(crate) fn ractor_find(name: &str) -> Option<ActorCell> {
     ractor::registry::where_is(name)
 }
 
-/// One actor of kameo under so many names.
+/// Registers one kameo actor under `count` names.
 pub(crate) fn kameo_named(count: u32) -> ActorRef<Idle> {
     let actor = Idle::spawn(Idle);
     let mut registry = kameo::registry::ACTOR_REGISTRY
@@ -78,7 +78,7 @@ pub(crate) fn kameo_named(count: u32) -> ActorRef<Idle> {
     actor
 }
 
-/// Who has a name at kameo.
+/// Looks up a name in kameo.
 pub(crate) fn kameo_find(name: &str) -> Option<ActorRef<Idle>> {
     let mut registry = kameo::registry::ACTOR_REGISTRY
         .lock()
@@ -87,7 +87,7 @@ pub(crate) fn kameo_find(name: &str) -> Option<ActorRef<Idle>> {
     found.expect("all actors are of one type")
 }
 
-/// Forgets all names at kameo.
+/// Clears kameo's registry.
 pub(crate) fn kameo_clear() {
     let mut registry = kameo::registry::ACTOR_REGISTRY
         .lock()

@@ -1,4 +1,4 @@
-//! What queries over many names cost, and how long changes wait for them.
+//! The cost of large queries, and how long they delay writes.
 
 use std::hint::black_box;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -52,8 +52,8 @@ pub(crate) fn compare(thorough: bool) {
     }
 }
 
-/// How long each of some changes takes, in microseconds, while another thread asks for all
-/// names again and again, or does not.
+/// Returns the latency of each write in microseconds. If `asks` is set, another thread
+/// repeatedly queries all names.
 fn waits(ours: &Ours, executor: &tokio::runtime::Runtime, changes: u32, asks: bool) -> Vec<f64> {
     let (scope, name) = (Label::from(SCOPE), Name::of(u32::MAX));
     let holder = executor.block_on(async { ours.idler() });

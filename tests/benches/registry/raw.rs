@@ -12,7 +12,7 @@ use steadfast::registry::{EntryParts, Metadata, RegistryEntry, RegistryKey};
 use crate::names::{Name, SCOPE};
 use crate::ours::process;
 
-/// What a look-up gives: a holder, or the whole registration.
+/// A stored value: a holder or a whole registration.
 pub(crate) trait Stored: Clone + Send + Sync + 'static {
     fn of(key: &RegistryKey, number: u32) -> Self;
 }
@@ -42,7 +42,7 @@ pub(crate) trait Map<V: Stored>: Send + Sync {
     fn get(&self, name: &str) -> Option<V>;
 }
 
-/// A map with so many names.
+/// Fills a map with `count` names.
 pub(crate) fn filled<V: Stored, M: Map<V>>(map: M, count: u32) -> M {
     let scope = Label::from(SCOPE);
     for number in 0..count {
@@ -59,7 +59,7 @@ fn hash() -> FixedState {
     FixedState::with_seed(u64::from(std::process::id()))
 }
 
-/// A key that is looked for without owning it; hashed as [`RegistryKey`] is.
+/// A borrowed lookup key that hashes like [`RegistryKey`].
 #[derive(Hash)]
 struct Borrowed<'a> {
     scope: &'a str,

@@ -1,15 +1,15 @@
-//! What names take up in memory.
+//! Memory use per name.
 
 use std::process::Command;
 
 use crate::meter::resident;
 use crate::ours::{Kind, Ours, executor};
 
-/// The word by which this program is told to measure one backend and nothing else.
+/// The flag that makes this program measure a single backend.
 const ALONE: &str = "--resident";
 
-/// Measures and prints. Each backend is filled by a fresh process of the system, since
-/// memory that was used before and freed would be used again and not count.
+/// Measures and prints. Each backend is filled in a fresh OS process, because reused freed
+/// memory would not be counted.
 #[expect(clippy::print_stdout, reason = "the figures are the product")]
 pub(crate) fn compare(thorough: bool) {
     let names: u32 = if thorough { 1_000_000 } else { 20_000 };
@@ -25,7 +25,7 @@ pub(crate) fn compare(thorough: bool) {
     }
 }
 
-/// Does what [`compare`] starts this program for, if that is why it runs.
+/// Measures one backend if this process was started by [`compare`].
 #[expect(clippy::print_stdout, reason = "read by whoever started this")]
 pub(crate) fn measured_alone(arguments: &[String]) -> bool {
     let [word, kind, names] = arguments else {

@@ -1,4 +1,4 @@
-//! The copy of the repository that the mutants are planted in, and how it is built.
+//! Creates and builds the copy of the repository that contains the mutants.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::mutant::{Mutant, module, plant};
 use super::mutation::{Mutation, mutations};
 
-/// How often what does not compile is taken out before that is given up.
+/// Maximum number of rounds of removing mutants that do not compile.
 const ROUNDS_MAX: usize = 25;
 
 /// Packages that are compiled incrementally: they change while a survivor is worked on.
@@ -21,10 +21,10 @@ const INCREMENTAL: [&str; 2] = ["steadfast-sim", "steadfast-scenarios"];
 /// The file that gets a module for the mutants.
 const LIBRARY: &str = "core/src/lib.rs";
 
-/// How far around an error a mutant is looked for, in bytes.
+/// Search distance for a mutant around a compiler error, in bytes.
 const LOOP_END: usize = 400;
 
-/// Files in which nothing is planted, and why.
+/// Files that are not mutated, with the reason.
 const SKIPPED: [(&str, &str); 13] = [
     ("core/src/event", "data"),
     ("core/src/runtime/contract", "tests"),
@@ -71,9 +71,9 @@ pub(crate) fn at(path: &Path) -> impl FnOnce(io::Error) -> Trouble + '_ {
 pub(crate) struct Copy {
     root: PathBuf,
     target: PathBuf,
-    /// All that there are, planted or not.
+    /// All mutants, including those that are not compiled in.
     pub(crate) mutants: Vec<Mutant>,
-    /// Each file with those that are planted in it.
+    /// Each file's source and the mutations applied to it.
     sources: BTreeMap<PathBuf, (String, Vec<(u32, Mutation)>)>,
     refused: BTreeMap<PathBuf, Refused>,
 }
@@ -81,9 +81,9 @@ pub(crate) struct Copy {
 /// The mutants of a file that did not compile.
 #[derive(Default, Serialize, Deserialize)]
 struct Refused {
-    /// A hash of the file that they were in.
+    /// A hash of the source file.
     source: u64,
-    /// What kind, and where it begins.
+    /// The kind and start offset of each mutant.
     starts: Vec<(u8, usize)>,
 }
 
@@ -107,7 +107,7 @@ impl Copy {
         };
         for file in listed.lines().map(PathBuf::from) {
             let from = repository.join(&file);
-            // The library's own file is written once, below, so that it is not built for nothing.
+            // The crate root is written once, below, to avoid a needless rebuild.
             if !from.is_file() || file == Path::new(LIBRARY) {
                 continue;
             }
@@ -162,7 +162,7 @@ impl Copy {
         Ok(())
     }
 
-    /// Writes a file if it is not there like this already, so that little is built again.
+    /// Writes a file only if its content changed, to minimize rebuilds.
     fn write(&self, file: &Path, bytes: &[u8]) -> Result<(), Trouble> {
         let path = self.root.join(file);
         if fs::read(&path).is_ok_and(|known| known == bytes) {
@@ -174,14 +174,14 @@ impl Copy {
         fs::write(&path, bytes).map_err(at(&path))
     }
 
-    /// Plants no others than these: the compiler takes several times as long for all.
+    /// Keeps only these mutants. Compiling all of them takes several times as long.
     pub(crate) fn retain(&mut self, numbers: &BTreeSet<u32>) {
         for (_, mutations) in self.sources.values_mut() {
             mutations.retain(|(number, _)| numbers.contains(number));
         }
     }
 
-    /// Whether a mutant is planted. One that does not compile is not.
+    /// Returns whether a mutant is in the copy. Mutants that do not compile are not.
     pub(crate) fn has(&self, mutant: &Mutant) -> bool {
         let (_, mutations) = &self.sources[&mutant.file];
         mutations.iter().any(|(number, _)| *number == mutant.number)
@@ -198,12 +198,12 @@ impl Copy {
         Ok(self.driver())
     }
 
-    /// Where the driver is built.
+    /// Returns the path of the driver binary.
     fn driver(&self) -> PathBuf {
         self.target.join("release/run_seed")
     }
 
-    /// Takes out what does not compile, then builds the driver; answers its path.
+    /// Removes mutants that do not compile, builds the driver and returns its path.
     pub(crate) fn build(&mut self) -> Result<PathBuf, Trouble> {
         for round in 1..=ROUNDS_MAX {
             let mut places = BTreeMap::new();
@@ -233,7 +233,7 @@ impl Copy {
         })
     }
 
-    /// Takes mutants out, for good: they are remembered for the next time.
+    /// Removes mutants and records them so that later builds skip them.
     fn refuse(&mut self, wrong: &BTreeSet<u32>) -> Result<(), Trouble> {
         for (file, (source, mutations)) in &mut self.sources {
             let source = xxh3_64(source.as_bytes());
@@ -255,7 +255,7 @@ impl Copy {
         fs::write(&path, text).map_err(at(&path))
     }
 
-    /// Builds the driver and the `steadfast` command; answers the errors of the compiler.
+    /// Builds the driver and the `steadfast` command. Returns the compiler errors.
     fn compile(&self) -> Result<Vec<Message>, Trouble> {
         let mut cargo = Command::new("cargo");
         cargo.args(["build", "--quiet", "--release", "--message-format=json"]);
@@ -307,12 +307,12 @@ struct SourceSpan {
     byte_end: usize,
 }
 
-/// Where the mutants of each file are.
+/// The byte ranges of the mutants in each file.
 type Places = BTreeMap<PathBuf, Vec<(u32, Range<usize>)>>;
 
 impl Message {
-    /// The mutants that may be what does not compile: the innermost ones around a place that
-    /// is named, else all between such places, such as a `return` that was left out.
+    /// Returns the mutants that may have caused this error: the innermost ones around a
+    /// reported span, or else all between the spans, such as an omitted `return`.
     fn blamed(&self, places: &Places) -> Vec<u32> {
         let around = self.spans.iter().filter_map(|span| {
             let around = places
@@ -338,7 +338,7 @@ impl Message {
             let within = places.filter(|(_, place)| range.contains(&place.start));
             within.map(|(number, _)| *number).collect()
         };
-        // What ends a loop stands after what may not be done twice.
+        // The statement that exits a loop follows the code that must not run twice.
         let between = within(first..last);
         if between.is_empty() {
             within(first.saturating_sub(LOOP_END)..last + LOOP_END)
@@ -369,7 +369,7 @@ fn domain(file: &Path) -> Option<String> {
     (!skipped).then_some(domain)
 }
 
-/// Runs a command to its end and answers what it writes.
+/// Runs a command to completion and returns its output.
 pub(crate) fn output(command: &mut Command) -> Result<String, Trouble> {
     let what = format!("{command:?}");
     let failed = |text| Trouble::Command {

@@ -10,14 +10,14 @@ use std::thread;
 
 use super::copy::Trouble;
 
-/// How many runs one step has at most.
+/// Maximum number of runs per step.
 const BATCH: usize = 200;
 
 /// One seed of one scenario, with these mutants switched on.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Run<'a> {
-    /// What the scenario has cost after this seed. Runs go in this order, so that cheap scenarios
-    /// catch what they can before the expensive ones begin.
+    /// The scenario's cumulative cost after this seed. Runs are sorted by it, so cheap
+    /// scenarios run before expensive ones.
     spent: u64,
     cost: u64,
     pub(crate) seed: u64,
@@ -26,8 +26,8 @@ pub(crate) struct Run<'a> {
 }
 
 impl Run<'_> {
-    /// After how much real time it counts as hanging. Groups often hang, and get little time:
-    /// if one was only slow, its members pass alone.
+    /// Returns the real-time timeout of the run. Groups often hang and get a short timeout:
+    /// if a group was only slow, its members pass individually.
     pub(crate) fn limit_ms(&self) -> u64 {
         let of_group = 500 + self.cost / 10;
         if self.mutants.len() > 1 {
@@ -115,7 +115,8 @@ impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, Trouble> + Sync> Detector<'a, F> {
         }
     }
 
-    /// How many seeds every scenario has had; `None` once all mutants are caught.
+    /// Returns the number of seeds completed by every scenario, or `None` once all mutants
+    /// are caught.
     pub(crate) fn seeds(&self) -> Option<u64> {
         self.pending.iter().map(|run| run.seed).min()
     }
@@ -152,7 +153,7 @@ impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, Trouble> + Sync> Detector<'a, F> {
             self.pending.insert(run.next());
             return Ok(());
         }
-        // Alone, a mutant changes only a run that comes to its code.
+        // A single mutant affects only runs that reach its code.
         let suspects = run.mutants.iter().filter(|it| healthy.reached.contains(it));
         let culprits = self.culprits(&run, &Vec::from_iter(suspects.copied()))?;
         if culprits.is_empty() {
@@ -175,8 +176,8 @@ impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, Trouble> + Sync> Detector<'a, F> {
         Ok(())
     }
 
-    /// Runs that fail with a single one of the suspects. Small groups are tried first, and the
-    /// members of those that pass only if that finds nobody.
+    /// Returns the runs that fail with a single suspect. Small groups are tried first;
+    /// members of passing groups are tried only if that finds no culprit.
     fn culprits(&self, run: &Run<'a>, suspects: &[u32]) -> Result<Vec<(Run<'a>, String)>, Trouble> {
         let failing = |mutants: &[u32], size: usize| -> Result<Vec<_>, Trouble> {
             let runs: Vec<_> = mutants.chunks(size).map(|group| run.with(group)).collect();
@@ -197,13 +198,13 @@ impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, Trouble> + Sync> Detector<'a, F> {
         }
     }
 
-    /// A run fails only with several mutants. One of them may be at fault while the others
-    /// change the schedule, so they go on in two groups.
+    /// Splits a group that fails only with several mutants enabled. One may be at fault
+    /// while the others change the schedule, so testing continues in two groups.
     fn split(&mut self, run: &Run<'a>, reached: &BTreeSet<u32>) {
         let suspects = run.mutants.iter().filter(|it| reached.contains(it));
         let half: Vec<u32> = suspects.skip(1).step_by(2).copied().collect();
         if half.is_empty() {
-            // It passed the second time: the watchdog had ended it on a busy machine.
+            // The rerun passed, so the watchdog killed the first run on a busy machine.
             self.pending.insert(run.next());
             return;
         }

@@ -1,5 +1,5 @@
-//! Plants errors in the library and says which of them the scenarios of the
-//! simulator find.
+//! Mutation testing: injects bugs into the library and reports which ones the scenarios
+//! catch.
 
 #![allow(
     clippy::print_stdout,
@@ -26,7 +26,7 @@ use detection::{Detector, Findings};
 use driver::Driver;
 use reasons::Reasons;
 
-/// After how many seconds the progress is printed again.
+/// Interval between progress reports, in seconds.
 const PROGRESS_SECONDS: u64 = 30;
 
 /// Plants errors in the library and says which of them the scenarios of the

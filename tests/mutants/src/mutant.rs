@@ -6,18 +6,18 @@ use std::path::PathBuf;
 
 use super::mutation::{Kind, Mutation, NUMBER};
 
-/// An error that can be switched on.
+/// A bug that can be enabled at run time.
 #[derive(Debug, Clone)]
 pub(crate) struct Mutant {
-    /// From 1; 0 is none.
+    /// Starts at 1; 0 means no mutant.
     pub(crate) number: u32,
     pub(crate) domain: String,
-    /// From the root of the repository.
+    /// Relative to the repository root.
     pub(crate) file: PathBuf,
     pub(crate) line: usize,
     pub(crate) function: String,
     pub(crate) kind: Kind,
-    /// What stands there in the original, on one line.
+    /// The unmutated code, on one line.
     pub(crate) original: String,
 }
 
@@ -35,7 +35,7 @@ pub(crate) struct MutatedFile {
     pub(crate) places: Vec<(u32, Range<usize>)>,
 }
 
-/// Puts numbered mutations into their source.
+/// Applies numbered mutations to their source.
 pub(crate) fn plant(source: &str, mutations: &[(u32, Mutation)]) -> MutatedFile {
     let mut edits: Vec<_> = mutations
         .iter()
@@ -43,8 +43,8 @@ pub(crate) fn plant(source: &str, mutations: &[(u32, Mutation)]) -> MutatedFile 
         .flat_map(|(index, (number, mutation))| {
             mutation.edits.iter().map(move |edit| {
                 let length = mutation.range.len() as i64;
-                // What encloses more opens first and closes last; of the same place the
-                // first mutation is the outer one.
+                // Wider ranges open first and close last. For equal ranges, the first
+                // mutation is outermost.
                 let order = if edit.closes {
                     (0, length, -(index as i64))
                 } else {
@@ -73,7 +73,7 @@ pub(crate) fn plant(source: &str, mutations: &[(u32, Mutation)]) -> MutatedFile 
         }
     }
     text.push_str(&source[done..]);
-    // What only replaces a text has no end of its own.
+    // A plain replacement has no closing edit.
     places.extend(
         starts
             .into_iter()
@@ -82,7 +82,7 @@ pub(crate) fn plant(source: &str, mutations: &[(u32, Mutation)]) -> MutatedFile 
     MutatedFile { text, places }
 }
 
-/// The module that the mutants ask which of them is chosen.
+/// Returns the source of the module that mutants query to see whether they are enabled.
 pub(crate) fn module(count: u32) -> String {
     let mut text = include_str!("chosen.rs.txt").to_owned();
     writeln!(text, "const COUNT: usize = {};", count + 1).expect("a string takes any text");

@@ -1,4 +1,4 @@
-//! Places of the source where an error can be planted.
+//! Finds the source locations that can be mutated.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -15,10 +15,10 @@ use syn::{
     ItemFn, ItemImpl, ItemMod, Lit, Pat, Stmt, TraitItemFn,
 };
 
-/// What is wrong in a mutant.
+/// The kind of mutation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Kind {
-    /// A condition is taken for its opposite.
+    /// A condition is negated.
     Negated,
     /// `<` is `<=`, or the like.
     Boundary,
@@ -32,32 +32,32 @@ pub(crate) enum Kind {
     OffByOne,
 }
 
-/// A text that is put into the source, at byte offsets of the original.
+/// A text edit, at byte offsets of the unmutated source.
 pub(crate) struct Edit {
-    /// What is replaced; empty where something is inserted.
+    /// The replaced range; empty for an insertion.
     pub(crate) range: Range<usize>,
-    /// Whether what was there before the place belongs to it, and not what comes after.
+    /// Whether the edit attaches to the preceding code rather than the following code.
     pub(crate) closes: bool,
     pub(crate) text: String,
 }
 
-/// A place where an error can be planted.
+/// A possible mutation of the source.
 pub(crate) struct Mutation {
     pub(crate) kind: Kind,
     /// All of the expression or statement, in bytes.
     pub(crate) range: Range<usize>,
-    /// From 1.
+    /// The 1-based line number.
     pub(crate) line: usize,
-    /// The name of the function that it is in.
+    /// The name of the enclosing function.
     pub(crate) function: String,
-    /// Stands for the number of the mutant in the texts of its edits.
+    /// The edits, with a placeholder for the mutant's number.
     pub(crate) edits: Vec<Edit>,
 }
 
-/// Stands for the number of a mutant until it has one.
+/// The placeholder for a mutant's number.
 pub(crate) const NUMBER: &str = "@NUMBER@";
 
-/// All places of a source file, in its order.
+/// Returns all mutations of a file, in source order.
 pub(crate) fn mutations(source: &str) -> syn::Result<Vec<Mutation>> {
     let file = syn::parse_file(source)?;
     let mut finder = Finder::default();
@@ -152,7 +152,7 @@ fn is_for_tests(attributes: &[Attribute]) -> bool {
     })
 }
 
-/// What a statement does, if it can be left out without leaving a name unbound.
+/// Returns whether a statement can be omitted without leaving a name unbound.
 fn is_effect(expression: &Expr) -> bool {
     matches!(
         expression,
@@ -193,7 +193,7 @@ impl<'a> Visit<'a> for Finder {
         }
     }
 
-    /// What is only shown to people is not looked at.
+    /// Skips formatting impls.
     fn visit_item_impl(&mut self, item: &'a ItemImpl) {
         let of_text = item.trait_.as_ref().is_some_and(|(_, path, _)| {
             let name = path

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use super::copy::{Trouble, at};
 use super::mutant::Mutant;
 
-/// The list of those that are known.
+/// The list of known survivors.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Reasons {
@@ -19,13 +19,13 @@ pub(crate) struct Reasons {
 #[serde(deny_unknown_fields)]
 struct Known {
     file: PathBuf,
-    /// As in the lines of the result.
+    /// The kind, as printed in the report.
     kind: String,
-    /// How the original begins.
+    /// A prefix of the unmutated code.
     original: String,
-    /// The function that it is in, where the file has the same original more than once.
+    /// The enclosing function, if the same code occurs more than once in the file.
     function: Option<String>,
-    /// Why no run fails.
+    /// The reason that no run fails.
     reason: String,
 }
 

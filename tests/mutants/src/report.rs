@@ -1,4 +1,4 @@
-//! The result, for people.
+//! The human-readable report.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use super::reasons::Reasons;
 
 #[derive(Default)]
 struct Counts {
-    /// How many seeds it took, for each that was caught.
+    /// The number of seeds needed for each caught mutant.
     caught: Vec<u64>,
     equivalent: usize,
     survived: usize,
@@ -22,7 +22,7 @@ fn describe(failure: &Failure) -> String {
     )
 }
 
-/// Prints what came of each mutant, and a table of the domains.
+/// Prints each mutant's outcome and a summary by domain.
 pub(crate) fn print(
     mutants: &[&Mutant],
     findings: &Findings,
@@ -83,7 +83,7 @@ fn print_row(domain: &str, counts: Counts) {
     );
 }
 
-/// Lists what no scenario comes to.
+/// Lists the mutants that no scenario reaches.
 pub(crate) fn print_unreached(mutants: &[&Mutant], findings: &Findings) {
     let mut counts: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
     for mutant in mutants {

@@ -1,4 +1,4 @@
-//! Which mutants are compiled, and which are run.
+//! Selects the mutants to compile and to run.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Arguments;
 use super::mutant::Mutant;
 
-/// How many mutants of each domain every build has, so that the first draws share one.
+/// Mutants per domain in every build, so that the first samples share one build.
 const COMPILED: usize = 120;
 
 /// The mutants of each domain, in an order that looks random and changes little with the source.
@@ -17,7 +17,7 @@ fn shuffled(mutants: &[Mutant]) -> impl Iterator<Item = Vec<&Mutant>> {
         let domain = domains.entry(&mutant.domain).or_default();
         let text = format!("{:?}{:?}{}", mutant.file, mutant.kind, mutant.original);
         let mut place = xxh3_64(text.as_bytes());
-        // A file may have the same statement many times; they are not drawn together.
+        // Scatter identical statements of a file so that they are not sampled together.
         while domain.contains_key(&place) {
             place = xxh3_64(&place.to_le_bytes());
         }
@@ -34,7 +34,7 @@ fn is_selected(mutant: &Mutant, arguments: &Arguments) -> bool {
         && (only.is_empty() || only.iter().any(|it| mutant.to_string().starts_with(it)))
 }
 
-/// The mutants that are run, if they compile. No two draws have one in common.
+/// Returns the mutants to run, if they compile. Different samples are disjoint.
 pub(crate) fn drawn<'a>(all: &'a [Mutant], arguments: &Arguments) -> Vec<&'a Mutant> {
     let mut drawn: Vec<_> = if arguments.unreached || !arguments.only.is_empty() {
         all.iter().collect()

@@ -1,4 +1,4 @@
-//! The one engine here, and the test of each list of cases on it.
+//! The etcd engine, and the macro that runs a list of cases on it.
 
 use std::future::Future;
 use std::time::Duration;
@@ -12,13 +12,13 @@ use steadfast::supervision::ChildSpec;
 
 use crate::server::{Server, is_missing, node, run};
 
-/// How many cases go on at the same time: most of it is waiting.
+/// Number of concurrent cases. Cases mostly wait.
 const AT_ONCE: usize = 5;
 
-/// How long what a case leaves behind may take to stop.
+/// Timeout for stopping the processes that a case leaves running.
 const STOP_LIMIT: Duration = Duration::from_secs(20);
 
-/// What a case is given: a node, and the time of the machine.
+/// The environment of a case: a node that runs in real time.
 pub(crate) struct Bench<R: Runtime>(Node<R>);
 
 impl<R: Runtime> Clone for Bench<R> {
@@ -46,11 +46,11 @@ impl<R: Runtime> Bench<R> {
     }
 }
 
-/// The address of a server that runs.
+/// The address of a running server.
 pub(crate) struct Engine(String);
 
 impl Engine {
-    /// A store over the server. It has no process here.
+    /// Returns a store backed by the server. It needs no local process.
     pub(super) fn store<R: Runtime>(self, bench: &Bench<R>) -> (ChildSpec<R>, Store) {
         let (clock, cluster) = (bench.node().runtime().clone(), EtcdCluster::new([self.0]));
         let store = EtcdStore::connect(clock, cluster, EtcdOptions::default());
@@ -71,7 +71,7 @@ where
     });
 }
 
-/// Runs some cases at a time; a case that panics does not hold.
+/// Runs the cases, several at a time. A case fails by panicking.
 pub(super) fn all_hold(test: &str, cases: &[(&str, fn())]) {
     if is_missing(test) {
         return;
@@ -93,7 +93,7 @@ pub(super) fn all_hold(test: &str, cases: &[(&str, fn())]) {
     assert!(broken.is_empty(), "these do not hold: {broken:?}");
 }
 
-/// Makes one test of the named cases.
+/// Generates one test that runs the named cases.
 macro_rules! coordination_cases {
     ($($case:ident),+ $(,)?) => {
         #[test]

@@ -1,6 +1,5 @@
-//! Recipes over a real etcd: the cases that the suite of the workspace runs on every
-//! engine, each with a server of its own. Mutexes, elections and counters have tests
-//! beside this one.
+//! Runs the workspace's coordination cases against a real etcd, one server per case.
+//! Mutexes, elections and counters are tested in sibling modules.
 
 #[path = "../../../../tests/suite/conformance/coordination/agreements.rs"]
 mod agreements;
