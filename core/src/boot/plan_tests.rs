@@ -1,4 +1,4 @@
-//! What planning promises.
+//! Tests of boot planning.
 
 use proptest::prelude::*;
 
@@ -128,7 +128,7 @@ fn a_chain_longer_than_a_stack_is_deep_is_planned() {
     assert_eq!(plan(services).unwrap().order()[199_999], "service 199999");
 }
 
-/// Any services at all, in three phases, cyclic or not.
+/// Generates arbitrary services in three phases, possibly with cycles.
 fn services() -> impl Strategy<Value = Vec<PlannedService>> {
     let drawn = (0..3_usize, prop::collection::vec(0..12_usize, 0..4));
     prop::collection::vec(drawn, 0..12).prop_map(|services| {

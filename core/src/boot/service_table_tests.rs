@@ -1,4 +1,4 @@
-//! What the table makes of single facts.
+//! Tests of how the service table handles individual events.
 
 use super::health::{Observation, Thresholds};
 use super::plan::{BootPlan, PlannedService};

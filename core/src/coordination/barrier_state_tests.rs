@@ -1,10 +1,10 @@
-//! What follows from who is at a double barrier.
+//! Tests of the state derived from a double barrier's participants.
 
 use super::*;
 use crate::coordination::keyspace::Keyspace;
 use crate::store::{Change, Entry, LeaseId, Value};
 
-/// The generation that goes on in these tests.
+/// The current generation in these tests.
 const NOW: Revision = Revision(10);
 
 fn keys() -> BarrierKeys {
@@ -105,7 +105,7 @@ fn g04_one_who_is_counted_passes_once_all_are_there() {
     assert_eq!(waiting.progress(NOW, &own), Progress::Gathering);
     let all = inside(2, &[(1, false), (2, false)]);
     assert_eq!(all.progress(NOW, &own), Progress::Passed);
-    // One of them died meanwhile, or is leaving already.
+    // One participant has crashed or is already leaving.
     assert_eq!(
         inside(2, &[(1, false)]).progress(NOW, &own),
         Progress::Passed

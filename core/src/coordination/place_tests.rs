@@ -1,4 +1,4 @@
-//! Who is granted what, and whom the others wait for.
+//! Tests of which queue entries are granted and which entry each waiter watches.
 
 use proptest::prelude::*;
 
@@ -25,7 +25,7 @@ fn entry(number: usize, kind: LockKind) -> Entry {
 fn queue(kinds: &[LockKind]) -> Queue {
     let entries = kinds.iter().enumerate();
     let mut entries: Vec<_> = entries.map(|(number, kind)| entry(number, *kind)).collect();
-    // The order of a reading is not the order of the queue.
+    // A read does not return entries in queue order.
     entries.reverse();
     Queue::of(&Reading {
         revision: Revision(99),
@@ -130,8 +130,8 @@ proptest! {
         prop_assert!(units <= u128::from(kinds[0].share().capacity));
         prop_assert_eq!(&found[0], &Position::Granted);
 
-        // One goes: whoever was granted stays granted, and whoever waits for another
-        // one still waits for it.
+        // Removing an entry revokes no other grant, and waiters that watch a different
+        // entry keep watching it.
         let gone = gone.index(kinds.len());
         let mut left = queue(&kinds);
         left.places.remove(gone);

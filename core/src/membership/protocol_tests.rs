@@ -1,4 +1,4 @@
-//! What the protocol asks, believes and answers, packet by packet.
+//! Packet-level tests of the membership protocol.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,7 +21,7 @@ fn member(node: u32, state: State) -> foca::Member<Identity> {
     foca::Member::new(identity(node), 0, state)
 }
 
-/// One node, `n1`, and what it sends.
+/// A single node, `n1`, and its outgoing packets.
 struct Bench {
     protocol: Protocol,
     now: Timestamp,
@@ -48,7 +48,7 @@ impl Bench {
         Self::new(MembershipConfig::fast("test"), table)
     }
 
-    /// What is sent when the next thing is due, with when.
+    /// Advances to the next deadline and returns the packets sent.
     fn wake(&mut self) -> Vec<Packet> {
         self.now = self.protocol.due().expect("something is due");
         let mut effects = Effects::default();
@@ -57,7 +57,7 @@ impl Bench {
         packets(&effects)
     }
 
-    /// What is sent until `until`.
+    /// Returns the packets sent until `until`, with their timestamps.
     fn wake_until(&mut self, until: Timestamp) -> Vec<(Timestamp, Packet)> {
         let mut sent = Vec::new();
         while self.protocol.due().is_some_and(|due| due <= until) {
@@ -243,18 +243,18 @@ fn h04_who_was_taken_for_dead_comes_back_and_takes_its_verdicts_back() {
     assert_eq!(bench.own(), own.renewed().unwrap());
     assert_eq!(bench.state_of(2), Some(State::Alive));
     assert_eq!((bench.state_of(3), bench.state_of(4)), (None, None));
-    // The others are told by whom they know, and who told us is told first.
+    // The node announces itself to the others, starting with the one that notified it.
     let introduced = sent.iter().filter(|packet| {
         packet.header.src == bench.own() && packet.header.message == Message::Announce
     });
     let introduced: Vec<_> = introduced.map(|packet| packet.header.dst.node).collect();
     assert_eq!(introduced, [NodeId(3)]);
-    // No verdict goes out, about no one.
+    // No packet carries a member update.
     assert!(
         sent.iter().all(|packet| packet.members.is_empty()),
         "{sent:#?}"
     );
-    // Who is missing is still looked for; who has left is not.
+    // Missing members are still probed; members that left are not.
     let sought = bench.wake_until(bench.now + Duration::from_secs(60));
     let sought = sought.iter().filter_map(|(_, packet)| {
         (packet.header.message == Message::Announce).then_some(packet.header.dst.node)
@@ -285,7 +285,8 @@ fn h07_seeking_stays_within_its_fan_out_however_many_are_missing() {
         let config = MembershipConfig::fast("test");
         let (fanout, period) = (usize::from(config.seek_fanout), config.seek_period);
         let mut bench = Bench::new(config, alive.chain(dead).collect());
-        // Many periods of seeking, without the rest of the protocol.
+        // Run many periods of probing for missing members, without the rest of the
+        // protocol.
         let mut sought = 0;
         for round in 0..1_000_u32 {
             bench.now = Timestamp::ZERO + period * round;
@@ -294,13 +295,13 @@ fn h07_seeking_stays_within_its_fan_out_however_many_are_missing() {
             let packets = packets(&effects);
             let is_missing = |packet: &&Packet| packet.header.dst.node > NodeId(50);
             let found = packets.iter().filter(is_missing).count();
-            // A node that is new asks one member besides.
+            // A new node also contacts one member.
             let besides = usize::from(round < 8);
             assert_eq!(packets.len(), found + besides);
             assert!(found <= fanout);
             sought += found;
         }
-        // About as many nodes look for each of the missing: fan-out × missing ÷ nodes.
+        // Expected number of probes for missing members: fan-out × missing ÷ nodes.
         let expected = (1_000.0 * fanout as f64 * f64::from(missing) / 50.0).min(2_000.0);
         let ratio = sought as f64 / expected;
         assert!(
@@ -342,10 +343,10 @@ fn h12_no_packet_is_longer_than_the_limit() {
     let [feed] = &sent[..] else {
         panic!("{sent:#?}");
     };
-    // It is filled as far as it goes.
+    // The packet is filled to its limit.
     assert!(feed.encode(packet_len_max).is_ok());
     assert!(feed.encode(packet_len_max - 16).is_err());
-    // There is more news than fits: about everyone who does not answer.
+    // Every unresponsive member causes an update, more than fit in a packet.
     for (_, packet) in bench.wake_until(Timestamp::ZERO + Duration::from_secs(30)) {
         assert!(packet.encode(packet_len_max).is_ok());
     }

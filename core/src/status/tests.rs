@@ -27,7 +27,7 @@ async fn waiter(context: Context) -> Result<(), SystemError> {
     Ok(())
 }
 
-/// The status, as soon as it is as expected.
+/// Polls the status until it satisfies `expected`.
 async fn status_when(system: &System, expected: impl Fn(&Status) -> bool) -> Status {
     loop {
         let status = system.status().await;

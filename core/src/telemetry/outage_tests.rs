@@ -1,4 +1,4 @@
-//! What an operator reads in the log while a node is down.
+//! Tests of log output while a node is down.
 
 use std::fmt::{self, Write as _};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -31,7 +31,7 @@ impl Visit for Line {
     }
 }
 
-/// Keeps what is at a level and above.
+/// Captures events at or above a level.
 struct Log {
     level: Level,
     lines: Arc<Mutex<Vec<String>>>,
@@ -58,8 +58,8 @@ impl Subscriber for Log {
     fn exit(&self, _span: &Id) {}
 }
 
-/// Runs a program on one thread, with a log at this level; `take` gives the lines since it
-/// was called last.
+/// Runs a program on one thread, logging at this level; `take` returns the lines since its
+/// last call.
 fn logged(level: Level, program: impl AsyncFnOnce(&dyn Fn() -> Vec<String>)) {
     let executor = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -103,7 +103,7 @@ impl Site {
         }
     }
 
-    /// Writes to the store for a while, whether it answers or not, and asks the registry.
+    /// Writes to the store, ignoring failures, and queries the registry for some rounds.
     async fn work(&self, rounds: u32) {
         for round in 0..rounds {
             drop(self.store.put("key", round.to_string()).await);
@@ -112,14 +112,14 @@ impl Site {
         }
     }
 
-    /// Ends it without a word, as a crash does.
+    /// Stops the node without notifying its peers, as a crash does.
     async fn crash(self) {
         self.node.runtime().close().await;
         self.node.stop(STOP).await;
     }
 }
 
-/// The lines of one node that say this.
+/// Returns the lines of `node` that contain `what`.
 fn said<'a>(lines: &'a [String], node: &str, what: &str) -> Vec<&'a String> {
     let of = format!("node={node} ");
     let lines = lines.iter();
@@ -165,7 +165,7 @@ fn a_dead_member_is_one_line_of_each_node_until_it_is_back() {
             let away = returned[0].contains("member.up") && returned[0].contains(" suppressed=");
             assert!(away, "{returned:#?}");
         }
-        // Besides, each may say that another node leads the store.
+        // Each node may also log a change of store leader.
         let others = down.iter().filter(|line| !line.contains("node=n3 "));
         assert!(others.count() <= 6, "{down:#?}");
         for lines in [&start, &down, &back] {

@@ -1,4 +1,4 @@
-//! What those who listen to spans get.
+//! Tests of the spans that subscribers receive.
 
 use std::fmt;
 use std::sync::{Arc, Mutex};
@@ -15,7 +15,7 @@ use crate::testing::run;
 
 const LIMIT: Duration = Duration::from_secs(5);
 
-/// The name of a span for people.
+/// The human-readable name of a span.
 #[derive(Default)]
 struct Name(String);
 
@@ -29,7 +29,7 @@ impl Visit for Name {
     }
 }
 
-/// Notes when spans begin and end.
+/// Records when spans open and close.
 #[derive(Clone, Default)]
 struct Spans(Arc<Mutex<(Vec<String>, Vec<String>)>>);
 

@@ -1,4 +1,4 @@
-//! What observers of `tracing` get.
+//! Tests of the events that `tracing` subscribers receive.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -118,7 +118,7 @@ fn fields(seen: &Seen) -> String {
     own.collect::<Vec<_>>().join(" ")
 }
 
-/// What stands between `start` and `end` and names an event.
+/// Returns the event names found between `start` and `end`.
 fn names<'a>(source: &'a str, start: &str, end: char) -> BTreeSet<&'a str> {
     let names = source.split(start).skip(1);
     let names = names.filter_map(|rest| rest.split_once(end));

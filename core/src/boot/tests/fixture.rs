@@ -1,4 +1,4 @@
-//! Services that do as they are told, and the facts that came of them.
+//! Test-controlled services and helpers that summarize their events.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -29,37 +29,37 @@ pub(super) fn story<F: Future<Output = ()>>(body: impl Fn(Node<Rt>) -> F) {
     testing::story(SEEDS, seconds(600), body);
 }
 
-/// What services and checks are told to do from outside.
+/// Controls the behaviour of services and health checks from a test.
 #[derive(Clone, Default)]
 pub(super) struct ServiceControl(Arc<Mutex<BTreeMap<String, Act>>>);
 
-/// What a service or a check does.
+/// The behaviour of a service or health check.
 #[derive(Clone, PartialEq)]
 pub(super) enum Act {
-    /// End with this reason.
+    /// Exit with this reason.
     End(ExitReason),
     /// Panic.
     Panic,
-    /// Do nothing for ever, whatever is asked.
+    /// Hang and ignore all requests.
     Hang,
-    /// Answer that it does not want to run.
+    /// Decline to start.
     Ignore,
-    /// Answer with limits.
+    /// Report degraded health.
     Degraded(&'static str),
 }
 
 impl ServiceControl {
-    /// From now on, until told otherwise.
+    /// Sets the behaviour of `who` until it is changed or released.
     pub(super) fn tell(&self, who: &str, act: Act) {
         self.0.lock().unwrap().insert(who.to_owned(), act);
     }
 
-    /// As before again.
+    /// Restores the default behaviour.
     pub(super) fn release(&self, who: &str) {
         self.0.lock().unwrap().remove(who);
     }
 
-    /// Ends the service once.
+    /// Crashes the service once.
     pub(super) fn crash(&self, who: &str) {
         self.tell(
             &format!("{who} once"),
@@ -73,8 +73,7 @@ impl ServiceControl {
         once.or_else(|| control.get(who).cloned())
     }
 
-    /// A service that runs until it is told otherwise, and has started once it says
-    /// so.
+    /// Returns a controlled service that acknowledges its start explicitly.
     pub(super) fn service(&self, name: &str, phase: &str, needs: &[&str]) -> ServiceSpec<Rt> {
         ServiceSpec::new(phase, self.child(name)).depends_on(needs.iter().copied())
     }
@@ -86,7 +85,8 @@ impl ServiceControl {
         child.shutdown(ShutdownPolicy::Timeout(seconds(2)))
     }
 
-    /// A check every second that is told what to say as `name?`.
+    /// Returns a health check that runs every second and is controlled under the key
+    /// `name?`.
     pub(super) fn check(&self, name: &str) -> HealthCheck<Rt> {
         let (control, own) = (self.clone(), format!("{name}?"));
         let check = HealthCheck::new(seconds(1), move |context, _process| {
@@ -98,7 +98,7 @@ impl ServiceControl {
 }
 
 async fn service_body(context: Context<Rt>, control: ServiceControl, own: String) -> ExitReason {
-    // A start takes a moment, so that order is seen.
+    // Starting takes time, so that the order is observable.
     context.runtime().sleep(millis(1)).await;
     let mut acknowledged = false;
     loop {
@@ -132,7 +132,8 @@ async fn answer(context: Context<Rt>, told: Option<Act>) -> Result<Health, ExitR
     }
 }
 
-/// Two phases, of which the second has the chain `store`, `web` and a bystander.
+/// Returns a spec with two phases; the second has the chain `store`, `web` and an
+/// independent service.
 ///
 /// `web` needs `store`, which needs `disk`; `clock` and `mail` need nothing.
 pub(super) fn shop(control: &ServiceControl) -> BootSpec<Rt> {
@@ -145,8 +146,8 @@ pub(super) fn shop(control: &ServiceControl) -> BootSpec<Rt> {
         .service(control.service("clock", "base", &[]))
 }
 
-/// What the boot announced, in short: `[base` phase, `+a` started, `-a` stopped,
-/// `a<b` restarted with b, `a:HU` health from H to U, `done`, `failed a`.
+/// Summarizes the boot events: `[base` phase, `+a` started, `-a` stopped, `a<b` restarted
+/// with b, `a:HU` health from H to U, `done`, `failed a`.
 pub(super) fn script(node: &Node<Rt>) -> String {
     let mut words = Vec::new();
     for event in node.runtime().events() {

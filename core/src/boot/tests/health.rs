@@ -1,4 +1,4 @@
-//! Verdicts that are real.
+//! Tests of health checks.
 
 use super::fixture::*;
 use crate::boot::*;
@@ -22,7 +22,7 @@ async fn checked(node: &Node<Rt>, control: &ServiceControl) -> BootRef<Rt> {
     Boot::start(node, "shop", spec).await.unwrap()
 }
 
-/// The changes of health, in short, since the boot was complete.
+/// Summarizes the health changes since the boot completed.
 fn changes(node: &Node<Rt>) -> String {
     let script = script(node);
     let words = script.split(' ').filter(|word| word.contains(':'));

@@ -1,4 +1,4 @@
-//! What a boot promises, over many interleavings.
+//! Tests of booting, over many interleavings.
 
 mod fixture;
 mod health;

@@ -1,4 +1,4 @@
-//! Restarts along dependencies, by themselves and on request.
+//! Automatic and requested restarts along dependencies.
 
 use super::fixture::*;
 use crate::boot::*;

@@ -1,4 +1,4 @@
-//! Starting in order, stopping in reverse, and what a failed start does.
+//! Start order, reverse stop order, and start failures.
 
 use super::fixture::*;
 use crate::boot::*;

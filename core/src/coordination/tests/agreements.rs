@@ -18,7 +18,7 @@ fn instance(fixture: &Fixture) -> Consensus<TestRuntime> {
     Consensus::new(&fixture.coordinator, "plan")
 }
 
-/// The same instance over a store with faults.
+/// Returns the same instance over a faulty store.
 fn behind(fixture: &Fixture, faulty: &Arc<Faulty>) -> Consensus<TestRuntime> {
     Consensus::new(&faulty.coordinator(fixture), "plan")
 }
@@ -37,7 +37,7 @@ fn facts(fixture: &Fixture) -> Vec<ConsensusEvent> {
         .collect()
 }
 
-/// Checks agreement, validity and integrity in the events and in the store. Answers the
+/// Checks agreement, validity and integrity in the events and in the store. Returns the
 /// decision.
 async fn check(fixture: &Fixture) -> Decision {
     let decision = instance(fixture).learn(LONG).await.unwrap().unwrap();
@@ -79,7 +79,7 @@ fn all_proposers_learn_one_value_that_one_of_them_proposed() {
         let learned = learned.lock().unwrap().clone();
         assert_eq!(learned, vec![decision.clone(); 5]);
         assert!((0..5).any(|proposer| value(proposer) == decision.value));
-        // Later proposals learn the same; other instances are independent.
+        // Later proposals return the same decision; other instances are independent.
         let again = instance(&fixture).propose("late", LONG).await;
         assert_eq!(again, Ok(decision.clone()));
         let other = Consensus::new(&fixture.coordinator, "plan/");

@@ -23,7 +23,7 @@ fn facts(fixture: &Fixture) -> Vec<BarrierEvent> {
     facts.collect()
 }
 
-/// Waits concurrently, and counts those who passed.
+/// Spawns a waiter that increments `passed` once it passes the barrier.
 async fn waits(fixture: &Fixture, name: &'static str, passed: &Arc<AtomicUsize>) {
     let (session, passed) = (fixture.session().await, passed.clone());
     fixture.beside(async move {
@@ -46,7 +46,7 @@ fn g01_those_who_wait_are_blocked_until_the_release_and_then_all_pass() {
         fixture.pass(TTL * 3).await;
         assert_eq!(passed.load(Ordering::SeqCst), 0);
         held.release().await.unwrap();
-        // Held again before those who waited could look.
+        // The barrier is held again before the waiters can observe the release.
         let again = Barrier::new(&holder, "x").hold().await.unwrap();
         assert!(again.generation() > held.generation());
         fixture.quiet().await;
@@ -137,7 +137,7 @@ fn g07_a_change_that_lifts_nothing_wakes_nobody_for_good() {
         let entry = fixture.store.read(Read::new(KeyRange::key(place.as_str())));
         let entry = entry.await.unwrap().into_first().unwrap();
         for _ in 0..3 {
-            // The same value is put again, and other places come and go.
+            // The same value is written again, and other entries are created and deleted.
             let beside = format!("{place}-other");
             let put = [
                 Operation::put_leased(place.as_str(), &entry.value, holder.id()),

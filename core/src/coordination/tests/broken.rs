@@ -1,4 +1,4 @@
-//! Stores that do not answer, or refuse.
+//! Tests with stores that do not respond or that reject requests.
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,16 +18,16 @@ use crate::store::{
 };
 use crate::testing::run;
 
-/// How a store is broken.
+/// The active faults of a store.
 #[derive(Default)]
 struct Faults {
-    /// Changes and ends of leases are never answered.
+    /// Writes and lease revocations never get a response.
     silent: AtomicBool,
-    /// Reads are refused, and a retry cannot help.
+    /// Reads fail with a non-retryable error.
     forbidden: AtomicBool,
-    /// There is no room for another key.
+    /// The store has no capacity for another key.
     full: AtomicBool,
-    /// A put that finds no room takes effect despite the error.
+    /// A put to a full store takes effect despite the error.
     lying: AtomicBool,
 }
 
@@ -86,7 +86,7 @@ impl Between for Broken {
     }
 }
 
-/// Runs a test on a store that breaks when the test says so.
+/// Runs a test on a store whose faults the test controls.
 fn story<F: Future<Output = ()>>(story: impl Fn(Fixture, Arc<Faults>) -> F) {
     for seed in 0..10 {
         run(seed, async |node| {
@@ -157,7 +157,7 @@ fn what_the_store_forbids_is_an_error_and_not_a_wait() {
             matches!(passed, Err(BarrierError::Unreadable { .. })),
             "{passed:?}"
         );
-        // A waiter reads again once the place before its own has gone.
+        // A waiter reads again once the preceding queue entry is deleted.
         let runtime = runtime.clone();
         fixture.beside(async move {
             runtime.sleep(Duration::from_millis(10)).await;
@@ -212,7 +212,7 @@ fn a_place_that_may_yet_be_made_holds_up_no_other_withdrawal() {
             matches!(locked, Err(LockError::TimedOut { .. })),
             "{locked:?}"
         );
-        // Its withdrawal has begun, and waits for an answer that never comes.
+        // The withdrawal has started and is waiting for a response that never arrives.
         fixture.quiet().await;
         faults.silent.store(false, Ordering::Release);
         drop(held);

@@ -1,4 +1,4 @@
-//! Dropping a future at any point leaves nothing behind.
+//! Cancellation safety: dropping a future at any point leaks nothing.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
@@ -7,7 +7,7 @@ use super::fixture::{LONG, story};
 use crate::coordination::{MultiLock, Mutex};
 use crate::runtime::{Clock as _, timeout};
 
-/// Polls a future at most `polls` times, then drops it. Whether it had completed.
+/// Polls a future at most `polls` times, then drops it. Returns whether it completed.
 pub(super) async fn poll_and_drop<F: Future>(work: F, polls: usize) -> bool {
     let mut work: Pin<Box<F>> = Box::pin(work);
     for _ in 0..polls {
@@ -15,7 +15,7 @@ pub(super) async fn poll_and_drop<F: Future>(work: F, polls: usize) -> bool {
         if polled.is_ready() {
             return true;
         }
-        // Lets others run in between.
+        // Yield to other tasks between polls.
         let mut yielded = false;
         std::future::poll_fn(|context| {
             if std::mem::replace(&mut yielded, true) {
@@ -48,7 +48,7 @@ fn a_request_that_is_dropped_at_any_point_leaves_no_place() {
                 poll_and_drop(several.lock(LONG), polls).await;
                 poll_and_drop(one.try_lock(), polls).await;
                 drop(before);
-                // No place is left that others would have to wait for.
+                // No queue entry remains to block other sessions.
                 let next = Mutex::new(&c, "x");
                 let limit = std::time::Duration::from_millis(50);
                 let next = timeout(fixture.node.runtime(), limit, next.lock(LONG)).await;

@@ -1,5 +1,5 @@
-//! Many sessions contend for the same locks over a faulty store: exclusion holds, nobody waits
-//! for ever, and nothing is left behind.
+//! Many sessions contend for the same locks over a faulty store: mutual exclusion holds, no
+//! waiter starves, and no keys leak.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,13 +18,13 @@ use crate::testing::{TestRuntime, run};
 const CONTENDERS: u64 = 4;
 const ROUNDS: u64 = 6;
 
-/// Lets time pass.
+/// Sleeps for a random time.
 async fn pass(runtime: &TestRuntime, random: &mut EntropyStream, millis_max: u64) {
     let time = Duration::from_millis(random.below(millis_max));
     runtime.sleep(time).await;
 }
 
-/// Requests something, and gives up, releases it or drops it.
+/// Makes a random request, then cancels, releases or drops it.
 async fn play(session: &Session<TestRuntime>, runtime: &TestRuntime, random: &mut EntropyStream) {
     let patience = match random.below(3) {
         0 => Duration::from_millis(random.below(40)),
@@ -109,7 +109,7 @@ async fn contend(fixture: Fixture, faults: FaultSwitch, ttl: Duration) -> Ledger
                 }
                 session = Some(current);
             }
-            // The last sessions are still alive: whatever is left is theirs.
+            // The last sessions are still alive and own all remaining keys.
             runtime.sleep(Duration::from_secs(120)).await;
             drop(session);
         }));

@@ -1,4 +1,4 @@
-//! Tests of counters over a store that answers.
+//! Tests of counters over a healthy store.
 
 use std::sync::{Arc, Mutex};
 
@@ -28,7 +28,7 @@ pub(super) fn facts(fixture: &Fixture) -> Vec<CounterEvent> {
         .collect()
 }
 
-/// The sum that was certainly added, and the one that may have been.
+/// Returns the sums of the confirmed and of the indeterminate additions.
 pub(super) fn added(fixture: &Fixture) -> (i64, i64) {
     let mut sums = (0, 0);
     for fact in facts(fixture) {
@@ -80,7 +80,7 @@ fn g16_a_value_is_set_only_if_it_is_the_expected_one_and_stored_in_any_case() {
         };
         assert_eq!(early, Err(error));
         assert_eq!(fixture.store.get(KEY).await, Ok(None));
-        // Nobody has changed it yet, which is zero.
+        // A counter that was never written is zero.
         assert_eq!(counter.compare_and_set(0, 5, LONG).await, Ok(()));
         assert_eq!(counter.compare_and_set(5, 6, LONG).await, Ok(()));
         assert!(counter.compare_and_set(5, 7, LONG).await.is_err());

@@ -1,4 +1,4 @@
-//! Tests of counters over a store that refuses, is late, or does not answer.
+//! Tests of counters over a store that rejects, delays or drops requests.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::testing::TestRuntime;
 
 const WITHIN: Duration = Duration::from_secs(4);
 
-/// The same counter over a store with faults.
+/// Returns the same counter over a faulty store.
 fn behind(fixture: &Fixture, faulty: &Arc<Faulty>) -> Counter<TestRuntime> {
     Counter::new(&faulty.coordinator(fixture), "hits")
 }

@@ -1,4 +1,4 @@
-//! A store behind a network: requests and answers take time, and some are lost.
+//! A store behind a network that delays requests and responses and loses some.
 
 use std::fmt;
 use std::sync::{Arc, Mutex};
@@ -13,24 +13,24 @@ use crate::store::{
 };
 use crate::testing::TestRuntime;
 
-/// What happens to a change.
+/// The outcome of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fate {
-    /// It takes effect and is answered.
+    /// It takes effect and the response is delivered.
     Answered,
-    /// It takes effect, and the answer is lost.
+    /// It takes effect, but the response is lost.
     AnswerLost,
-    /// It has no effect, and no answer comes.
+    /// It has no effect and gets no response.
     RequestLost,
     /// It takes effect after the request has timed out.
     Late,
 }
 
-/// The network before a store.
+/// A lossy network in front of a store.
 pub(super) struct Distant {
     node: Node<TestRuntime>,
     near: Arc<dyn Engine>,
-    /// How many percent of the changes fail in some way.
+    /// The percentage of writes that suffer a fault.
     lost: u64,
     chance: Mutex<EntropyStream>,
 }
@@ -50,7 +50,7 @@ impl Distant {
         self.chance.lock().unwrap().below(bound)
     }
 
-    /// The delay of a request or of an answer.
+    /// Sleeps for the latency of one request or response.
     async fn way(&self) {
         let time = Duration::from_micros(self.below(2_000));
         self.node.runtime().sleep(time).await;
@@ -67,7 +67,7 @@ impl Distant {
         }
     }
 
-    /// Makes the change some time from now, even if its caller is gone.
+    /// Applies the write after a delay, even if its caller is gone.
     fn happens_late(&self, change: Transaction, limit: Duration) {
         let (near, clock) = (self.near.clone(), self.node.runtime().clone());
         let time = Duration::from_micros(self.below(30_000));
@@ -75,7 +75,7 @@ impl Distant {
             .node
             .start(ProcessSpec::new("late"), move |_| async move {
                 clock.sleep(time).await;
-                // Nobody waits for the answer any more.
+                // The caller has stopped waiting for the response.
                 drop(near.transact(change, limit).await);
             });
         late.unwrap();

@@ -1,4 +1,4 @@
-//! Tests of how generations of double barriers end, and of giving up.
+//! Tests of how double barrier generations end, and of cancellation.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -100,7 +100,7 @@ fn g10_a_reset_answers_those_who_wait_and_the_next_count_from_nothing() {
         assert!(operator.reset().await.unwrap() > first);
         fixture.quiet().await;
         assert_eq!(third.take().unwrap().err(), reset());
-        // Those who are inside wait for each other until their time limit.
+        // The participants inside wait for each other until they time out.
         let mut all = all_inside(&fixture, 3, QUIET).await;
         let stays = all.pop().unwrap();
         let waiting: Vec<_> = all.into_iter().map(|one| leaves(&fixture, one)).collect();
@@ -137,7 +137,7 @@ fn g12_one_whose_time_has_run_out_is_not_counted_afterwards() {
         assert_eq!(fixture.places().await, Vec::<String>::new());
         let waiting = comes(&fixture, 3).await;
         assert_eq!(barrier.enter(within).await.err(), incomplete(1));
-        // At once, before anything can happen in the background.
+        // Check immediately, before any background task can run.
         assert_eq!(others(&fixture).await, 1);
         let third = comes(&fixture, 3).await;
         fixture.pass(TTL).await;
@@ -159,7 +159,7 @@ fn g12_all_who_come_by_the_limit_of_one_enter_with_it_or_all_without_it() {
         fixture.quiet().await;
         let rest = within - Duration::from_millis(1);
         fixture.pass(rest - Duration::from_millis(1)).await;
-        // At the very limit.
+        // Exactly at the deadline.
         let clock = fixture.node.runtime().clone();
         let second = Later::of(&fixture, async move {
             clock.sleep(Duration::from_millis(1)).await;

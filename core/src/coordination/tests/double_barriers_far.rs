@@ -1,5 +1,5 @@
-//! Tests of double barriers over a store behind a network, so that participants interleave and
-//! some changes are of unknown outcome.
+//! Tests of double barriers over a store behind a network, so that participants interleave
+//! and some writes are indeterminate.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

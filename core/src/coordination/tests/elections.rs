@@ -193,7 +193,7 @@ fn what_only_a_leader_may_do_is_done_by_nobody_else() {
         let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
         let put = |value: &str| [crate::store::Operation::put("led", value)];
         first.transact(put("1")).await.unwrap();
-        // Somebody takes the leadership away without the leader noticing.
+        // Delete the leader's key without notifying the leader.
         let place = fixture.places().await.remove(0);
         let removed = fixture
             .store

@@ -1,4 +1,4 @@
-//! A store with faults: lost answers, late requests, isolation from the other nodes.
+//! A store with faults: lost responses, late requests, isolation from the other nodes.
 
 use std::fmt;
 use std::sync::Arc;
@@ -19,13 +19,13 @@ use crate::testing::TestRuntime;
 /// A fault of one transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fault {
-    /// It takes effect at once, and is never answered.
+    /// It takes effect immediately, but gets no response.
     AnswerLost,
-    /// It never takes effect, and is never answered.
+    /// It never takes effect and gets no response.
     RequestLost,
-    /// It takes effect after a later one, and is never answered.
+    /// It takes effect after a later transaction and gets no response.
     Late,
-    /// It is refused.
+    /// It is rejected.
     Refused,
     /// It takes effect after this time.
     Slow(Duration),
@@ -58,18 +58,18 @@ impl Faulty {
         })
     }
 
-    /// The first transactions have these faults, one each.
+    /// Returns a store that injects these faults into the first transactions, one each.
     pub(super) fn scripted(fixture: &Fixture, faults: &[Fault]) -> Arc<Self> {
         let mut faults = Vec::from(faults).into_iter();
         Self::new(fixture, Box::new(move || faults.next()))
     }
 
-    /// All transactions have this fault.
+    /// Returns a store that injects this fault into every transaction.
     pub(super) fn always(fixture: &Fixture, fault: Fault) -> Arc<Self> {
         Self::new(fixture, Box::new(move || Some(fault)))
     }
 
-    /// Most transactions have a random fault.
+    /// Returns a store that injects a random fault into most transactions.
     pub(super) fn random(fixture: &Fixture, label: &str) -> Arc<Self> {
         let mut random = fixture.node.runtime().stream(label);
         let faults = move || match random.below(8) {
@@ -83,7 +83,7 @@ impl Faulty {
         Self::new(fixture, Box::new(faults))
     }
 
-    /// A coordinator over it, as another node would have one.
+    /// Returns a separate coordinator over this store, as on another node.
     pub(super) fn coordinator(self: &Arc<Self>, fixture: &Fixture) -> Coordinator<TestRuntime> {
         static COORDINATORS: AtomicU64 = AtomicU64::new(0);
         let name = format!("other {}", COORDINATORS.fetch_add(1, Ordering::Relaxed));
@@ -100,7 +100,7 @@ impl Faulty {
         self.isolated.load(Ordering::Relaxed)
     }
 
-    /// How many transactions had a fault.
+    /// Returns the number of transactions that had a fault.
     pub(super) fn met(&self) -> u64 {
         self.met.load(Ordering::Relaxed)
     }

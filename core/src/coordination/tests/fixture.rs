@@ -31,7 +31,7 @@ impl Fixture {
         Self::over(node, options, Store::clone).await
     }
 
-    /// With a wrapper around the store of the coordinator.
+    /// Creates a fixture with a wrapper around the coordinator's store.
     pub(super) async fn over(
         node: Node<TestRuntime>,
         options: CoordinatorOptions,
@@ -66,12 +66,12 @@ impl Fixture {
         self.node.runtime().sleep(time).await;
     }
 
-    /// Lets everything happen that needs no time.
+    /// Runs all work that is ready.
     pub(super) async fn quiet(&self) {
         self.pass(Duration::from_millis(1)).await;
     }
 
-    /// The keys below the root, without those of the sessions themselves.
+    /// Returns the keys below the root, excluding session keys.
     pub(super) async fn places(&self) -> Vec<String> {
         let all = self.store.read(Read::new(KeyRange::prefix("steadfast/")));
         let all = all.await.unwrap().entries.into_iter();
@@ -95,7 +95,7 @@ impl Fixture {
         facts.collect()
     }
 
-    /// Runs something in a process of its own.
+    /// Runs `work` in a separate process.
     pub(super) fn beside<F>(&self, work: F) -> ProcessId
     where
         F: Future<Output = ()> + Send + 'static,
@@ -104,7 +104,7 @@ impl Fixture {
         started.unwrap()
     }
 
-    /// Stops everything, and checks that nothing was left and no failure dropped.
+    /// Stops the node and checks that nothing leaked and no failure was dropped.
     pub(super) async fn finish(self) {
         let orderly = self.node.stop(Duration::from_secs(60)).await;
         assert!(orderly, "something had to be killed");
@@ -119,8 +119,8 @@ pub(super) fn story<F: Future<Output = ()>>(story: impl Fn(Fixture) -> F) {
     }
 }
 
-/// As [`story`], with the store behind a network, and `lost` percent of the changes lost,
-/// late, or not answered.
+/// As [`story`], with the store behind a network that loses, delays or drops the response
+/// of `lost` percent of writes.
 pub(super) fn far_story<F: Future<Output = ()>>(lost: u64, story: impl Fn(Fixture) -> F) {
     for seed in 0..10 {
         crate::testing::run(seed, async |node| {

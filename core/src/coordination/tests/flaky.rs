@@ -1,4 +1,4 @@
-//! A store that answers late or not at all, and may make a change after its timeout.
+//! A store that responds late or not at all, and may apply a write after its timeout.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -27,7 +27,7 @@ impl FaultSwitch {
     }
 }
 
-/// What happens to a change.
+/// The outcome of a write.
 enum Fate {
     Answered,
     Refused,
@@ -72,13 +72,13 @@ impl Flaky {
         }
     }
 
-    /// The delay of a request or of an answer.
+    /// Sleeps for the latency of one request or response.
     async fn travel(&self) {
         let micros = self.below(3_000);
         self.runtime.sleep(Duration::from_micros(micros)).await;
     }
 
-    /// Makes some of the late changes, or all of them.
+    /// Applies some or all of the delayed writes.
     async fn catch_up(&self, limit: Duration) {
         loop {
             let due = !self.faults.is_on() || self.below(3) == 0;

@@ -1,4 +1,4 @@
-//! Checks exclusion and tokens in the announced events.
+//! Checks mutual exclusion and fencing tokens in the emitted events.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ impl Ledger {
     ///
     /// # Panics
     ///
-    /// If more was held at a time than the capacity, if two led, or if a token did not
+    /// Panics if a capacity was exceeded, two leaders overlapped, or a token did not
     /// increase.
     pub(super) fn read(facts: &[CoordinationEvent]) -> Self {
         let mut ledger = Self::default();
@@ -143,7 +143,7 @@ impl Ledger {
         );
     }
 
-    /// How many locks and leaderships are held now.
+    /// Returns the number of locks and leaderships currently held.
     pub(super) fn held(&self) -> usize {
         let locks = self.locks.values().map(BTreeMap::len).sum::<usize>();
         locks + self.leaders.values().map(BTreeMap::len).sum::<usize>()

@@ -43,7 +43,7 @@ fn a_session_that_would_wait_for_itself_is_told() {
             "{again:?}"
         );
         drop(held);
-        // Behind its own earlier place, which is being removed.
+        // Queues behind its own earlier entry, which is being removed.
         let again = Mutex::new(&session, "x").lock(LONG).await;
         assert!(again.is_ok(), "{again:?}");
         fixture.finish().await;
@@ -177,7 +177,7 @@ fn permits_are_had_all_or_none() {
         assert!(!first.is_held() && second.is_held());
         let third = other.acquire(2, LONG).await;
         assert!(third.is_ok(), "{third:?}");
-        // Once the queue is empty, anybody may set another capacity.
+        // Once the queue is empty, any session may set a different capacity.
         drop((second, third));
         fixture.quiet().await;
         let more = Semaphore::new(&b, "x", 4).acquire(4, LONG).await;

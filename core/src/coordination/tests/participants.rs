@@ -1,4 +1,4 @@
-//! Participants of a double barrier that run concurrently, and what they check.
+//! Concurrent double barrier participants and their assertions.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -11,7 +11,7 @@ use crate::runtime::{Clock as _, timeout};
 use crate::store::Revision;
 use crate::testing::TestRuntime;
 
-/// Long enough for everything that happens without waiting.
+/// Long enough for all non-blocking work to finish.
 pub(super) const QUIET: Duration = Duration::from_millis(1);
 
 /// The result of a call that runs concurrently.
@@ -59,7 +59,7 @@ pub(super) fn leaves(
     Later::of(fixture, async move { inside.leave(LONG).await })
 }
 
-/// Lets `expected` participants enter, and answers their guards.
+/// Enters the barrier with `expected` participants and returns their guards.
 pub(super) async fn all_inside(
     fixture: &Fixture,
     expected: u64,
@@ -79,8 +79,8 @@ pub(super) async fn others(fixture: &Fixture) -> usize {
     keys.filter(|key| !key.ends_with("/generation")).count()
 }
 
-/// Checks that no generation has too many participants, and that nobody enters one that another
-/// has left.
+/// Checks that no generation has too many participants, and that no participant enters a
+/// generation that another has left.
 pub(super) fn check_facts(fixture: &Fixture, expected: usize) {
     let mut passed = BTreeMap::<Revision, usize>::new();
     let mut left = BTreeMap::<Revision, usize>::new();
@@ -100,8 +100,7 @@ pub(super) fn check_facts(fixture: &Fixture, expected: usize) {
     assert!(!left.is_empty());
 }
 
-/// One generation: how many were inside, how many of them were leaving or gave up, how many
-/// have left.
+/// Participant counts of one generation: inside, leaving or cancelled, and left.
 #[derive(Default)]
 pub(super) struct Known {
     pub(super) inside: usize,
@@ -109,7 +108,7 @@ pub(super) struct Known {
     pub(super) left: usize,
 }
 
-/// Enters and leaves repeatedly, with random time limits, and checks what it sees.
+/// Enters and leaves repeatedly with random timeouts, and checks the results.
 pub(super) async fn plays(
     session: Session<TestRuntime>,
     clock: TestRuntime,

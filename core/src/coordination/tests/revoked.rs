@@ -1,4 +1,4 @@
-//! Tests of sessions that somebody ends in the store.
+//! Tests of sessions whose lease is revoked directly in the store.
 
 use super::fixture::{Fixture, LONG, TTL, story};
 use super::participants::{QUIET, all_inside};
@@ -44,7 +44,7 @@ fn e13_a_leader_that_was_succeeded_on_this_node_does_not_lead() {
         fixture.store.revoke(a.id()).await.unwrap();
         let second = Election::new(&b, "x").campaign("b", LONG).await.unwrap();
         assert!(second.is_leading() && !first.is_leading());
-        // One that is resumed passes to whoever resumes it.
+        // A resumed session is transferred to the caller that resumes it.
         let c = fixture.session().await;
         let record = second.record().unwrap();
         let third = Election::new(&c, "x").resume(&record, "c").await.unwrap();
@@ -69,7 +69,7 @@ fn e13_a_barrier_that_somebody_on_this_node_has_passed_is_not_held() {
         });
         Barrier::new(&b, "x").wait(LONG).await.unwrap();
         assert!(!held.is_held());
-        // Nor is one inside whom the others have left behind.
+        // A participant that the others have left behind is not inside either.
         let mut all = all_inside(&fixture, 2, QUIET).await;
         let leaves = all.pop().unwrap();
         let stays = all[0].session().id();
@@ -83,7 +83,8 @@ fn e13_a_barrier_that_somebody_on_this_node_has_passed_is_not_held() {
 #[test]
 fn e13_a_holder_on_another_node_is_told_by_the_store_and_not_only_by_its_next_renewal() {
     story(async |fixture| {
-        // As on another node: a coordinator that knows nothing of the first one's sessions.
+        // A separate coordinator, as on another node, that shares no sessions with the
+        // first.
         let (store, options) = (fixture.store.clone(), CoordinatorOptions::default());
         let other = Coordinator::start(&fixture.node, "other", store, options);
         let other = other.await.unwrap();

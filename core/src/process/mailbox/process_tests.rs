@@ -1,4 +1,4 @@
-//! Claims about mailboxes of running processes.
+//! Tests of mailboxes of running processes.
 
 use std::future::Future;
 use std::sync::{Arc, Mutex};
@@ -14,7 +14,7 @@ use crate::testing::{self, TestRuntime};
 const LONG: Duration = Duration::from_secs(30);
 const SHORT: Duration = Duration::from_millis(5);
 
-/// Each claim holds in many orders of tasks.
+/// Number of task interleavings per test.
 const SEEDS: u64 = 50;
 
 fn on_node<F: Future<Output = ()>>(body: impl Fn(Node<TestRuntime>) -> F) {
@@ -169,7 +169,8 @@ fn a_call_to_a_process_that_is_gone_is_refused() {
     });
 }
 
-/// Starts one incarnation of a worker that handles messages until one is poisonous.
+/// Starts one incarnation of a worker that handles messages until it receives a poison
+/// message.
 fn start_worker(
     node: &Node<TestRuntime>,
     mailbox: &Arc<DurableMailbox<u32>>,
@@ -200,10 +201,10 @@ fn c56_messages_survive_a_restart_except_the_one_that_killed_the_receiver() {
         let first = start_worker(&node, &durable, &handled);
         let reason = node.exited(first).await;
         assert!(matches!(reason, ExitReason::Panic(_)), "{reason}");
-        // Sends go on while nobody receives.
+        // Sends succeed while there is no receiver.
         address.try_send(3).unwrap();
         let second = start_worker(&node, &durable, &handled);
-        // Giving the mailbox up lets the worker drain it and end.
+        // Dropping the mailbox handles lets the worker drain it and exit.
         drop((address, durable));
         assert_eq!(node.exited(second).await, ExitReason::Normal);
         assert_eq!(*handled.lock().unwrap(), [1, 2, 3]);
@@ -271,7 +272,7 @@ fn a_durable_mailbox_is_lent_to_one_process_at_a_time() {
         });
         let process = started.unwrap();
         assert_eq!(node.exited(process).await, ExitReason::Normal);
-        // The discard of a time without a receiver is announced at the next loan.
+        // A discard without a receiver is reported when the mailbox is next borrowed.
         assert_eq!(discards(&node), [(process, 1)]);
     });
 }

@@ -1,4 +1,4 @@
-//! Claims about the queue, its policies and its ends.
+//! Tests of the queue, its policies and its sending and receiving ends.
 
 use std::future::Future;
 use std::pin::{Pin, pin};
@@ -66,7 +66,7 @@ fn wait_serves_senders_in_the_order_in_which_they_began() {
     assert!(poll(second.as_mut()).is_pending());
 
     assert_eq!(mailbox.try_receive(), Some(1));
-    // The place went to the first that waits, not to whoever asks now.
+    // The free slot went to the first waiter, not to a new sender.
     assert_eq!(address.try_send(9), Err(DeliveryError::Full(9)));
     assert!(poll(second.as_mut()).is_pending());
     assert_eq!(poll(first), Poll::Ready(Ok(())));

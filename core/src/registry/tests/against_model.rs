@@ -1,4 +1,4 @@
-//! Random operations on every backend, each compared with the plain model.
+//! Random operations on every backend, compared with the reference model.
 
 use std::sync::Arc;
 
@@ -49,7 +49,7 @@ fn rows(entries: &[Entry]) -> Vec<Row> {
     entries.iter().map(row).collect()
 }
 
-/// The texts of errors are not part of the claim.
+/// Strips error texts, which are not compared.
 fn plain(error: RegistryError) -> RegistryError {
     if let RegistryError::LimitReached { limit, .. } = error {
         let what = "names".into();
@@ -64,12 +64,12 @@ fn plain(error: RegistryError) -> RegistryError {
     }
 }
 
-/// A backend with the model beside it.
+/// A backend and its reference model.
 struct Pair {
     fixture: Arc<Fixture>,
     backend: Arc<dyn Backend>,
     model: Model,
-    /// What somebody sees who hears of every change and reads nothing.
+    /// The view of a subscriber that applies every change and never reads.
     heard: Vec<Entry>,
     revision: u64,
 }
@@ -184,7 +184,7 @@ impl Pair {
         assert_eq!(did, expected);
     }
 
-    /// Every way to read says what the model says.
+    /// Checks that every read method agrees with the model.
     fn check(&mut self) {
         assert_eq!(self.backend.audit(), Vec::<Label>::new());
         let scopes: Vec<_> = self.model.scopes.clone().into_iter().collect();
@@ -233,7 +233,7 @@ impl Pair {
         self.listen();
     }
 
-    /// What was told since the last time adds up to what is there.
+    /// Checks that the changes reported since the last call produce the current state.
     fn listen(&mut self) {
         for change in self.fixture.changes() {
             let same = |old: &Entry, new: &Entry| old.key == new.key && old.process == new.process;
@@ -266,7 +266,7 @@ impl Pair {
         assert_eq!(heard, model);
     }
 
-    /// Moves to another local backend; nobody who reads or listens can tell.
+    /// Switches to another local backend, transparently to readers and subscribers.
     async fn switch(&mut self, node: &Node<TestRuntime>, kind: Kind, terms: &Terms) {
         let successor = kind.make(node, self.fixture.clone(), terms).await;
         let transfer = self.backend.export().unwrap();

@@ -1,4 +1,4 @@
-//! Claims about waiting for a name.
+//! Tests of waiting for a name.
 
 use std::time::Duration;
 

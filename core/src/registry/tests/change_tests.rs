@@ -1,4 +1,4 @@
-//! Claims about changes through the facade.
+//! Tests of writes through the facade.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

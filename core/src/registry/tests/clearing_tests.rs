@@ -1,4 +1,4 @@
-//! Claims about clearing a scope.
+//! Tests of clearing a scope.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ fn a50_a_cleared_scope_is_gone_with_everybody_in_it_and_nothing_else_is() {
             entries: 4,
         };
         assert_eq!(cleared, Ok(expected));
-        // Those who do not listen are waited for side by side.
+        // Unresponsive processes are awaited concurrently.
         assert_eq!(runtime.now().since(begun), limit);
         for process in quick.into_iter().chain(deaf) {
             assert!(!fixture.node.is_alive(process));

@@ -1,4 +1,4 @@
-//! Claims about the configuration.
+//! Tests of the configuration.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Claims about backends that need a process, and that see other nodes.
+//! Tests of backends that need a driver process and see other nodes.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -19,7 +19,7 @@ use crate::testing::TestRuntime;
 
 const WITHIN: SwitchOptions = SwitchOptions::within(LIMIT);
 
-/// What is known of the driver of a backend.
+/// The observed state of a backend's driver.
 #[derive(Default)]
 struct Driver {
     backend: Mutex<Option<Arc<Naive>>>,
@@ -104,7 +104,7 @@ fn a_switch_stops_the_driver_of_the_one_and_starts_that_of_the_other() {
         settle(&fixture).await;
         assert_eq!((old.starts(), new.starts()), (1, 1));
         assert!(fixture.node.is_alive(new.process()));
-        // The supervisor above runs the new one from now on.
+        // The parent supervisor now runs the new driver.
         fixture.end(new.process()).await;
         settle(&fixture).await;
         assert_eq!((old.starts(), new.starts()), (1, 2));

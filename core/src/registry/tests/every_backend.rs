@@ -1,4 +1,4 @@
-//! Every backend, made for a test on one node.
+//! Constructors for every backend, for single-node tests.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::store::LocalStore;
 use crate::supervision::{Strategy as Restarts, Supervisor, SupervisorSpec};
 use crate::testing::TestRuntime;
 
-/// What a backend is to do.
+/// The settings of a backend under test.
 #[derive(Debug, Clone)]
 pub(super) struct Terms {
     pub(super) owner_only: bool,
@@ -50,7 +50,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    /// Makes one, with everything that it needs on this node.
+    /// Creates the backend and its dependencies on this node.
     pub(super) async fn make(
         self,
         node: &Node<TestRuntime>,

@@ -1,4 +1,4 @@
-//! What the claims are played on.
+//! Fixture for registry tests.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -22,13 +22,13 @@ pub(super) struct Fixture {
     pub(super) faults: Arc<Faults>,
 }
 
-/// Plays a story under many seeds, on each local backend in turn, and checks the
-/// books afterwards.
+/// Runs a test under many seeds, rotating through the local backends, and checks error
+/// accounting afterwards.
 pub(super) fn play<F: Future<Output = ()>>(story: impl Fn(Fixture) -> F) {
     play_some(SEEDS, story);
 }
 
-/// As [`play`], under so many seeds.
+/// As [`play`], with the given number of seeds.
 pub(super) fn play_some<F: Future<Output = ()>>(seeds: u64, story: impl Fn(Fixture) -> F) {
     play_on(seeds, story, |seed| match seed % 3 {
         0 => Kind::Naive,
@@ -37,12 +37,12 @@ pub(super) fn play_some<F: Future<Output = ()>>(seeds: u64, story: impl Fn(Fixtu
     });
 }
 
-/// As [`play`], on the backend that fails on request.
+/// As [`play`], on the fault-injecting backend.
 pub(super) fn play_naive<F: Future<Output = ()>>(story: impl Fn(Fixture) -> F) {
     play_on(SEEDS, story, |_| Kind::Naive);
 }
 
-/// Which backend a story is played on.
+/// The backend that a test runs on.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Kind {
     Naive,
@@ -104,7 +104,7 @@ impl Fixture {
         self.node.start(spec, body).unwrap()
     }
 
-    /// Ends a process and waits for it.
+    /// Kills a process and waits for it to exit.
     pub(super) async fn end(&self, process: ProcessId) {
         self.node.kill(process);
         self.node.exited(process).await;
@@ -115,7 +115,7 @@ impl Fixture {
         self.registry.register(wanted).await.unwrap();
     }
 
-    /// Runs some work beside the story.
+    /// Runs `work` concurrently with the test.
     pub(super) fn beside<F>(&self, work: F) -> Beside<F::Output>
     where
         F: Future + Send + 'static,
@@ -124,7 +124,7 @@ impl Fixture {
         self.beside_as(|_own| work)
     }
 
-    /// As [`beside`](Self::beside), for work that knows its process.
+    /// As [`beside`](Self::beside), for work that needs its own process.
     pub(super) fn beside_as<W, F>(&self, work: W) -> Beside<F::Output>
     where
         W: FnOnce(ProcessId) -> F,
@@ -165,7 +165,7 @@ impl Fixture {
     }
 }
 
-/// Work beside a story.
+/// A handle to concurrent work.
 pub(super) struct Beside<T> {
     node: Node<TestRuntime>,
     pub(super) process: ProcessId,
@@ -173,7 +173,7 @@ pub(super) struct Beside<T> {
 }
 
 impl<T> Beside<T> {
-    /// Waits for what it comes to; `None` if it was killed.
+    /// Waits for the result; returns `None` if the process was killed.
     pub(super) async fn result(self) -> Option<T> {
         self.node.exited(self.process).await;
         let mut result = self.result.lock().unwrap_or_else(PoisonError::into_inner);
@@ -181,7 +181,7 @@ impl<T> Beside<T> {
     }
 }
 
-/// Everything that a subscription has to tell now.
+/// Drains the pending notices of a subscription.
 pub(super) fn told(subscription: &mut Subscription) -> Vec<Notice> {
     std::iter::from_fn(|| subscription.try_next()).collect()
 }

@@ -1,10 +1,10 @@
-//! Claims about how long a registry lives.
+//! Tests of a registry's lifetime.
 
 use super::fixture::{Fixture, LIMIT, play};
 use crate::event::RegistryEvent;
 use crate::registry::{Cause, Keys, Registration, Registry, RegistryConfig};
 
-/// How the names that are gone went, in order.
+/// Returns the removed names with their causes, in order.
 fn gone(fixture: &Fixture) -> Vec<(String, Cause)> {
     let facts = fixture.facts().into_iter();
     let gone = facts.filter_map(|fact| match fact {

@@ -1,4 +1,4 @@
-//! Claims about the locks of names.
+//! Tests of name locks.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -58,7 +58,8 @@ fn a44_neither_a_dead_waiter_nor_a_dead_holder_keeps_the_next_one_out() {
         runtime.sleep(MILLISECOND).await;
         let next = hold(MILLISECOND);
         runtime.sleep(MILLISECOND).await;
-        // At the same instant: the waiter may be let in and killed before it runs.
+        // At the same instant: the waiter may be granted the lock and killed before it
+        // runs.
         fixture.node.kill(holder.process);
         fixture.node.kill(dead.process);
         let killed_at = runtime.now();

@@ -1,4 +1,4 @@
-//! Claims about the facade, on the local backends and on one that fails on request.
+//! Tests of the facade, on the local backends and on a fault-injecting one.
 
 mod against_model;
 mod await_tests;

@@ -1,4 +1,4 @@
-//! What a registry means, written down as plainly as possible.
+//! A minimal reference model of a registry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use crate::registry::key::Key;
 use crate::registry::metadata::Value;
 use crate::registry::{Keys, Metadata, Registration, RegistryError};
 
-/// One registration. Later ones stand later in the list.
+/// One registration. Rows are kept in registration order.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Row {
     pub(super) key: Key,
@@ -17,7 +17,7 @@ pub(super) struct Row {
     pub(super) metadata: Metadata,
 }
 
-/// A query in its parts.
+/// The components of a query.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Wish {
     pub(super) name: Option<&'static str>,
@@ -70,7 +70,7 @@ impl Model {
         Ok(true)
     }
 
-    /// All, or the first that could not.
+    /// Registers all rows, or returns the error of the first that fails.
     pub(super) fn register_all(&mut self, wanted: &[Registration]) -> Result<(), RegistryError> {
         let before = self.rows.clone();
         for wanted in wanted {

@@ -1,4 +1,4 @@
-//! Claims about the monitor and its fail-over.
+//! Tests of the monitor and its failover.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

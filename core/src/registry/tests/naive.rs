@@ -18,10 +18,10 @@ use crate::registry::{
     RegistryError, Removal, SharedHost, TransferEntry, Update, Updated,
 };
 
-/// What goes wrong with a naive backend, and when its answers come.
+/// The faults and response timing of a naive backend.
 #[derive(Default)]
 pub(super) struct Faults {
-    /// Changes happen at once, but are answered only once this is false again.
+    /// While true, writes apply immediately but their responses are withheld.
     late: AtomicBool,
     waiting: Mutex<Vec<Waker>>,
     pub(super) no_export: AtomicBool,
@@ -30,9 +30,9 @@ pub(super) struct Faults {
     pub(super) import_loses: AtomicBool,
     pub(super) no_change: AtomicBool,
     pub(super) health: Mutex<Option<HealthStatus>>,
-    /// Gets a name right after somebody has looked and before that look is over.
+    /// A name to register after a lookup has read the state but before it returns.
     pub(super) after_a_look: Mutex<Option<(Key, ProcessId)>>,
-    /// Happens while the next import is under way.
+    /// A hook that runs during the next import.
     pub(super) during_import: Mutex<Option<Box<dyn FnOnce() + Send>>>,
 }
 
@@ -75,7 +75,7 @@ pub(super) struct State {
     pub(super) remote: usize,
 }
 
-/// See the top.
+/// A backend with one list, one lock and injectable faults.
 pub(super) struct Naive {
     pub(super) host: SharedHost,
     pub(super) kind: &'static str,
@@ -104,7 +104,7 @@ impl Naive {
         self
     }
 
-    /// An entry of a process of another node, as a backend that sees others has them.
+    /// Inserts an entry for a remote process, as a distributed backend would.
     pub(super) fn insert_remote(&self, key: Key, process: ProcessId) {
         let mut state = self.lock();
         state.remote += 1;

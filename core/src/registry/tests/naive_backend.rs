@@ -1,4 +1,4 @@
-//! The contract of backends, kept by the naive one.
+//! The `Backend` implementation of the naive backend.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;

@@ -67,7 +67,7 @@ pub(super) fn registration() -> impl Strategy<Value = Registration> {
     )
 }
 
-/// Several at once, half of the time of one name.
+/// Generates a batch of registrations, half of the time for a single name.
 pub(super) fn batch() -> impl Strategy<Value = Vec<Registration>> {
     let rows = proptest::collection::vec(registration(), 1..5);
     (rows, any::<bool>()).prop_map(|(mut rows, alike)| {

@@ -1,4 +1,4 @@
-//! Claims about typed handles, sending by name, and dispatch to a group.
+//! Tests of typed handles, sending by name, and dispatch to a group.
 
 use std::time::Duration;
 

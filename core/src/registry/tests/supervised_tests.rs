@@ -1,4 +1,4 @@
-//! Claims about names of supervised processes.
+//! Tests of names of supervised processes.
 
 use std::time::Duration;
 
@@ -36,8 +36,8 @@ fn c64_once_a_restart_is_seen_the_name_is_that_of_the_new_process() {
             .unwrap();
         for _ in 0..10 {
             fixture.node.kill(held_by);
-            // Step by step: at each one either nobody holds the name, or the restart is
-            // over and the new process does, or the old one has not ended yet.
+            // At each step the name is free, held by the new process after the restart, or
+            // held by the old process, which has not exited yet.
             loop {
                 let events = runtime.events();
                 let mut starts = events.iter().rev().filter_map(started);
@@ -77,7 +77,7 @@ fn started(event: &Event) -> Option<ProcessId> {
     }
 }
 
-/// Lets others run, once.
+/// Yields once.
 async fn one_step() {
     let mut polled = false;
     std::future::poll_fn(|context| {

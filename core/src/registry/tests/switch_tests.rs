@@ -1,4 +1,4 @@
-//! Claims about changing the backend.
+//! Tests of switching the backend.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -93,7 +93,7 @@ fn a_first_backend_that_was_replaced_keeps_no_handle_alive() {
     });
 }
 
-/// Follows what a subscription tells, as its user would, and checks that it fits.
+/// Applies a subscription's notices to a table and checks that they are consistent.
 fn follow(table: &mut Vec<Entry>, notices: Vec<Notice>) {
     for notice in notices {
         match notice {
@@ -117,7 +117,8 @@ fn follow(table: &mut Vec<Entry>, notices: Vec<Notice>) {
     }
 }
 
-/// Registers, lets go and dies for a while. Answers what it still holds.
+/// Registers and unregisters names and lets holders exit for a while. Returns the names
+/// still held.
 async fn live(fixture: Fixture, number: u64) -> Vec<Label> {
     let mut held: Vec<Label> = Vec::new();
     let process = fixture.idler();
@@ -130,7 +131,7 @@ async fn live(fixture: Fixture, number: u64) -> Vec<Label> {
             let removal = Removal::new("names", held.remove(0)).of(process);
             fixture.registry.unregister(removal).await.unwrap();
         }
-        // What was registered is there, whichever backend is active.
+        // Registered names resolve, whichever backend is active.
         for name in &held {
             let holder = fixture.registry.whereis("names", name);
             assert_eq!(holder, Ok(Some(process)), "{name} was lost");
@@ -274,7 +275,7 @@ fn changes_under_way_are_waited_for_within_the_limit_and_new_ones_wait_at_the_ga
         let removal = Removal::new("names", "early");
         let timed_out = short.unregister(removal).await;
         assert_eq!(timed_out, Err(RegistryError::DeadlineExceeded { limit }));
-        // Reads and ends wait for nobody.
+        // Reads and process exits do not block.
         assert_eq!(
             fixture.registry.whereis("names", "early"),
             Ok(Some(process))

@@ -1,4 +1,4 @@
-//! Claims that need threads that really run at the same time.
+//! Tests that need parallel threads.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -38,7 +38,7 @@ fn block_on<F: Future>(future: F) -> F::Output {
     }
 }
 
-/// Registers and lets go of names of its own, and always finds what it holds.
+/// Registers and unregisters its own names, and asserts that held names always resolve.
 fn write(registry: &Registry<TestRuntime>, writer: usize, process: ProcessId) -> Vec<Label> {
     let mut held: Vec<Label> = Vec::new();
     for step in 0..600 {
@@ -57,8 +57,8 @@ fn write(registry: &Registry<TestRuntime>, writer: usize, process: ProcessId) ->
     held
 }
 
-/// A table kept up by what a subscription tells. Whatever does not fit is a gap or a
-/// double.
+/// A table maintained from a subscription. Any inconsistency is a missed or duplicate
+/// notice.
 struct Follower {
     subscription: Subscription,
     table: Vec<Entry>,
@@ -107,7 +107,7 @@ impl Follower {
     }
 }
 
-/// Plays writers, watchers that come and go, and switches at the same time.
+/// Runs writers, short-lived watchers and switches concurrently.
 fn at_the_same_time(fixture: &Fixture, switching: bool) {
     let processes: Vec<_> = (0..3).map(|_| fixture.idler()).collect();
     let (registry, done) = (&fixture.registry, &AtomicBool::new(false));
@@ -174,7 +174,7 @@ fn an_end_while_the_data_move_is_missed_by_neither_backend() {
         let (exited, told) = sync_channel(1);
         *faults.during_import.lock().unwrap() = Some(Box::new(move || {
             go.send(()).unwrap();
-            // It has all the time that it needs, unless something holds it.
+            // Long enough for the other thread to finish unless it is blocked.
             told.recv_timeout(Duration::from_millis(50)).ok();
         }));
         thread::scope(|scope| {

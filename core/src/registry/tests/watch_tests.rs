@@ -1,4 +1,4 @@
-//! Claims about watching.
+//! Tests of subscriptions.
 
 use super::fixture::{Fixture, LIMIT, play, play_naive, told};
 use crate::event::RegistryEvent;
@@ -11,8 +11,8 @@ use crate::registry::{
 };
 use crate::runtime::timeout;
 
-/// What a notice says, in a few letters: `=name` in a snapshot, `!name` in a new one
-/// after an overflow, `+name`, `~name` and `-name` for changes; a bar after each notice.
+/// Summarizes notices: `=name` in a snapshot, `!name` in a new snapshot after an overflow,
+/// `+name`, `~name` and `-name` for changes; a bar follows each notice.
 fn spell(notices: Vec<Notice>) -> String {
     let names = |sign: char, entries: Vec<Entry>| -> String {
         let names = entries
@@ -95,7 +95,7 @@ fn a31_adding_a_filter_twice_is_adding_it_once_and_removing_it_is_complete() {
         assert_eq!(news(&mut subscription), "||");
         fixture.register("names", "a", process).await;
         fixture.register("names", "b", process).await;
-        // What is queued for the removed filter alone goes as well.
+        // Queued notices that match only the removed filter are dropped too.
         assert!(subscription.remove("names", &Query::all()));
         assert!(!subscription.remove("names", &Query::all()));
         assert_eq!(news(&mut subscription), "+b|");
@@ -205,7 +205,7 @@ fn a_subscriber_that_is_too_slow_gets_a_fresh_snapshot_and_never_stops_a_writer(
     });
 }
 
-/// Applies what a subscription tells to a table, as its user would.
+/// Applies a subscription's notices to a table, as a subscriber would.
 fn follow(table: &mut Vec<Entry>, notices: Vec<Notice>) {
     for notice in notices {
         match notice {
@@ -328,7 +328,7 @@ fn a_subscription_outlives_its_scope() {
             .unwrap();
         fixture.register("names", "b", process).await;
         assert_eq!(news(&mut subscription), "=a|-a|+b|");
-        // Too slow, and the scope is gone when it looks again.
+        // The subscriber lags, and the scope is gone by its next read.
         for _ in 0..600 {
             fixture.register("names", "c", process).await;
             let removal = Removal::new("names", "c");

@@ -1,4 +1,4 @@
-//! The production runtime keeps the promises, over both of its networks.
+//! Runs the runtime contract suite on the production runtime, over both of its networks.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::future::Future;
@@ -14,18 +14,18 @@ use super::{LocalNetwork, TcpNetwork, TokioRuntime};
 use crate::runtime::NodeId;
 use crate::runtime::contract::{self, Harness, NODES};
 
-/// How the nodes of a case reach each other.
+/// The transport between the nodes of a test case.
 #[expect(clippy::large_enum_variant, reason = "there is one of them in a test")]
 enum Wire {
     Local(LocalNetwork),
     Tcp(BTreeMap<NodeId, SocketAddr>),
-    /// With certificates of this authority.
+    /// TLS with certificates from this CA.
     #[cfg(feature = "tls")]
     Tls(BTreeMap<NodeId, SocketAddr>, super::tcp::Authority),
 }
 
-/// A node that is up. It has an executor of its own, as it would have an
-/// operating-system process, so that a crash takes all of its tasks along.
+/// A running node. It has its own executor, standing in for an OS process, so that a crash
+/// terminates all of its tasks.
 struct Up {
     executor: Runtime,
     runtime: TokioRuntime,
@@ -71,7 +71,7 @@ impl TokioHarness {
         addresses
     }
 
-    /// Loses what was synced too, which is wrong.
+    /// Deletes synced data too, which violates the contract.
     pub(super) fn wipe(&self, node: NodeId) {
         for entry in std::fs::read_dir(self.directory(node)).unwrap() {
             std::fs::remove_file(entry.unwrap().path()).unwrap();
@@ -108,7 +108,7 @@ impl TokioHarness {
     }
 }
 
-/// Listens on the node's own executor, so that it ends with it.
+/// Listens on the node's own executor, so that the listener stops with it.
 async fn connect(
     executor: &Runtime,
     addresses: &BTreeMap<NodeId, SocketAddr>,
@@ -158,15 +158,14 @@ impl Harness for TokioHarness {
 
 impl Drop for TokioHarness {
     fn drop(&mut self) {
-        // An executor must not be waited for inside another.
+        // Blocking on an executor's shutdown inside another executor is not allowed.
         for (_, up) in std::mem::take(self.nodes.get_mut()) {
             up.executor.shutdown_background();
         }
     }
 }
 
-/// Listens on an address that was free before. For a moment it may be the near end of
-/// somebody's connection.
+/// Rebinds an address, retrying while another connection uses it as its local address.
 pub(super) async fn bind_again(address: SocketAddr) -> TcpNetwork {
     loop {
         match TcpNetwork::bind(address).await {

@@ -1,4 +1,4 @@
-//! Claims about requests between running nodes.
+//! Tests of requests between running nodes.
 
 use std::future::Future;
 use std::pin::pin;
@@ -40,7 +40,7 @@ impl World {
         Responder::open(&self.server, ASK, 64).unwrap()
     }
 
-    /// A server that gives every payload back.
+    /// Starts a server that echoes every payload.
     fn echo(&self) -> TaskHandle {
         let mut responder = self.responder();
         self.server.spawn(Label::from("echo"), async move {
@@ -52,7 +52,7 @@ impl World {
     }
 }
 
-/// On one thread, so that nobody answers while the body does not wait.
+/// Runs `body` on one thread, so that the server responds only while the body awaits.
 fn with_world<F: Future<Output = ()>>(body: impl FnOnce(World) -> F) {
     on(Builder::new_current_thread(), body);
 }
@@ -167,7 +167,7 @@ fn a_request_over_the_bound_is_refused_until_one_has_ended() {
         assert!(first.as_mut().poll(&mut context).is_pending());
         let refused = requester.request(SERVER, ASK, vec![2], LONG).await;
         assert_eq!(refused, Err(RequestError::TooManyInFlight { limit: 1 }));
-        // Dropping a request gives its place free at once.
+        // Dropping a request frees its slot immediately.
         drop(first);
         assert!(requester.request(SERVER, ASK, vec![3], LONG).await.is_ok());
     });
@@ -202,7 +202,7 @@ fn closing_the_runtime_ends_what_waits() {
     });
 }
 
-/// What a request adds to its payload, in bytes.
+/// The request header size in bytes.
 const HEADER_LEN: usize = 16;
 
 #[test]

@@ -1,4 +1,4 @@
-//! Claims about the production runtime that the contract suite does not make.
+//! Tests of the production runtime beyond the contract suite.
 
 use std::future::Future;
 use std::sync::mpsc;
@@ -93,7 +93,7 @@ fn names_that_are_prefixes_of_others_live_side_by_side() {
         for name in ["log", "log/1", "log/1/index"] {
             runtime.append(&file(name), name.as_bytes()).await.unwrap();
         }
-        // A replacement that a crash cut short.
+        // A replacement interrupted by a crash.
         std::fs::write(directory.path().join("log~"), "half").unwrap();
         let listed = runtime.list("log").await.unwrap();
         assert_eq!(listed, ["log", "log/1", "log/1/index"].map(file));
@@ -126,7 +126,7 @@ fn a_directory_belongs_to_one_runtime_until_its_node_has_stopped() {
         );
 
         first.stop(Duration::from_secs(10)).await;
-        // Nobody else has opened it yet.
+        // No other runtime has opened it yet.
         first.runtime().append(&log, b"first").await.unwrap();
         let second = build().unwrap();
         second.append(&log, b" second").await.unwrap();
@@ -216,7 +216,7 @@ fn appends_that_are_dropped_while_they_run_are_whole_or_absent() {
         for round in 0..200_u8 {
             let record = [round; 64];
             let append = runtime.append(&log, &record);
-            // Zero to a few polls, then the caller leaves.
+            // The caller cancels after zero to a few polls.
             let limit = Duration::from_micros(u64::from(round));
             drop(crate::runtime::timeout(&runtime, limit, append).await);
         }

@@ -1,6 +1,6 @@
 //! Opens the page in a headless Chromium.
 //!
-//! Without one on the path the tests are skipped, and say so, unless
+//! If Chromium is not on the path, the tests print a notice and are skipped, unless
 //! `STEADFAST_REQUIRE_CHROMIUM` is set.
 
 use std::io::Write as _;
@@ -12,7 +12,7 @@ use crate::status::Status;
 
 const PROGRAMS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 
-/// What the script of a test has seen.
+/// The observations of a test script.
 #[derive(Debug, Deserialize)]
 pub(super) struct Seen {
     pub(super) before: String,
@@ -22,7 +22,7 @@ pub(super) struct Seen {
     pub(super) narrow: bool,
 }
 
-/// The page, as a file that a script plays the node for.
+/// Returns the page as a file in which a script mocks the node.
 pub(super) fn played(status: &Status, script: &str) -> String {
     let status = serde_json::to_string(status)
         .unwrap()
@@ -46,7 +46,7 @@ pub(super) fn played(status: &Status, script: &str) -> String {
     page.replace("</head>", &node).replace("</body>", &ended)
 }
 
-/// Runs a script in the page, which it plays the node for; `None` if there is no browser.
+/// Runs a script that mocks the node in the page; returns `None` if there is no browser.
 pub(super) fn run(status: &Status, script: &str) -> Option<Seen> {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("page.html");
@@ -68,12 +68,12 @@ pub(super) fn run(status: &Status, script: &str) -> Option<Seen> {
     Some(serde_json::from_str(&plain).unwrap())
 }
 
-/// The elements of a page after some seconds, which pass at once; `None` if there is no
+/// Returns the page's DOM after some seconds of virtual time, or `None` if there is no
 /// browser.
 pub(super) fn dom(address: &str) -> Option<String> {
     let program = browser()?;
     let folder = tempfile::tempdir().unwrap();
-    // Whoever is root, as CI is, has no sandbox. The only page is ours.
+    // The sandbox is unavailable to root, as in CI. The only page is ours.
     let said = Command::new(program)
         .args([
             "--headless",
@@ -104,7 +104,7 @@ fn browser() -> Option<&'static str> {
         let what = "there is no Chromium; install it with `sudo apt-get install chromium`";
         let required = std::env::var_os("STEADFAST_REQUIRE_CHROMIUM").is_some();
         assert!(!required, "{what}");
-        // Not by a macro: what those write is shown for failed tests only.
+        // Output of `eprintln!` would be shown only for failed tests.
         let skipped = format!("\nskipped: a page in a browser: {what}\n");
         std::io::stderr().write_all(skipped.as_bytes()).unwrap();
     }

@@ -1,4 +1,4 @@
-//! The server as browsers, probes and Prometheus meet it.
+//! Tests of the server as used by browsers, probes and Prometheus.
 
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
@@ -14,7 +14,7 @@ use crate::system::{System, SystemError};
 
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// Asks as simple clients do. Blocks its thread: the server has another.
+/// Sends a request as a simple client does. Blocks this thread; the server runs on another.
 fn ask(address: SocketAddr, request: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(LIMIT)).unwrap();
@@ -103,7 +103,7 @@ async fn a_request_that_no_operator_makes_is_refused() {
         "a".repeat(1 << 17)
     );
     let mut stream = TcpStream::connect(address).unwrap();
-    // Refused before all of it was sent.
+    // The server may reject the request before it is fully sent.
     drop(stream.write_all(long.as_bytes()));
     let mut answer = String::new();
     drop(stream.read_to_string(&mut answer));
@@ -156,7 +156,7 @@ async fn an_address_that_is_taken_stops_the_start() {
     );
 }
 
-/// A status with everything in it.
+/// Returns a status with every field populated.
 fn full() -> Status {
     serde_json::from_str(include_str!("full.json")).unwrap()
 }

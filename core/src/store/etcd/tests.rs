@@ -1,4 +1,4 @@
-//! The engine over a wire that answers as it is told to.
+//! Tests of the engine over a scripted transport.
 
 use std::collections::VecDeque;
 use std::future::ready;
@@ -16,25 +16,25 @@ use crate::store::{
 };
 use crate::testing::{TestRuntime, run};
 
-/// What a member does with the next request.
+/// A member's reaction to the next request.
 #[derive(Debug, Clone)]
 enum Act {
     Serve,
     Fail(WireError),
-    /// Never answers.
+    /// Never responds.
     Hang,
 }
 
 #[derive(Debug, Default)]
 struct Script {
     acts: VecDeque<Act>,
-    /// What each watch tells, and how it ends.
+    /// The events and final error of each watch.
     watches: VecDeque<VecDeque<Result<WireEvent, WireError>>>,
-    /// Which endpoint was asked, and for what.
+    /// The endpoint and description of each request.
     asked: Vec<(usize, String)>,
 }
 
-/// Two endpoints that do one thing after the other, and then serve.
+/// Two endpoints that follow a script and then serve normally.
 #[derive(Debug, Clone, Default)]
 struct Scripted(Arc<Mutex<Script>>);
 
@@ -155,7 +155,7 @@ impl Wire for Scripted {
     }
 }
 
-/// Tells what it is to tell, and then waits.
+/// A watch that yields its scripted events and then stays pending.
 struct Told(VecDeque<Result<WireEvent, WireError>>);
 
 impl WireWatch for Told {

@@ -1,4 +1,4 @@
-//! The machine does what the naive model does, whatever it is asked.
+//! Property tests that compare the state machine with a naive model.
 
 use std::time::Duration;
 
@@ -93,7 +93,7 @@ fn command() -> impl Strategy<Value = Command> {
     ]
 }
 
-/// Without what was there before, which compaction may take away.
+/// Strips previous values, which compaction may remove.
 fn bare(mut changes: Changes) -> Changes {
     for change in &mut changes.changes {
         match change {

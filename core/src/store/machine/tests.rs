@@ -1,4 +1,4 @@
-//! Claims about the machine that need a story.
+//! Multi-step tests of the state machine.
 
 use std::time::Duration;
 
@@ -197,7 +197,7 @@ fn a_deletion_leaves_nothing_behind_once_it_is_compacted() {
     assert!(compacted <= fresh + 8, "{compacted} and {fresh} bytes");
 }
 
-/// The end of leases whose time has passed now.
+/// Returns the command that expires these leases.
 fn expire(machine: &Machine, leases: Vec<LeaseId>) -> Command {
     let grants = machine.grants();
     Command::Expire { leases, grants }
@@ -241,7 +241,7 @@ fn a_lease_that_was_granted_anew_outlives_the_end_of_the_one_before() {
         ttl: Duration::from_secs(1),
     };
     machine.apply(grant().into());
-    // Proposed twice, because the answer to the first was late.
+    // Proposed twice, because the first response was late.
     let expire = expire(&machine, vec![LeaseId(7)]);
     machine.apply(expire.clone().into());
     machine.apply(grant().into());

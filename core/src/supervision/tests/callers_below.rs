@@ -15,14 +15,14 @@ use crate::supervision::{
 /// The supervisor that a child calls, once it is known.
 type Above = Arc<OnceLock<SupervisorRef<Rt>>>;
 
-/// What callers were told.
+/// The results that callers received.
 type Told<T> = Arc<Mutex<Vec<T>>>;
 
 fn one_for_one() -> SupervisorSpec<Rt> {
     SupervisorSpec::new(Strategy::OneForOne).intensity(1000, seconds(1))
 }
 
-/// Starts a supervisor and says where it is.
+/// Starts a supervisor and publishes its handle.
 async fn start_above(
     node: &Node<Rt>,
     above: &Above,
@@ -56,7 +56,7 @@ where
     .acknowledged(seconds(60))
 }
 
-/// A child that does `work` when it is asked to exit, and then does.
+/// Returns a child that runs `work` on an exit request and then exits.
 fn works_in_its_stop<W, F>(id: &str, work: W) -> ChildSpec<Rt>
 where
     W: Fn(Context<Rt>) -> F + Clone + Send + Sync + 'static,
@@ -73,7 +73,8 @@ where
     .shutdown(ShutdownPolicy::Infinite)
 }
 
-/// Asks for every change that there is; each must be refused because the caller is awaited.
+/// Requests every kind of change; each must be rejected because the supervisor is waiting
+/// for the caller.
 async fn every_change_is_refused(above: SupervisorRef<Rt>) {
     let refused = CallError::WouldDeadlock;
     let started = above.start_child(idle("new")).await.map(drop);
@@ -90,7 +91,7 @@ async fn every_change_is_refused(above: SupervisorRef<Rt>) {
     assert_eq!(reconfigured, Err(ReconfigureError::Call(refused)));
     let upgraded = above.upgrade(one_for_one()).await;
     assert_eq!(upgraded, Err(ReconfigureError::Call(refused)));
-    // What only reads is answered.
+    // Read-only calls succeed.
     above.count_children().await.unwrap();
 }
 
@@ -104,7 +105,7 @@ fn a_child_that_asks_for_a_change_in_its_start_is_refused_at_once_and_keeps_nobo
         let other = process(&supervisor, "other").await;
         let begun = node.runtime().now();
         node.kill(process(&supervisor, "asks").await);
-        // Somebody else waits for the same start, and is served after it.
+        // Another caller waits for the same start, and is served after it.
         supervisor.start_child(idle("outer")).await.unwrap();
         while status(&supervisor, "asks").await != ChildStatus::Running {
             pass(&node, std::time::Duration::ZERO).await;
@@ -153,7 +154,8 @@ fn a_call_that_waits_when_its_caller_is_to_be_stopped_is_refused_then() {
         starts.plan("slow", &[Start::Ready(seconds(10))]);
         control.end("slow", crash());
         pass(&node, seconds(1)).await;
-        // Both wait for the slow start: the stop, and behind it the call of whom it stops.
+        // Both wait for the slow start: first the stop, then the call from the child being
+        // stopped.
         supervisor.terminate_child("asks").await.unwrap();
         assert_eq!(node.runtime().now().0, 10_000_000_000);
         let refused = StartChildError::Call(CallError::WouldDeadlock);
@@ -211,7 +213,7 @@ fn who_is_awaited_through_a_nested_supervisor_is_refused_and_who_is_not_is_serve
             );
         });
         let (place, answers) = (above.clone(), told.clone());
-        // Its supervisor does not wait for this one, so that it may wait.
+        // Its supervisor is not waiting for this child, so its call may block.
         let free = ChildSpec::worker("free", move |_context: Context<Rt>| {
             let (above, answers) = (place.clone(), answers.clone());
             async move {

@@ -1,4 +1,4 @@
-//! What callers ask of a static supervisor.
+//! Tests of calls to a static supervisor.
 
 use super::fixture::*;
 use crate::process::{Context, ExitReason};
@@ -178,7 +178,7 @@ fn a_restarting_child_is_listed_so_and_counted_as_a_worker_but_not_as_active() {
             let count = supervisor.count_children().await.unwrap();
             assert_eq!((count.specs, count.active), (2, 1));
             assert_eq!((count.workers, count.supervisors), (1, 1));
-            // Present but not running, so that nobody takes it for started.
+            // Present but not running, so that callers do not mistake it for started.
             let refused = supervisor.start_child(child.clone()).await.unwrap_err();
             assert_eq!(refused, StartChildError::AlreadyPresent);
         }
@@ -324,7 +324,7 @@ fn an_upgrade_replaces_specs_in_place_and_adds_new_ones_without_a_process() {
         let ids = children.iter().map(|child| &*child.id).collect::<Vec<_>>();
         assert_eq!(ids, ["d", "c", "b", "a"]);
         assert_eq!(status(&supervisor, "d").await, ChildStatus::Stopped);
-        // The new policy applies to the next end.
+        // The new policy applies to the next exit.
         control.end("a", crash());
         pass(&node, seconds(1)).await;
         assert_eq!(
@@ -352,7 +352,7 @@ fn an_upgrade_that_contradicts_itself_changes_nothing() {
         assert_eq!(refused, SpecError::SignificantUnderNever { child }.into());
         assert_eq!(news.read(), "");
         assert_eq!(supervisor.count_children().await.unwrap().specs, 1);
-        // With its own new spec it may.
+        // The upgrade is accepted if it also replaces that child's spec.
         let upgrade = one_for_one().child(idle("a"));
         supervisor.upgrade(upgrade).await.unwrap();
     });
@@ -408,7 +408,7 @@ fn a_child_may_call_its_own_supervisor() {
             let above = above.clone();
             async move {
                 above.start_child(idle("b")).await?;
-                // The answer to this is the end of the caller.
+                // This call terminates the caller.
                 above.terminate_child("a").await?;
                 Ok::<(), ExitReason>(())
             }

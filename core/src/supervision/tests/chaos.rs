@@ -1,4 +1,4 @@
-//! Random trees under random failures and calls: what must hold whatever happens.
+//! Invariants of random trees under random failures and calls.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,7 +25,7 @@ fn strategy(draw: &mut EntropyStream) -> Strategy {
     ][draw.below(4) as usize]
 }
 
-/// Some of those that start before the child at `place`.
+/// Returns a random subset of the children that start before index `place`.
 fn dependencies(draw: &mut EntropyStream, place: usize) -> Vec<&'static str> {
     let earlier = IDS[..place].iter().copied();
     earlier.filter(|_| draw.chance(0.4)).collect()
@@ -91,7 +91,7 @@ fn tree(draw: &mut EntropyStream, starts: &Starts, control: &ChildControl) -> Su
     spec
 }
 
-/// One random call; what it answers does not matter, only that it is answered.
+/// Makes one random call, which must return; the result is ignored.
 async fn call(draw: &mut EntropyStream, supervisor: &SupervisorRef<Rt>, stopped: &mut Vec<&str>) {
     let id = IDS[draw.below(6) as usize];
     let answered = match draw.below(6) {
@@ -143,7 +143,7 @@ fn whatever_happens_children_come_back_in_order_and_everything_stops() {
                     pass(&node, millis(draw.below(40))).await;
                 }
             }
-            // All that was planned comes to pass, then there is peace.
+            // Let all planned failures happen and the tree settle.
             pass(&node, seconds(30)).await;
             if node.is_alive(supervisor.id()) {
                 let children = supervisor.which_children().await.unwrap();
@@ -168,8 +168,8 @@ fn whatever_happens_children_come_back_in_order_and_everything_stops() {
     }
 }
 
-/// Whenever a supervisor stops children one after the other, the later goes first
-/// and is gone before the next is asked.
+/// Checks that sequential stops run in reverse order, and that each child exits before the
+/// next is signalled.
 fn stops_go_in_reverse(seed: u64, events: &[Event]) {
     let mut order: BTreeMap<ProcessId, Vec<String>> = BTreeMap::new();
     let mut stopping: BTreeMap<ProcessId, ProcessId> = BTreeMap::new();
@@ -219,7 +219,7 @@ fn stops_go_in_reverse(seed: u64, events: &[Event]) {
     }
 }
 
-/// The number in the window that a decision names never exceeds the intensity.
+/// Checks that no restart decision reports more restarts in the window than the intensity.
 fn restarts_stay_within_the_limit(seed: u64, events: &[Event]) {
     let mut limits = BTreeMap::new();
     for event in events {

@@ -71,7 +71,7 @@ fn a_dependent_starts_again_although_its_tie_was_lost_during_the_back_off() {
                     supervisor.upgrade(spec().child(idle("c"))).await.unwrap();
                 }
                 pass(&node, seconds(10)).await;
-                // The second restart does not concern it.
+                // The second restart does not affect it.
                 let child = supervisor.which_child("c").await.unwrap();
                 assert_eq!((child.process.is_some(), child.starts), (true, 2));
             }

@@ -1,4 +1,4 @@
-//! A node, children that do as they are told, and the facts that came of it.
+//! A node, test-controlled children, and helpers that summarize their events.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::{Future, poll_fn};
@@ -16,7 +16,7 @@ use crate::testing::{self, TestRuntime};
 
 pub(super) type Rt = TestRuntime;
 
-/// How many interleavings each claim is checked under.
+/// Number of interleavings per test.
 const SEEDS: u64 = 40;
 
 /// See [`testing::story`].
@@ -32,12 +32,12 @@ pub(super) const fn millis(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// A child that runs until it is told to stop.
+/// Returns a child that runs until it is stopped.
 pub(super) fn idle(id: &str) -> ChildSpec<Rt> {
     ChildSpec::worker(id, |_context| std::future::pending::<()>())
 }
 
-/// Ends children from outside, each with the reason it is told.
+/// Makes children exit with reasons chosen by the test.
 #[derive(Clone, Default)]
 pub(super) struct ChildControl(Arc<Mutex<BTreeMap<String, PlannedEnds>>>);
 
@@ -48,7 +48,7 @@ struct PlannedEnds {
 }
 
 impl ChildControl {
-    /// A child that ends when `end` is called for it.
+    /// Returns a child that exits when `end` is called for it.
     pub(super) fn worker(&self, id: &str) -> ChildSpec<Rt> {
         let (control, name) = (self.clone(), id.to_owned());
         ChildSpec::worker(id, move |_context: Context<Rt>| {
@@ -57,7 +57,7 @@ impl ChildControl {
         })
     }
 
-    /// Ends the child, and its next incarnation too if called twice.
+    /// Makes the child exit, and its next incarnation too if called twice.
     pub(super) fn end(&self, id: &str, reason: ExitReason) {
         let mut control = self.0.lock().unwrap();
         let ends = control.entry(id.to_owned()).or_default();
@@ -87,33 +87,33 @@ impl ChildControl {
     }
 }
 
-/// Says how the starts of children go, one word a start; those not mentioned succeed.
+/// Scripted start outcomes for children, one per start; unscripted starts succeed.
 #[derive(Clone, Default)]
 pub(super) struct Starts(Arc<Mutex<BTreeMap<String, Vec<Start>>>>);
 
-/// How one start goes.
+/// The outcome of one start.
 #[derive(Clone, Copy)]
 pub(super) enum Start {
     /// Acknowledged after this time.
     Ready(Duration),
-    /// The child does not want to run.
+    /// The child declines to start.
     Ignore,
-    /// The child ends with an error.
+    /// The child exits with an error.
     Fail,
     /// The child panics.
     Panic,
-    /// The child never answers.
+    /// The child never acknowledges its start.
     Hang,
 }
 
 impl Starts {
-    /// How the next starts of a child go.
+    /// Scripts the next starts of a child.
     pub(super) fn plan(&self, id: &str, starts: &[Start]) {
         let mut plans = self.0.lock().unwrap();
         plans.entry(id.to_owned()).or_default().extend(starts);
     }
 
-    /// A child that starts as planned, within a minute, and ends when
+    /// Returns a child that starts as scripted, within a minute, and exits when
     /// [`end`](ChildControl::end) is called for it.
     pub(super) fn child(&self, id: &str, control: &ChildControl) -> ChildSpec<Rt> {
         let (starts, control, name) = (self.clone(), control.clone(), id.to_owned());
@@ -143,7 +143,7 @@ impl Starts {
     }
 }
 
-/// The end of a body that panics.
+/// Panics where a body must return an exit reason.
 pub(super) fn panics(text: &str) -> ExitReason {
     panic!("{text}")
 }
@@ -152,7 +152,7 @@ pub(super) fn crash() -> ExitReason {
     ExitReason::failed("crash")
 }
 
-/// Starts a supervisor that must start.
+/// Starts a supervisor and panics if that fails.
 pub(super) async fn start(node: &Node<Rt>, spec: SupervisorSpec<Rt>) -> SupervisorRef<Rt> {
     Supervisor::start(node, "top", spec).await.unwrap()
 }
@@ -162,7 +162,7 @@ pub(super) async fn pass(node: &Node<Rt>, time: Duration) {
     node.runtime().sleep(time).await;
 }
 
-/// Runs two futures side by side.
+/// Runs two futures concurrently.
 pub(super) async fn both<A: Future, B: Future>(a: A, b: B) -> (A::Output, B::Output) {
     let (mut a, mut b) = (pin!(a), pin!(b));
     let (mut left, mut right) = (None, None);
@@ -188,14 +188,14 @@ pub(super) async fn both<A: Future, B: Future>(a: A, b: B) -> (A::Output, B::Out
     .await
 }
 
-/// What happened since the last call, as [`script`] tells it.
+/// A cursor over new events, summarized by [`script`].
 pub(super) struct News {
     node: Node<Rt>,
     read: usize,
 }
 
 impl News {
-    /// News from now on.
+    /// Returns a cursor at the end of the event log.
     pub(super) fn of(node: &Node<Rt>) -> Self {
         let read = node.runtime().events().len();
         Self {
@@ -212,7 +212,7 @@ impl News {
     }
 }
 
-/// The process of a child, which must run.
+/// Returns the process of a child, which must be running.
 pub(super) async fn process(supervisor: &SupervisorRef<Rt>, id: &str) -> ProcessId {
     let child = supervisor.which_child(id).await.unwrap();
     assert_eq!(child.status, ChildStatus::Running, "{id}");
@@ -223,11 +223,11 @@ pub(super) async fn status(supervisor: &SupervisorRef<Rt>, id: &str) -> ChildSta
     supervisor.which_child(id).await.unwrap().status
 }
 
-/// What supervisors did, in short.
+/// Summarizes supervisor events.
 ///
-/// `+a` started, `xa` failed to start, `oa` did not want to run, `!a` ended by
-/// itself, `~a` restart decided, `^a` restart cancelled, `.a` asked to stop, `ka` killed for being late, `-a`
-/// ended as asked, `[a` added, `]a` removed.
+/// `+a` started, `xa` failed to start, `oa` declined to start, `!a` exited by itself, `~a`
+/// restart decided, `^a` restart cancelled, `.a` stop requested, `ka` killed after a
+/// timeout, `-a` exited on request, `[a` added, `]a` removed.
 fn script(events: &[Event]) -> String {
     let mut words = Vec::new();
     for event in events {
@@ -267,7 +267,7 @@ fn script(events: &[Event]) -> String {
     words.join(" ")
 }
 
-/// What a supervisor says of its end that needed more restarts than it allows.
+/// Returns the exit detail of a supervisor that exceeded its restart intensity.
 pub(super) fn given_up(reason: &ExitReason) -> String {
     let ExitReason::Shutdown(Some(detail)) = reason else {
         panic!("{reason}");

@@ -1,4 +1,4 @@
-//! Back-off, and limits of one child.
+//! Tests of backoff and per-child restart limits.
 
 use super::fixture::*;
 use crate::event::{Event, SupervisionEvent};
@@ -64,7 +64,7 @@ fn a_restart_happens_when_its_wait_is_over_and_not_before() {
         control.end("a", crash());
         pass(&node, millis(900)).await;
         assert_eq!(status(&supervisor, "a").await, ChildStatus::Restarting);
-        // One child's wait is no other's.
+        // One child's backoff does not delay another.
         control.end("b", crash());
         pass(&node, millis(50)).await;
         process(&supervisor, "b").await;
@@ -162,7 +162,7 @@ fn a_child_that_exceeds_its_own_limit_is_given_up_alone() {
             let severities = incidents(&node).into_iter().map(|(severity, _)| severity);
             let expected = [Severity::Warning, Severity::Error];
             assert_eq!(severities.collect::<Vec<_>>(), expected);
-            // Whoever knows better may start it again.
+            // A caller can still restart it manually.
             supervisor.restart_child("a").await.unwrap();
         });
     }
@@ -215,7 +215,8 @@ fn a_significant_child_that_is_given_up_has_ended_for_good() {
 fn one_flapping_agent_does_not_take_the_others_along() {
     story(|node| async move {
         let control = ChildControl::default();
-        // The original gave all agents together 10 restarts in 60 s.
+        // The limit of 10 restarts in 60 s applies to each child, not to all children
+        // together.
         let own = RestartLimit {
             intensity: 10,
             period: seconds(60),

@@ -1,4 +1,4 @@
-//! Claims about the pure machines, fact by fact.
+//! Tests of the pure state machines, one input at a time.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::supervision::supervisor_spec::SupervisorFlags;
 use crate::supervision::table::ChildKey;
 use crate::types::Strategy;
 
-/// No word.
+/// No effects.
 const NOTHING: [&str; 0] = [];
 
 const REFUSED: SpawnError = SpawnError::TooManyProcesses { limit: 1 };
@@ -28,7 +28,7 @@ fn process(local: u64) -> ProcessId {
     }
 }
 
-/// A machine and the time.
+/// A state machine and the current time.
 struct Bench<M> {
     machine: M,
     now: Timestamp,
@@ -40,7 +40,7 @@ impl<M: Machine<()>> Bench<M> {
         Self { machine, now }
     }
 
-    /// Feeds one fact; answers what is to be done, without announcements.
+    /// Feeds one input and returns the resulting effects, excluding emitted events.
     fn feed(&mut self, input: Input<M::Call>) -> Vec<String> {
         let mut fx = Vec::new();
         let moment = Moment {
@@ -145,7 +145,7 @@ fn a_restart_that_is_due_does_not_wake_a_busy_supervisor() {
     assert_eq!(group.feed(Input::Spawned(b, Ok(process(3)))), NOTHING);
     let ready = Input::Answered(process(3), Start::Ready(None));
     assert_eq!(group.feed(ready), ["ready"]);
-    // The restart of a is refused and due again, when b has to be restarted.
+    // The spawn of a is rejected, and its retry is due when b has to be restarted.
     group.feed(Input::Ended(process(2), ExitReason::Killed));
     group.feed(Input::Spawned(a, Err(REFUSED)));
     let ended = Input::Ended(process(3), ExitReason::Killed);
@@ -166,7 +166,7 @@ fn a_child_that_was_about_to_start_when_the_pool_gave_up_is_stopped_too() {
         pool.feed(Input::Ended(process, ExitReason::Killed));
         pool.feed(Input::Spawned(key, Err(REFUSED)));
     }
-    // Four restarts are spent; the next refusal is one too many.
+    // Four restarts are used; the next rejection exceeds the limit.
     assert_eq!(pool.feed(Input::Tick), ["spawn w#1", "spawn w#2"]);
     assert_eq!(pool.feed(Input::Spawned(first, Err(REFUSED))), NOTHING);
     let spawned = Input::Spawned(second, Ok(process(30)));

@@ -1,4 +1,4 @@
-//! Claims about supervisors, over many interleavings of tasks.
+//! Tests of supervisors, over many task interleavings.
 
 mod callers_below;
 mod calls;

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 
 type Notices = Arc<Mutex<Vec<(bool, ExitReason)>>>;
 
-/// A child that writes down the exit signals that it gets.
+/// Returns a child that records the exit signals it receives.
 fn witness(id: &str, notices: &Notices) -> ChildSpec<Rt> {
     let notices = notices.clone();
     ChildSpec::worker(id, move |context: Context<Rt>| {
@@ -79,7 +79,7 @@ fn a_child_that_is_stopped_on_request_has_ended_for_its_peers() {
         supervisor.terminate_child("a").await.unwrap();
         pass(&node, seconds(1)).await;
         assert_eq!(*notices.lock().unwrap(), [(true, ExitReason::SHUTDOWN)]);
-        // It is stopped already: nothing ends a second time.
+        // It is already stopped, so there is no second exit.
         supervisor.terminate_child("a").await.unwrap();
         pass(&node, seconds(1)).await;
         assert_eq!(notices.lock().unwrap().len(), 1);

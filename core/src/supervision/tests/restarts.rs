@@ -1,4 +1,4 @@
-//! Who is restarted, in which order, and when it is too much.
+//! Tests of restart strategies, order and intensity limits.
 
 use super::fixture::*;
 use crate::event::{Event, SupervisionEvent};
@@ -39,7 +39,8 @@ fn rest_for_one_takes_those_that_started_later() {
     crash_of_b(Strategy::RestForOne, "!b ~b .c -c +b +c");
 }
 
-/// How a child ends, and whether a permanent, transient and temporary one comes back.
+/// Returns exit reasons, each with whether a permanent, transient and temporary child
+/// restarts.
 fn policies() -> [(ExitReason, [bool; 3]); 5] {
     let full = ExitReason::Shutdown(Some("full".into()));
     [
@@ -77,7 +78,7 @@ fn a_child_comes_back_by_its_policy_and_its_reason() {
                 let transient = transient.await.unwrap().status;
                 assert_eq!(transient == ChildStatus::Running, back[1]);
                 assert_eq!(transient == ChildStatus::Stopped, !back[1]);
-                // The spec of a temporary child goes with its process.
+                // The spec of a temporary child is removed when its process exits.
                 assert_eq!(temporary.await, None);
             }
         });
@@ -204,7 +205,7 @@ fn a_supervisor_that_restarts_too_often_stops_its_children_and_ends_with_shutdow
             );
             assert_eq!(given_up(&supervisor.ended().await), told);
             assert_eq!(news.read(), "!a intensity:a stopping .c -c .b -b stopped");
-            // Who asks late is told the same.
+            // A later caller receives the same reason.
             assert_eq!(given_up(&supervisor.ended().await), told);
             let severities = incidents(&node).into_iter().map(|(severity, _)| severity);
             assert_eq!(
@@ -277,7 +278,7 @@ fn the_end_of_a_nested_supervisor_counts_once_for_its_parent() {
         assert_eq!(inner.id(), after);
         let last = process(&inner, "a").await;
         control.end("a", crash());
-        // What the outer one says names the child at the bottom of the trouble.
+        // The outer supervisor's exit reason names the child that caused the failure.
         let told = given_up(&supervisor.ended().await);
         let inner = format!("child `inner` {after} ended: shutdown: restart 1 within 5s");
         let cause = format!("child `a` {last} ended: error: crash");

@@ -1,4 +1,4 @@
-//! How supervisors and children stop.
+//! Tests of stopping supervisors and children.
 
 use super::fixture::*;
 use crate::event::{Event, SupervisionEvent};
@@ -14,7 +14,7 @@ fn one_for_one() -> SupervisorSpec<Rt> {
     SupervisorSpec::new(Strategy::OneForOne).intensity(100, seconds(60))
 }
 
-/// A child that takes its time to stop and then ends with `reason`.
+/// Returns a child that takes `time` to stop and then exits with `reason`.
 fn slow(id: &str, time: std::time::Duration, reason: ExitReason) -> ChildSpec<Rt> {
     ChildSpec::worker(id, move |context: Context<Rt>| {
         let reason = reason.clone();

@@ -1,4 +1,4 @@
-//! Supervisors that end because their children did.
+//! Tests of automatic shutdown when significant children exit.
 
 use super::fixture::*;
 use crate::process::ExitReason;

@@ -1,4 +1,4 @@
-//! How supervisors come up, or do not.
+//! Tests of supervisor startup and its failures.
 
 use super::fixture::*;
 use crate::failure::Severity;
@@ -31,7 +31,7 @@ fn defaults_are_those_of_otp() {
     assert_eq!(flags.auto_shutdown, AutoShutdown::Never);
 }
 
-/// Specs that contradict themselves, and what is wrong with each.
+/// Returns invalid specs with their expected errors.
 fn wrong() -> Vec<(SupervisorSpec<Rt>, SpecError)> {
     let any = || empty().auto_shutdown(AutoShutdown::AnySignificant);
     let a = || "a".into();

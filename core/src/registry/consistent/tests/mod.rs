@@ -1,4 +1,4 @@
-//! Stories of a node and its store.
+//! Tests of the consistent backend on one node and its store.
 
 mod refused_switches;
 mod scene;

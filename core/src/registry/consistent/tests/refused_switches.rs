@@ -1,4 +1,4 @@
-//! Registries that do not switch to a store, and lose nothing by it.
+//! A rejected switch to a store loses no registrations.
 
 use std::future::{poll_fn, ready};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::store::{
     Unavailable,
 };
 
-/// An engine that can be reached only for so many more transactions.
+/// An engine that becomes unreachable after a given number of transactions.
 #[derive(Debug)]
 struct Brittle {
     inner: Arc<dyn Engine>,
@@ -77,7 +77,7 @@ fn a_store_that_falls_silent_at_any_point_changes_nothing() {
         let before = scene.registry.list("s").unwrap();
         let mut watch = scene.registry.watch("s", Query::all()).unwrap();
         assert!(matches!(watch.try_next(), Some(Notice::Snapshot(_))));
-        // All names take four transactions.
+        // Importing all names takes four transactions.
         for transactions in 0..4 {
             let store = Brittle::store(&scene.store, transactions);
             let spec = over(&store, OnLoss::Exit);
@@ -158,7 +158,7 @@ fn a_switch_that_is_cancelled_at_any_point_leaves_one_backend_in_charge_of_all()
 fn a_registry_does_not_switch_from_a_store_to_the_same_and_keeps_all_it_has_there() {
     play(&ConsistentConfig::default(), |scene| async move {
         let holder = scene.register("k").await.unwrap();
-        // This registry has no supervisor, and its driver is another one's.
+        // This registry has no supervisor, and the driver belongs to another registry.
         let refused = scene.switch(WITHIN).await;
         assert_eq!(refused, Err(SwitchError::NoSupervisor));
         assert_eq!(scene.holder("k"), Some(holder));
@@ -174,7 +174,7 @@ fn a_registry_does_not_switch_from_a_store_to_the_same_and_keeps_all_it_has_ther
         scene.pass(TTL * 3).await;
         assert_eq!(scene.holder("k"), Some(holder));
         assert!(scene.node.is_alive(holder) && scene.in_store("k").await);
-        // Its own store is another one.
+        // Its own driver uses a different store.
         let own = BackendConfig::consistent(ConsistentConfig::default().ttl(TTL));
         let spec = scene.registry.config().backend_spec_for(&own).cast();
         scene.registry.switch_to(spec, WITHIN).await.unwrap();

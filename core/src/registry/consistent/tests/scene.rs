@@ -1,4 +1,4 @@
-//! What the stories are played on.
+//! Fixture for tests of the consistent backend.
 
 use std::future::Future;
 use std::time::Duration;
@@ -25,8 +25,8 @@ pub(super) const LIMIT: Duration = Duration::from_secs(10);
 pub(super) const WITHIN: SwitchOptions = SwitchOptions::within(LIMIT);
 const SEEDS: u64 = 20;
 
-/// A node with a registry `names`, its unique scope `s`, and a store that the story can
-/// reach behind the back of the registry.
+/// A node with a registry `names`, its unique scope `s`, and a store that the test can
+/// access directly.
 pub(super) struct Scene {
     pub(super) node: Node<TestRuntime>,
     pub(super) registry: Registry<TestRuntime>,
@@ -34,7 +34,7 @@ pub(super) struct Scene {
     pub(super) top: SupervisorRef<TestRuntime>,
 }
 
-/// Plays a story on a registry over the store.
+/// Runs a test on a registry backed by the store.
 pub(super) fn play<F: Future<Output = ()>>(config: &ConsistentConfig, story: impl Fn(Scene) -> F) {
     play_on(story, &async |node, store| {
         let config = config.clone().ttl(TTL);
@@ -49,7 +49,7 @@ pub(super) fn play<F: Future<Output = ()>>(config: &ConsistentConfig, story: imp
     });
 }
 
-/// Plays a story on a registry in memory, beside the store.
+/// Runs a test on an in-memory registry, with the store also running.
 pub(super) fn play_in_memory<F: Future<Output = ()>>(story: impl Fn(Scene) -> F) {
     play_on(story, &async |node, _store| {
         let config = RegistryConfig::new()
@@ -111,7 +111,7 @@ impl Scene {
         self.node.runtime().sleep(time).await;
     }
 
-    /// Another node puts a name into the store.
+    /// Writes a name to the store on behalf of another node.
     pub(super) async fn elsewhere(&self, name: &str) -> ProcessId {
         let process = ProcessId {
             node: NodeId(2),
@@ -133,7 +133,7 @@ impl Scene {
         self.store.get(place).await.unwrap().is_some()
     }
 
-    /// How many keys the registry has in the store.
+    /// Returns the number of keys that the registry has in the store.
     pub(super) async fn rows(&self) -> usize {
         let all = Read::new(Naming::new(&"names".into()).all());
         self.store.read(all).await.unwrap().entries.len()
@@ -149,13 +149,13 @@ impl Scene {
     }
 }
 
-/// How a registry switches to a store.
+/// Returns the spec for switching to a store.
 pub(super) fn over(store: &Store, on_loss: OnLoss) -> BackendSpec<TestRuntime> {
     let config = ConsistentConfig::default().ttl(TTL).on_loss(on_loss);
     Consistent::spec(config, store.clone()).unwrap()
 }
 
-/// How it switches back.
+/// Returns the spec for switching back to memory.
 pub(super) fn memory(scene: &Scene) -> BackendSpec<TestRuntime> {
     scene
         .registry

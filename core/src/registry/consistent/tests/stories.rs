@@ -1,4 +1,4 @@
-//! Sessions that end, stores that fall silent, drivers that crash.
+//! Tests of session expiry, unresponsive stores and driver crashes.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ fn a_name_that_another_node_holds_is_refused_until_that_node_lets_go() {
                 holder
             })
         );
-        // Who was refused sees why.
+        // The rejected caller can see the current holder.
         assert_eq!(scene.holder("k"), Some(holder));
         let removal = Removal::new("s", "k");
         let not_ours = scene.registry.unregister(removal).await.map(drop);
@@ -96,7 +96,7 @@ fn a_lost_session_takes_its_names_along_before_others_can_have_them() {
             matches!(&changes[..], [Change::Unregistered { entry, cause: Cause::NodeGone }] if entry.process == holder),
             "{changes:?}"
         );
-        // With the next session it goes on.
+        // Registration resumes with the next session.
         scene.pass(TTL).await;
         let next = scene.register("k").await.unwrap();
         assert_eq!(scene.holder("k"), Some(next));
@@ -121,7 +121,7 @@ fn while_the_store_is_silent_changes_are_refused_and_names_end_before_their_leas
         assert!(scene.node.is_alive(holder), "it was only told");
         scene.top.restart_child("store").await.unwrap();
         scene.pass(Duration::from_secs(1)).await;
-        // What the old session left is taken away, and not held against anybody.
+        // The old session's keys are removed and cause no conflict.
         assert!(!scene.in_store("k").await);
         let again = Registration::new("s", "k", holder);
         assert!(scene.registry.register(again).await.unwrap().fresh);
@@ -136,7 +136,7 @@ fn a_driver_that_crashes_and_comes_back_in_time_goes_on_with_all_names() {
         let driver = scene.child("session").await;
         scene.node.kill(driver);
         scene.node.exited(driver).await;
-        // Longer than the session of the one before could have lived.
+        // Wait longer than the previous driver's session could have lasted.
         scene.pass(3 * TTL).await;
         assert_eq!(scene.holder("k"), Some(holder));
         assert!(scene.in_store("k").await);
@@ -188,7 +188,7 @@ fn a_process_that_ends_while_its_registration_is_under_way_leaves_nothing() {
         let asking = scene
             .node
             .start(ProcessSpec::new("asking"), move |_context| async move {
-                // Whether it came before the end or after it.
+                // The registration may be ordered before or after the exit.
                 drop(registry.register(wanted).await);
             });
         let asking = asking.unwrap();

@@ -14,7 +14,7 @@ use crate::registry::query::Query;
 use crate::registry::{Cause, Metadata, Notice, Rule, SwitchError};
 use crate::runtime::Clock;
 
-/// Why a process ended.
+/// Returns the exit reason of a process.
 fn exit_reason(events: &[Event], of: ProcessId) -> Option<ExitReason> {
     events.iter().find_map(|event| {
         if let Event::Process(ProcessEvent::Exited { process, reason }) = event {
@@ -74,7 +74,7 @@ fn everything_moves_there_and_back_and_nobody_who_watches_notices() {
             assert!(registry.address::<u32>("s", "a").is_ok());
             assert_eq!(registry.meta("epoch"), Some(Value::Int(7)));
             scene.sound();
-            // The value of the registry is put there a moment later.
+            // The registry's value is written slightly later.
             scene.pass(TTL * 3).await;
             assert_eq!((view(), scene.rows().await), (before.clone(), 74));
             let last = revisions().max();
@@ -112,7 +112,7 @@ fn a_name_that_another_node_has_stops_the_switch_unless_its_loss_is_accepted() {
         assert_eq!(scene.registry.backend_kind(), "memory");
         assert_eq!(scene.holder("lost"), Some(loser));
         assert_eq!(watch.try_next(), None);
-        // What was claimed is let go of.
+        // The claimed names are released.
         scene.pass(Duration::from_millis(1)).await;
         assert_eq!(scene.rows().await, 1);
 

@@ -1,4 +1,4 @@
-//! Claims about a backend that is replaced while it is read.
+//! Tests of replacing a backend during a read.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ fn who_reads_the_first_backend_while_it_is_replaced_reads_the_next() {
         backend.whereis("s", "a")
     });
     assert_eq!((found, asked.get()), (Ok(Some(process(1))), 2));
-    // The data of the one before are dropped, though its handle is kept.
+    // The previous backend's data is dropped, although its handle is kept.
     assert_eq!((first.stats().entries(), first.scopes()), (0, Vec::new()));
     assert_eq!(active.with(|backend| backend.kind()), next.kind());
 }

@@ -1,4 +1,4 @@
-//! A host that says what the test tells it to, and remembers what it was told.
+//! A mock host with scripted responses that records its notifications.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -30,7 +30,7 @@ pub(in crate::registry) struct Told {
     pub(in crate::registry) once_decided: Option<Box<dyn FnOnce() + Send>>,
 }
 
-/// The host. Every process of node 1 lives until the test says otherwise.
+/// The mock host. Every process of node 1 is alive until the test marks it dead.
 pub(in crate::registry) struct Fixture {
     name: Label,
     told: Mutex<Told>,
@@ -41,7 +41,7 @@ impl Fixture {
         self.told.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Everything that changed since the last time, flattened.
+    /// Returns all changes since the last call, flattened.
     pub(in crate::registry) fn changes(&self) -> Vec<Change> {
         std::mem::take(&mut self.told().batches).concat()
     }
@@ -121,22 +121,22 @@ pub(in crate::registry) fn both(options: &LocalOptions) -> Vec<(Arc<Fixture>, Lo
     backends
 }
 
-/// The answer, which a local backend gives at once.
+/// Unwraps a result, which a local backend returns immediately.
 pub(in crate::registry) fn done<T>(answer: Answer<T>) -> T {
     answer.now().expect("a local backend answers at once")
 }
 
-/// Asks for a name of scope `s`.
+/// Returns a registration for a name in scope `s`.
 pub(in crate::registry) fn wanted(name: &str, holder: u64) -> Registration {
     Registration::new("s", name, process(holder))
 }
 
-/// Asks for a membership in a group of scope `g`.
+/// Returns a registration for a group in scope `g`.
 pub(in crate::registry) fn joined(name: &str, member: u64) -> Registration {
     Registration::new("g", name, process(member))
 }
 
-/// Nothing that is stored twice differs.
+/// Asserts that all redundantly stored data is consistent.
 #[track_caller]
 pub(in crate::registry) fn assert_sound(backend: &Local) {
     assert_eq!(backend.audit(), Vec::<Label>::new());

@@ -1,4 +1,4 @@
-//! Claims about the local backends.
+//! Tests of the local backends.
 
 mod active_backend;
 pub(in crate::registry) mod fixture;

@@ -1,4 +1,4 @@
-//! Claims that need threads that truly run at once.
+//! Tests that need parallel threads.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
@@ -24,8 +24,8 @@ struct Fixture {
     registry: Registry<TokioRuntime>,
 }
 
-/// Plays a story with each backend. In the end nothing is left, and as many
-/// registrations were told to have gone as to have come.
+/// Runs a test with each backend, then checks that no entry remains and that as many
+/// removals as registrations were reported.
 fn on_threads<F: Future<Output = ()>>(story: impl Fn(Fixture) -> F) {
     for partitions in [1, 8] {
         let executor = tokio::runtime::Builder::new_multi_thread()
@@ -84,13 +84,13 @@ impl Fixture {
         Worker { process, done }
     }
 
-    /// Waits for some work, which must not have failed.
+    /// Waits for a worker and asserts that it succeeded.
     async fn finished(&self, worker: Worker) {
         self.node.exited(worker.process).await;
         assert!(worker.done.load(Ordering::SeqCst), "a worker panicked");
     }
 
-    /// Lets so many processes work at once, and waits for all of them.
+    /// Runs `count` workers concurrently and waits for all of them.
     async fn together<W, F>(&self, count: u64, work: W)
     where
         W: Fn(Self, u64) -> F,
@@ -148,7 +148,7 @@ fn of_many_racers_one_wins_and_the_others_learn_the_holder() {
 fn a_reader_sees_exactly_what_holds_while_it_reads() {
     const ROUNDS: u64 = 1500;
     on_threads(|fixture| async move {
-        // Twice the number of the round, plus one while the writer is between.
+        // Twice the round number, plus one while the writer is mid-round.
         let begun = Arc::new(AtomicU64::new(0));
         let done = Arc::new(AtomicU64::new(0));
         let holder = fixture.idler();
@@ -169,8 +169,8 @@ fn a_reader_sees_exactly_what_holds_while_it_reads() {
     });
 }
 
-/// Round by round: registers, updates, and takes the name away again; the metadata
-/// say which round it is.
+/// Registers, updates and unregisters the name in each round; the metadata holds the round
+/// number.
 async fn write(
     fixture: &Fixture,
     holder: ProcessId,
@@ -202,7 +202,8 @@ async fn write(
     }
 }
 
-/// What is read lies between what was done before and what has begun since.
+/// Asserts that a read lies between the last write completed before it and the last write
+/// started by its end.
 fn read(fixture: &Fixture, holder: ProcessId, begun: &AtomicU64, done: &AtomicU64) {
     let after = done.load(Ordering::SeqCst);
     let seen = fixture.registry.lookup("s", "a").unwrap();
@@ -237,7 +238,7 @@ fn a_dead_holder_never_blocks() {
                     fixture.registry.register(joined).await.unwrap();
                     let (other, leaver) = (fixture.clone(), name.clone());
                     let beside = fixture.worker(async move {
-                        // Its end and its leave may meet in any order.
+                        // The exit and the leave may happen in either order.
                         let left = other
                             .registry
                             .unregister(Removal::new("s", leaver).of(holder));

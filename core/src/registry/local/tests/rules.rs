@@ -1,4 +1,4 @@
-//! Who may register, change and remove what.
+//! Tests of the rules for registering, updating and removing entries.
 
 use super::fixture::{assert_sound, both, done, joined, process, wanted};
 use crate::event::RegistryEvent;
@@ -310,7 +310,7 @@ fn a_query_looks_through_one_instant_and_holds_nothing_up() {
         for query in queries {
             let before = backend.select("s", &query);
             let candidates = backend.candidates("s", &query, || ()).unwrap();
-            // A lock that was still held would stop these for ever.
+            // These calls would deadlock if a lock were still held.
             let gone = Query::all().prefix("a/");
             let gone = done(backend.unregister_matching(&"s".into(), &gone, process(2)));
             let gone = gone.unwrap();

@@ -1,4 +1,4 @@
-//! Claims about single operations that meet at the same instant.
+//! Tests of races between individual operations.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::sync_channel;
@@ -10,7 +10,7 @@ use crate::registry::local::LocalOptions;
 use crate::registry::metadata::Value;
 use crate::registry::{Backend, Metadata, MetadataUpdate, RegistryError, Removal, Update};
 
-/// Lets threads begin each round together.
+/// A barrier that starts each round on all threads together.
 struct Rounds(AtomicU64);
 
 impl Rounds {
@@ -122,7 +122,7 @@ fn an_end_right_after_the_holder_was_admitted_is_not_missed() {
         let (exited, told) = sync_channel(1);
         fixture.told().once_decided = Some(Box::new(move || {
             go.send(()).unwrap();
-            // It has all the time that it needs, unless something holds it.
+            // Long enough for the other thread to finish unless it is blocked.
             told.recv_timeout(Duration::from_millis(50)).ok();
         }));
         let (fixture, backend) = (&fixture, &backend);

@@ -1,4 +1,4 @@
-//! Nodes that come and go with many names, and nodes that are no members.
+//! Tests of nodes that join and leave with many names, and of non-members.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -23,11 +23,11 @@ use crate::registry::query::Query;
 use crate::runtime::{Incarnation, NodeId, Timestamp};
 use crate::testing;
 
-/// How many names the first node has, and how many the others take at a time.
+/// The number of names on the first node, and the batch size in which peers apply them.
 const NAMES: usize = 100;
 const BATCH: usize = 8;
 
-/// One node with many names, and a second one that has just come up.
+/// Returns one node with many names and a second node that has just started.
 fn joining() -> Network {
     let config = ReplicatedConfig {
         apply_batch_max: BATCH,
@@ -81,10 +81,10 @@ fn a_name_that_is_given_away_while_its_holder_comes_in_is_decided_by_rule() {
         }
         while advance(&mut network, 1) {}
     }
-    // Nothing is seen yet. Of the last name nothing was looked at either.
+    // No name is visible yet, and the last one has not been processed.
     assert_eq!(network.holder(2, "k99"), None);
     let late = network.register(2, SCOPE, "k99").expect("free here");
-    // The first one was, and whoever took it now would lose it.
+    // The first one has been processed, so a new claim on it would lose.
     let refused = network.register(2, SCOPE, "k0");
     let holder = network.holder(1, "k0").expect("it is held");
     let is_refused = matches!(
@@ -94,7 +94,7 @@ fn a_name_that_is_given_away_while_its_holder_comes_in_is_decided_by_rule() {
     assert!(is_refused, "{refused:?}");
     assert_eq!(network.holder(2, "k3"), Some(early));
     network.settle();
-    // The first node had not heard of anybody when it gave its names away.
+    // The first node knew no peers when it registered its names.
     for node in 1..=2 {
         assert_eq!(network.holder(node, "k3"), Some(early));
         assert_eq!(network.holder(node, "k99"), Some(late));
@@ -116,7 +116,7 @@ fn the_names_of_a_node_that_goes_go_little_by_little_and_are_free_for_whoever_as
     assert_eq!(network.holder(2, "k99"), Some(process));
     while advance(&mut network, 2) {}
     assert_eq!(network.site(2).seen.len(), 1);
-    // It comes back with other names while the old ones go.
+    // It restarts with other names while the old ones are being removed.
     network.start(1);
     network.register(1, SCOPE, "k1").expect("free");
     network.heal();
@@ -142,7 +142,7 @@ fn nothing_is_taken_from_who_is_no_member_nor_given_to_it_until_it_is_one() {
     assert_eq!(network.holder(2, "a"), None);
     let replica = network.sites[&1].replica.as_ref().expect("it is up");
     assert_eq!(replica.meta.present().count(), 0);
-    // Once it does, nobody has to ask again.
+    // Once it does, no request has to be repeated.
     network.flights.clear();
     network.introduce(1);
     network.deliver_all();
@@ -166,7 +166,7 @@ fn an_earlier_start_is_taken_for_the_member_once_the_later_one_has_gone() {
     }
     network.round();
     assert_eq!(network.holder(1, "k"), None);
-    // Too late to mean anything.
+    // A stale update has no effect.
     network.tell(1, MemberUpdate::Up(early));
     assert_eq!(network.holder(1, "k"), None);
     for news in [MemberUpdate::Down(late), MemberUpdate::Up(early)] {
@@ -183,7 +183,7 @@ const fn member(node: u32) -> Member {
     }
 }
 
-/// A replica of node 2 with so many names.
+/// Returns a replica of node 2 with the given number of names.
 fn owner(names: usize) -> Replica {
     let Member { node, incarnation } = member(2);
     let me = Origin {
@@ -208,7 +208,7 @@ fn owner(names: usize) -> Replica {
     replica
 }
 
-/// Brings messages to and fro, with pauses for others, until there are none.
+/// Exchanges messages until none remain, yielding to other threads in between.
 fn bring(backend: &Replicated, owner: &mut Replica) {
     let (shared, seal, now) = (&backend.shared, Seal::of("names"), Timestamp(1));
     loop {
@@ -236,7 +236,7 @@ fn bring(backend: &Replicated, owner: &mut Replica) {
     }
 }
 
-/// Ends the threads that look at it, also if the test fails.
+/// Stops the threads that poll the flag, even if the test fails.
 struct Over<'a>(&'a AtomicBool);
 
 impl Drop for Over<'_> {

@@ -1,4 +1,4 @@
-//! Names that were given away twice.
+//! Tests of names that were registered twice.
 
 use std::sync::Arc;
 
@@ -71,7 +71,7 @@ fn a_loser_may_stay_without_its_name() {
     network.settle();
     assert_eq!(network.holder(2, "k"), Some(one));
     assert!(network.site(2).alive.contains(&other));
-    // Started again or not, it finds the name taken.
+    // Whether or not it restarts, it finds the name taken.
     let again = network.ask(2, Registration::new(SCOPE, "k", other));
     let (key, holder) = (Key::new(SCOPE, "k"), one);
     assert_eq!(again, Err(RegistryError::AlreadyRegistered { key, holder }));
@@ -85,7 +85,7 @@ fn a_higher_priority_wins_over_an_earlier_claim_and_stays_as_it_was_first() {
     let second = network.process(2);
     let wanted = Registration::new(SCOPE, "k", second).priority(1);
     network.ask(2, wanted).expect("free there");
-    // Registering again does not make it any weaker: others may have yielded already.
+    // Registering again does not weaken the claim: others may have yielded already.
     network
         .ask(2, Registration::new(SCOPE, "k", second))
         .expect("its own name");
@@ -98,7 +98,7 @@ fn a_higher_priority_wins_over_an_earlier_claim_and_stays_as_it_was_first() {
 #[test]
 fn a_winner_that_comes_and_ends_in_one_batch_leaves_the_name_with_its_holder() {
     let mut network = network(2);
-    // Neither hears of the other before all of this has happened.
+    // The nodes exchange no messages until all of this has happened.
     for name in ["busy", "busier"] {
         network.register(1, SCOPE, name).expect("free here");
     }
@@ -135,7 +135,7 @@ fn who_hears_of_the_end_of_a_winner_first_sees_the_loser_until_it_hears_of_the_r
     let loser = network.register(1, SCOPE, "k").expect("free here");
     let winner = network.register(2, SCOPE, "k").expect("free there");
     network.heal();
-    // 1 and 2 do not hear of each other yet; 3 hears of both.
+    // Nodes 1 and 2 are not connected yet; node 3 is connected to both.
     let meet = |network: &mut Network, other: u32| {
         for node in [3, other] {
             network.flush(node);
@@ -225,7 +225,7 @@ fn the_removal_of_a_loser_reaches_third_nodes() {
     network.split(&[2]);
     let winner = network.register(1, SCOPE, "k").expect("free here");
     let loser = network.register(2, SCOPE, "k").expect("free there");
-    // The third node hears of the loser only, then of both.
+    // The third node sees only the losing claim, then both.
     network.link(2, 3, true);
     network.introduce(3);
     network.introduce(2);
@@ -292,7 +292,7 @@ fn a_restarted_node_does_not_take_names_from_those_who_have_long_held_them() {
     network.settle();
     network.crash(1);
     network.start(1);
-    // It has heard of nobody yet, and its logical clock begins anew.
+    // It knows no peers yet, and its logical clock is reset.
     network
         .register(1, SCOPE, "k")
         .expect("free as far as it knows");

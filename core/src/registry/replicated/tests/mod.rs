@@ -1,5 +1,5 @@
-//! Replicas driven by hand, without a runtime: every message, every tick and every word
-//! of the membership is the test's.
+//! Tests of replicas without a runtime: the test drives every message, tick and membership
+//! update.
 
 mod coming;
 mod conflicts;

@@ -1,5 +1,5 @@
-//! Random stories against the plain meaning of a replicated registry: readers see the
-//! union of what owners hold, and of a unique name the best claim.
+//! Randomized tests against a reference model: readers see the union of all owners'
+//! entries, and the best claim for each unique name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::registry::key::{Key, Keys};
 use crate::registry::metadata::{Metadata, Value};
 use crate::registry::operation::{MetadataUpdate, Registration, Update};
 
-/// What readers see: names with holders and metadata, without what is local to a node.
+/// A reader's view: names with holders and metadata, without node-local fields.
 type Seen = BTreeSet<(Key, ProcessId, Metadata, usize)>;
 
 fn counted(all: impl Iterator<Item = (Key, ProcessId, Metadata)>) -> Seen {
@@ -32,8 +32,8 @@ fn counted(all: impl Iterator<Item = (Key, ProcessId, Metadata)>) -> Seen {
 }
 
 impl Network {
-    /// What everybody should see, as far as owners say; and the names that two of them
-    /// still hold.
+    /// Returns the expected view according to the owners, and the names that are still
+    /// contested.
     fn truth(&self) -> (Seen, Vec<Key>) {
         let mut names: BTreeMap<Key, &Row> = BTreeMap::new();
         let (mut groups, mut contested) = (Vec::new(), Vec::new());
@@ -61,7 +61,7 @@ impl Network {
         (counted(names.chain(groups)), contested)
     }
 
-    /// In what the nodes that are up do not agree with each other and with their rows.
+    /// Describes how the live nodes differ from each other or from their rows, if they do.
     pub(super) fn disagreement(&self) -> Option<String> {
         let (truth, contested) = self.truth();
         if !contested.is_empty() {
@@ -95,7 +95,7 @@ impl Network {
         None
     }
 
-    /// What must hold at any time, agreed or not.
+    /// Checks the invariants that hold even before convergence.
     fn audit(&self) {
         for (node, site) in &self.sites {
             let Some(replica) = &site.replica else {
@@ -111,7 +111,7 @@ impl Network {
     }
 }
 
-/// One step of a story. Numbers are taken modulo what there is.
+/// One test step. Indexes are taken modulo the number of candidates.
 #[derive(Debug, Clone)]
 enum Act {
     Ask(Ask),
@@ -119,7 +119,7 @@ enum Act {
     Trouble(Trouble),
 }
 
-/// What callers on a node do.
+/// A request from a local caller.
 #[derive(Debug, Clone)]
 enum Ask {
     Register { node: u32, name: u8, priority: i8 },
@@ -133,7 +133,7 @@ enum Ask {
     OpenScope { node: u32 },
 }
 
-/// What happens to messages and with time.
+/// A message delivery or timer step.
 #[derive(Debug, Clone)]
 enum Traffic {
     Flush { node: u32 },
@@ -144,7 +144,7 @@ enum Traffic {
     Pass { intervals: u8 },
 }
 
-/// What goes wrong.
+/// A fault.
 #[derive(Debug, Clone)]
 enum Trouble {
     Split { side: u8 },
@@ -213,7 +213,7 @@ impl Network {
                 if self.is_up(node) {
                     let process = self.process(node);
                     let wanted = Registration::new(SCOPE, name_of(name), process);
-                    // Refused where the name is held or the scope is closed.
+                    // Rejected if the name is held or the scope is closed.
                     drop(self.ask(node, wanted.priority(i32::from(*priority))));
                 }
             }
@@ -259,7 +259,7 @@ impl Network {
         }
     }
 
-    /// What happens to messages and with time.
+    /// Applies a message delivery or timer step.
     fn move_on(&mut self, act: &Traffic) {
         match act {
             Traffic::Flush { node } => self.flush(self.node_of(*node)),
@@ -289,7 +289,7 @@ impl Network {
         }
     }
 
-    /// What goes wrong.
+    /// Injects a fault.
     fn disturb(&mut self, act: &Trouble) {
         let nodes = u32::try_from(self.sites.len()).expect("few nodes");
         match act {
@@ -337,7 +337,7 @@ impl Network {
     }
 }
 
-/// How many rounds agreement may take once all is well, with three to five nodes.
+/// Maximum number of rounds for three to five nodes to converge after healing.
 const ROUNDS_MAX: usize = 24;
 
 fn runs(nodes: u32, log: usize, room: usize, loss: u64, batch: usize, acts: &[Act]) {
@@ -351,7 +351,7 @@ fn runs(nodes: u32, log: usize, room: usize, loss: u64, batch: usize, acts: &[Ac
         network.perform_act(act);
         network.audit();
     }
-    // From here on all is well, but for some loss; whoever crashed comes back.
+    // Heal all faults except some message loss, and restart crashed nodes.
     for node in 1..=nodes {
         if !network.is_up(node) {
             network.start(node);

@@ -1,4 +1,4 @@
-//! Some nodes, the messages between them, and what their readers see.
+//! A test network of replicas, their messages and their readers' views.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,10 +21,10 @@ use crate::registry::key::{Key, Keys};
 use crate::registry::operation::{Registered, Registration, Removal};
 use crate::runtime::{EntropyStream, Incarnation, NodeId, Timestamp};
 
-/// How many own rows readers of a unique scope may see under one name.
+/// Maximum number of local rows visible under one name in a unique scope.
 const ONE: usize = 1;
 
-/// A message on its way.
+/// A message in flight.
 #[derive(Clone)]
 pub(super) struct Flight {
     pub(super) from: u32,
@@ -39,12 +39,12 @@ pub(super) struct Site {
     lives: u64,
     processes: u64,
     pub(super) alive: BTreeSet<ProcessId>,
-    /// What a node that is coming in has registered, which nobody sees yet.
+    /// The entries of a joining node, which are not visible yet.
     arriving: Option<(NodeId, BTreeMap<u64, Entry>)>,
-    /// What readers see, kept by the changes alone.
+    /// The readers' view, derived only from changes.
     pub(super) seen: BTreeMap<(Key, ProcessId, u64), Entry>,
     pub(super) scopes: BTreeMap<Label, Keys>,
-    /// What watchers and operators were told since this was last taken.
+    /// Changes and events reported since they were last taken.
     pub(super) changes: Vec<Change>,
     pub(super) facts: Vec<RegistryEvent>,
     pub(super) warnings: Vec<Label>,
@@ -54,7 +54,7 @@ pub(super) struct Site {
 pub(super) struct Network {
     pub(super) sites: BTreeMap<u32, Site>,
     pub(super) flights: Vec<Flight>,
-    /// Links that lose everything, from lower to higher node.
+    /// Links that drop all messages, as (lower node, higher node).
     pub(super) cut: BTreeSet<(u32, u32)>,
     pub(super) now: Timestamp,
     pub(super) rng: EntropyStream,
@@ -62,9 +62,9 @@ pub(super) struct Network {
     pub(super) room: usize,
     /// Messages and bytes that were sent.
     pub(super) sent: (usize, usize),
-    /// How many of a hundred messages are lost.
+    /// The percentage of messages lost.
     pub(super) loss: u64,
-    /// Whether nodes leave changes of others for later, now and then.
+    /// Whether nodes sometimes defer applying remote changes.
     pub(super) dawdles: bool,
 }
 
@@ -72,12 +72,12 @@ pub(super) const SCOPE: &str = "s";
 pub(super) const GROUPS: &str = "g";
 
 impl Network {
-    /// So many nodes that know each other, with both scopes open everywhere.
+    /// Creates nodes that know each other, with both scopes open on all of them.
     pub(super) fn new(nodes: u32, config: ReplicatedConfig) -> Self {
         Self::with_room(nodes, config, 400)
     }
 
-    /// The same, with messages of about so many bytes.
+    /// As `new`, with messages of about `room` bytes.
     pub(super) fn with_room(nodes: u32, config: ReplicatedConfig, room: usize) -> Self {
         let mut network = Self::strangers(0, config);
         network.room = room;
@@ -89,7 +89,7 @@ impl Network {
         network
     }
 
-    /// So many nodes that have not heard of each other.
+    /// Creates nodes that do not know each other.
     pub(super) fn strangers(nodes: u32, config: ReplicatedConfig) -> Self {
         let mut network = Self {
             sites: BTreeMap::new(),
@@ -107,7 +107,7 @@ impl Network {
         network
     }
 
-    /// Starts a node, again under a greater incarnation.
+    /// Starts or restarts a node with a higher incarnation.
     pub(super) fn start(&mut self, node: u32) {
         let site = self.sites.entry(node).or_insert_with(|| Site {
             replica: None,
@@ -147,7 +147,7 @@ impl Network {
         });
     }
 
-    /// Ends a node with everything on it.
+    /// Crashes a node and its processes.
     pub(super) fn crash(&mut self, node: u32) {
         self.site(node).replica = None;
     }
@@ -167,7 +167,7 @@ impl Network {
         }
     }
 
-    /// Tells a node who is up in truth.
+    /// Notifies a node of the members that are actually up.
     pub(super) fn introduce(&mut self, node: u32) {
         let up = self.sites.keys().copied().filter(|node| self.is_up(*node));
         let members = up.map(|node| self.member(node)).collect();
@@ -180,7 +180,7 @@ impl Network {
         self.advance(node, self.dawdles);
     }
 
-    /// Lets a node apply what it was told, or only some of it.
+    /// Applies all or some of a node's received changes.
     fn advance(&mut self, node: u32, dawdles: bool) {
         let now = self.now;
         while self.act(node, |replica| replica.advance(3, now)) == Some(true) {
@@ -190,7 +190,7 @@ impl Network {
         }
     }
 
-    /// Cuts or mends the link between two nodes.
+    /// Cuts or restores the link between two nodes.
     pub(super) fn link(&mut self, one: u32, other: u32, whole: bool) {
         let link = (one.min(other), one.max(other));
         if whole {
@@ -200,7 +200,7 @@ impl Network {
         }
     }
 
-    /// Parts the nodes, so that each side takes the other for dead.
+    /// Partitions the nodes, so that each side considers the other dead.
     pub(super) fn split(&mut self, side: &[u32]) {
         let nodes: Vec<u32> = self.sites.keys().copied().collect();
         let (these, those): (Vec<u32>, Vec<u32>) =
@@ -214,14 +214,14 @@ impl Network {
         }
     }
 
-    /// Mends all links and tells everybody the truth.
+    /// Restores all links and sends every node the actual membership.
     pub(super) fn heal(&mut self) {
         self.cut.clear();
         let nodes: Vec<u32> = self.sites.keys().copied().collect();
         nodes.into_iter().for_each(|node| self.introduce(node));
     }
 
-    /// Does something with a node, if it is up, and all that follows from it at once.
+    /// Calls `act` on a node, if it is up, and processes the immediate effects.
     pub(super) fn act<T>(&mut self, node: u32, act: impl FnOnce(&mut Replica) -> T) -> Option<T> {
         let replica = self.site(node).replica.as_mut()?;
         let answer = act(replica);
@@ -288,14 +288,14 @@ impl Network {
         }
     }
 
-    /// Delivers the message at this place, unless its link is cut.
+    /// Delivers the message at this index, unless its link is cut.
     pub(super) fn deliver(&mut self, place: usize) {
         if let Some(node) = self.hand_in(place) {
             self.advance(node, self.dawdles);
         }
     }
 
-    /// The same, without what the receiver does later. Answers who that is.
+    /// As `deliver`, without the receiver's deferred work. Returns the receiver.
     pub(super) fn hand_in(&mut self, place: usize) -> Option<u32> {
         let flight = self.flights.swap_remove(place);
         let link = (flight.from.min(flight.to), flight.from.max(flight.to));
@@ -310,7 +310,7 @@ impl Network {
         Some(flight.to)
     }
 
-    /// Delivers everything, in random order, with all that follows from it.
+    /// Delivers all messages, including those they trigger, in random order.
     pub(super) fn deliver_all(&mut self) {
         loop {
             while !self.flights.is_empty() {
@@ -325,7 +325,7 @@ impl Network {
         }
     }
 
-    /// Lets a node hand out its changes.
+    /// Flushes a node's pending changes.
     pub(super) fn flush(&mut self, node: u32) {
         self.act(node, Replica::flush);
     }
@@ -340,7 +340,8 @@ impl Network {
         });
     }
 
-    /// One interval: everybody hands out, compares, and all messages arrive.
+    /// Runs one interval: every node flushes and compares summaries, and all messages are
+    /// delivered.
     pub(super) fn round(&mut self) {
         let nodes: Vec<u32> = self.sites.keys().copied().collect();
         for node in &nodes {
@@ -354,11 +355,11 @@ impl Network {
         self.deliver_all();
     }
 
-    /// Rounds until all agree; answers how many it took.
+    /// Runs rounds until all nodes converge, and returns the number of rounds.
     ///
     /// # Panics
     ///
-    /// If they do not agree after very many.
+    /// Panics if the nodes do not converge within the round limit.
     pub(super) fn settle(&mut self) -> usize {
         let mut differ = String::new();
         for round in 0..200 {
@@ -384,7 +385,7 @@ impl Network {
         process
     }
 
-    /// Ends a process.
+    /// Terminates a process.
     pub(super) fn exit(&mut self, process: ProcessId) {
         let node = process.node.0;
         if self.site(node).alive.remove(&process) {
@@ -427,7 +428,7 @@ impl Network {
         answer.expect("the node is up")
     }
 
-    /// Who holds a unique name, as a node sees it.
+    /// Returns the holder of a unique name, as seen by `node`.
     pub(super) fn holder(&self, node: u32, name: &str) -> Option<ProcessId> {
         let key = Key::new(SCOPE, name);
         let seen = self.sites[&node].seen.keys();
@@ -435,14 +436,14 @@ impl Network {
         holders.next().map(|(_, process, _)| *process)
     }
 
-    /// What watchers on a node were told since this was last asked.
+    /// Returns the changes reported to a node's watchers since the last call.
     pub(super) fn changes(&mut self, node: u32) -> Vec<Change> {
         std::mem::take(&mut self.site(node).changes)
     }
 }
 
 impl Site {
-    /// Whether a change is not to be seen yet.
+    /// Returns whether a change must not be visible yet.
     fn is_hidden(&mut self, change: &Change) -> bool {
         let Some((node, entries)) = &mut self.arriving else {
             return false;

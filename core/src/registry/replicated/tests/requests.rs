@@ -1,4 +1,4 @@
-//! What local callers get.
+//! Tests of requests from local callers.
 
 use super::super::config::ReplicatedConfig;
 use super::super::inspection::{export, import};

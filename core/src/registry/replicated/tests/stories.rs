@@ -1,4 +1,4 @@
-//! Splits, false alarms, restarts, and old news that arrives late.
+//! Tests of partitions, false failure detections, restarts and stale updates.
 
 use super::super::config::ReplicatedConfig;
 use super::super::feed::MemberUpdate;
@@ -150,7 +150,7 @@ fn what_was_queued_before_a_node_went_cannot_bring_its_names_back() {
 fn a_snapshot_that_is_older_than_what_was_known_is_not_taken() {
     let mut network = network(2);
     network.register(1, SCOPE, "k").expect("free");
-    // A snapshot of this moment stays on its way, and none that was made before.
+    // Keep a current snapshot in flight, not an earlier one.
     network.now = network.now + std::time::Duration::from_secs(5);
     let now = network.now;
     let (one, life) = (
@@ -330,7 +330,7 @@ fn a_scope_is_known_wherever_a_member_has_it_open() {
     network.settle();
     let process = network.register(2, "x", "k").expect("known from the other");
     network.settle();
-    // It is now open on both, so that the end of the first changes nothing.
+    // It is now open on both nodes, so losing the first changes nothing.
     let member = network.member(1);
     network.tell(2, MemberUpdate::Down(member));
     assert!(
@@ -461,7 +461,7 @@ fn a_life_that_ended_is_forgotten_even_by_those_who_missed_its_end() {
     network.act(1, Replica::end);
     network.deliver_all();
     assert!(network.holder(2, "k").is_none() && network.holder(3, "k").is_some());
-    // Nobody answers for it any more; the others pass its end on.
+    // The owner is gone; the other nodes propagate its removal.
     network.crash(1);
     for _ in 0..12 {
         network.round();

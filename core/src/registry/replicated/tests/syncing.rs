@@ -1,4 +1,4 @@
-//! Losses, gaps, snapshots and what all that costs.
+//! Tests of message loss, gaps, snapshots and their cost.
 
 use std::time::Duration;
 
@@ -142,7 +142,7 @@ fn changes_that_overtake_a_snapshot_are_applied_after_it() {
     network.register(1, SCOPE, "old").expect("free");
     network.start(2);
     network.heal();
-    // The question arrives, and the answer is on its way.
+    // The request is delivered, and the response is in flight.
     let ask = network.flights.iter().position(|flight| flight.from == 2);
     network.deliver(ask.expect("it asks"));
     network.unregister(1, SCOPE, "old").expect("its own");
@@ -161,7 +161,7 @@ fn changes_that_overtake_a_snapshot_are_applied_after_it() {
 
 #[test]
 fn what_an_unreachable_owner_has_comes_from_somebody_else() {
-    // 2 and 3 do not reach each other, but are members for each other.
+    // Nodes 2 and 3 cannot reach each other, but consider each other members.
     let mut network = network(3);
     network.link(2, 3, false);
     let process = network.register(2, SCOPE, "k").expect("free");
@@ -194,7 +194,7 @@ fn questions_to_a_peer_that_never_answers_stay_few_and_end_with_its_membership()
         network.tick(1);
         network.deliver_all();
     }
-    // One summary an interval, and one question every second.
+    // One summary per interval, and one request per second.
     assert!(
         network.sent.0 <= 32,
         "{} messages in ten seconds",
@@ -299,7 +299,7 @@ fn a_claim_that_was_given_up_beats_nobody_who_begins_anew() {
     network.unregister(1, SCOPE, "k").expect("it is held");
     network.flush(1);
     network.deliver_all();
-    // At the same instant, so that a snapshot could be handed out once more.
+    // At the same instant, so that a cached snapshot could be sent again.
     network.replace(2);
     let process = network.register(2, SCOPE, "k").expect("free");
     network.introduce(2);

@@ -1,4 +1,4 @@
-//! Every error that etcd has a text for, and what it says about the request.
+//! Tests of how each etcd error message is classified.
 
 use Code::{
     Cancelled, DataLoss, DeadlineExceeded, FailedPrecondition, Internal, InvalidArgument, NotFound,
@@ -7,7 +7,7 @@ use Code::{
 
 use super::*;
 
-/// What an error comes to.
+/// The classification of an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Is {
     Compacted,
@@ -15,20 +15,20 @@ enum Is {
     Full,
     LeaseNotFound,
     LeaseExists,
-    /// Nothing was done, and a retry cannot help.
+    /// Not applied, and not retryable.
     Final,
-    /// Nothing was done; another member is asked.
+    /// Not applied; retried on another member.
     Elsewhere,
-    /// Nothing was done; a new token is asked for, and then another member.
+    /// Not applied; retried with a new token, then on another member.
     OldToken,
-    /// Nothing was done; a token is asked for, and then it is final.
+    /// Not applied; retried with a token, then final.
     NoToken,
-    /// It may have been done.
+    /// Indeterminate.
     Unknown,
 }
 
-/// The list of etcd's `rpctypes` from 3.4 to 3.7, without the prefix that all have. One
-/// whose code has changed is there with both.
+/// The errors in etcd's `rpctypes` from 3.4 to 3.7, without their common prefix. An error
+/// whose code has changed is listed under both codes.
 const ERRORS: &[(Is, &[(Code, &str)])] = &[
     (
         Is::Compacted,
@@ -116,7 +116,7 @@ const ERRORS: &[(Is, &[(Code, &str)])] = &[
             ),
             (FailedPrecondition, "authentication is not enabled"),
             (InvalidArgument, "invalid auth management"),
-            // Answers to what is never asked here: about users, roles and members.
+            // Errors of requests that this client never sends: users, roles and members.
             (FailedPrecondition, "root user does not exist"),
             (FailedPrecondition, "root user does not have root role"),
             (FailedPrecondition, "user name already exists"),
@@ -157,7 +157,7 @@ const ERRORS: &[(Is, &[(Code, &str)])] = &[
     ),
 ];
 
-/// What members, and the layers below them, say in other words.
+/// Other errors from members and the layers below them.
 const OTHERS: &[(Is, Code, &str)] = &[
     (Is::Elsewhere, Code::Unknown, "raft proposal dropped"),
     (Is::Unknown, Code::Unknown, "raft: stopped"),
@@ -172,7 +172,7 @@ const OTHERS: &[(Is, Code, &str)] = &[
         ResourceExhausted,
         "grpc: received message larger than max (9 vs. 8)",
     ),
-    // Said on this side, of the answer to what was done.
+    // Raised by the client while handling the response to an applied request.
     (
         Is::Unknown,
         OutOfRange,

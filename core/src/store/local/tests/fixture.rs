@@ -11,7 +11,7 @@ use crate::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 
 pub(super) const TTL: Duration = Duration::from_millis(200);
 
-/// What a test may put between the suite and the store.
+/// A wrapper that a test inserts between the suite and the store.
 pub(super) type Wrap = fn(Arc<dyn Engine>) -> Arc<dyn Engine>;
 
 pub(super) struct Fixture<R: Runtime> {
@@ -57,7 +57,7 @@ impl<R: Runtime> Harness for Fixture<R> {
         let process = child.process.unwrap();
         self.node.kill(process);
         let ended = self.node.exited(process).await;
-        // It may have gone before anyone could watch it go.
+        // The process may have exited before it could be monitored.
         assert!(
             matches!(ended, ExitReason::Killed | ExitReason::NoProcess),
             "{ended}"
@@ -69,7 +69,7 @@ impl<R: Runtime> Harness for Fixture<R> {
     }
 
     fn slack(&self) -> Duration {
-        // On a machine that is busy with other tests.
+        // Allows for a machine that is busy with other tests.
         Duration::from_millis(500)
     }
 }

@@ -1,4 +1,4 @@
-//! Claims about the local store.
+//! Tests of the local store.
 
 mod fixture;
 mod planted;

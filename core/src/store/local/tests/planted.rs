@@ -1,4 +1,4 @@
-//! Engines that break a promise on purpose: the suite must notice.
+//! Deliberately buggy engines that the suite must detect.
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -14,7 +14,7 @@ use crate::store::{
 };
 use crate::testing::{TestRuntime, run};
 
-/// What is wrong with an engine.
+/// The bug injected into an engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Bug {
     IgnoresCompares,
@@ -184,7 +184,7 @@ impl WatchSource for FaultyWatch {
     }
 }
 
-/// The cases that the bug breaks, under one interleaving.
+/// Returns the cases that the bug breaks, under one interleaving.
 fn broken_by(wrap: Wrap) -> Vec<&'static str> {
     let mut broken = Vec::new();
     for case in cases::<Fixture<TestRuntime>>() {
@@ -235,7 +235,7 @@ plants! {
 
 #[test]
 fn a_faulty_engine_without_a_bug_is_none() {
-    // `LosesPuts` does nothing to cases of one step, so the wrapper itself is innocent.
+    // `LosesPuts` does not affect single-step cases, so the wrapper itself is correct.
     let broken = broken_by(|engine| Arc::new(Faulty(Bug::LosesPuts, engine)));
     assert!(!broken.contains(&"keys.put"), "{broken:?}");
     assert!(!broken.contains(&"watches.now"), "{broken:?}");

@@ -1,4 +1,4 @@
-//! Claims that need more than one handle sees.
+//! Tests that need more than a store handle.
 
 use std::time::Duration;
 
@@ -92,7 +92,7 @@ fn a_holder_gives_up_before_the_store_does() {
         let LeaseState::Valid { until } = handle.state() else {
             panic!("{handle:?}");
         };
-        // Nobody serves: the supervisor and with it the store are gone.
+        // Stopping the supervisor stops the store, so no request is served.
         node.exit(fixture.supervisor.id(), &ExitReason::SHUTDOWN);
         let end = timeout(&clock, TTL * 3, renewed.run()).await.unwrap();
         assert_eq!(end, LeaseEnd::Lapsed);

@@ -1,4 +1,4 @@
-//! The local store keeps the promises of engines, in virtual and in real time.
+//! Runs the engine contract suite on the local store, in virtual and in real time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use crate::runtime::tokio::TokioRuntime;
 use crate::store::contract::{self, cases};
 use crate::testing::{TestRuntime, run};
 
-/// How many interleavings each case is run in.
+/// Number of interleavings per case.
 const SEEDS: u64 = 10;
 
 #[test]

@@ -1,4 +1,4 @@
-//! Who ends with whom, and who is told.
+//! Tests of exit propagation and failure reporting.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -122,7 +122,7 @@ fn a_stopping_supervisor_refuses_tasks_and_ends_all_of_them() {
             node.runtime().sleep(SHORT).await;
             let before = node.runtime().now();
             tasks.stop().await;
-            // All at once: as long as one, not as ten.
+            // Tasks stop concurrently, so ten take as long as one.
             assert_eq!(node.runtime().now().since(before), LONG);
             node.exited(caller.unwrap()).await;
             assert_eq!(refused.load(Ordering::Relaxed), 2);

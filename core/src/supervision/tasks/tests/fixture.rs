@@ -14,8 +14,8 @@ pub(super) const SEEDS: u64 = 50;
 pub(super) const SHORT: Duration = Duration::from_millis(10);
 pub(super) const LONG: Duration = Duration::from_secs(60);
 
-/// Runs `body` as a process beside a task supervisor, for each seed; everything is
-/// stopped then and both promises are checked. Gives how the process ended.
+/// Runs `body` as a process next to a task supervisor for each seed, then stops the node
+/// and checks both invariants. Returns how the process exited.
 pub(super) fn each_seed<B, F>(
     options: TaskSupervisorOptions,
     body: B,
@@ -45,14 +45,14 @@ pub(super) fn each_seed<B, F>(
     }
 }
 
-/// How a process ended.
+/// Returns the exit reason of a process.
 pub(super) fn exit_reason(events: &[Event], process: ProcessId) -> ExitReason {
     let mut ends = exit_reasons(events).into_iter();
     let end = ends.find(|(ended, _)| *ended == process);
     end.expect("the process has ended").1
 }
 
-/// How all processes ended, in order.
+/// Returns the exit reasons of all processes, in order.
 pub(super) fn exit_reasons(events: &[Event]) -> Vec<(ProcessId, ExitReason)> {
     let mut reasons = Vec::new();
     for event in events {

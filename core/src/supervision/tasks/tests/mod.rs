@@ -1,4 +1,4 @@
-//! What tasks promise, each over many interleavings.
+//! Tests of tasks, each over many interleavings.
 
 mod ending;
 mod fixture;

@@ -1,4 +1,4 @@
-//! What a bounded stream of tasks promises, over many interleavings.
+//! Tests of bounded task streams, over many interleavings.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,7 +14,7 @@ use crate::testing::TestRuntime;
 
 type Own = Context<TestRuntime>;
 
-/// Sleeps that many times `SHORT`, then gives the number back.
+/// Sleeps for `times` × `SHORT`, then returns `times`.
 async fn pause(own: Own, times: u32) -> u32 {
     own.runtime().sleep(SHORT * times).await;
     times
@@ -233,7 +233,7 @@ fn a_slow_first_result_holds_back_only_as_many_others_as_there_is_room_for() {
             let options = options(2).waiting_max(3);
             let mut stream = tasks.stream(&context, inputs, options, work).unwrap();
             assert_eq!(stream.next().await, Some(Ok(100)));
-            // The slow one, and as many after it as may wait for their turn.
+            // The slow task, plus as many later ones as may be buffered.
             assert_eq!(started.load(Ordering::Relaxed), 4);
         },
         well,

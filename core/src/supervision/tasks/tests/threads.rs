@@ -1,4 +1,4 @@
-//! The same promises on real threads, where things happen at once.
+//! Tests of the same guarantees on parallel threads.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -25,7 +25,7 @@ async fn one_of_each(context: &Own, tasks: &TaskSupervisorRef<TokioRuntime>, rou
     let bad: Result<(), _> = bad.unwrap().wait(LONG).await;
     assert!(matches!(bad, Err(TaskError::Exited { .. })), "{bad:?}");
 
-    // Ends by itself, while it is being dropped, or because of that.
+    // The task's completion races with its cancellation on drop.
     let raced = tasks.spawn_async(context, "raced", |_| async {});
     drop(raced);
     let raced = tasks.spawn_async_nolink(context, "raced", |_| async { panic!("told to") });

@@ -1,4 +1,4 @@
-//! Nodes are found where they are, whoever knows it.
+//! Tests of peer address discovery.
 
 use super::*;
 
@@ -12,7 +12,7 @@ async fn advertised() -> TcpNetwork {
 fn a_name_is_looked_up_and_all_its_addresses_are_tried() {
     on_tokio(async {
         let two = TcpNetwork::bind(ANY).await.unwrap();
-        // It may stand for `::1`, too, where nobody listens.
+        // `localhost` may also resolve to `::1`, which has no listener.
         let address = format!("localhost:{}", two.local_address().port());
         let two = build(TWO, two);
         let mut inbox = two.bind(PORT, 64).unwrap();
@@ -36,7 +36,8 @@ fn peers_are_added_moved_and_removed_while_a_node_runs() {
         let peers = one.peers().unwrap();
         let unreachable = Err(SendError::Unreachable { peer: TWO });
         assert_eq!(one.send(TWO, PORT, Vec::new()), unreachable);
-        // The first goes on, so that nothing but the change leads to the second.
+        // The first node keeps running, so only the address change can redirect to the
+        // second.
         let (_first, mut first_inbox, address) = start().await;
         peers.set(TWO, &address).unwrap();
         send_until_received(&one, TWO, &mut first_inbox).await;
@@ -68,7 +69,7 @@ fn nodes_that_know_one_other_learn_of_the_rest() {
         for node in [&two, &three] {
             send_until_received(node, ONE, &mut at_seed).await;
         }
-        // The seed answers, and tells what it has learned on the way.
+        // The seed's response includes the peer addresses that it has discovered.
         while !two.peers().unwrap().list().contains_key(&NodeId(3)) {
             seed.send(TWO, PORT, Vec::new()).unwrap();
             seed.sleep(Duration::from_millis(5)).await;

@@ -11,7 +11,7 @@ use rcgen::{
 
 use crate::runtime::{NodeId, TlsFiles};
 
-/// Signs certificates.
+/// A certificate authority.
 pub(in crate::runtime::tokio) struct Authority {
     pub(in crate::runtime::tokio) certificate: String,
     issuer: Issuer<'static, KeyPair>,
@@ -31,13 +31,13 @@ impl Authority {
         }
     }
 
-    /// A certificate for a name, which is valid until the end of a year, and its key.
+    /// Returns a certificate for `name` that is valid until the end of `year`, and its key.
     pub(in crate::runtime::tokio) fn issue(&self, name: &str, year: i32) -> [String; 2] {
         let years = u64::try_from(year - 1970).unwrap();
         self.issue_until(name, Duration::from_secs((years + 1) * 365 * 24 * 60 * 60))
     }
 
-    /// The same for a certificate that is valid until this time after 1970 began.
+    /// As `issue`, with the expiry given as a duration since the Unix epoch.
     pub(in crate::runtime::tokio) fn issue_until(&self, name: &str, end: Duration) -> [String; 2] {
         let mut parameters = CertificateParams::new([name.to_owned()]).unwrap();
         parameters.not_after = date_time_ymd(1970, 1, 1) + end;
@@ -50,7 +50,7 @@ impl Authority {
         [certificate.pem(), key.serialize_pem()]
     }
 
-    /// The files of a node of the cluster `shop`, written or written anew.
+    /// Writes or overwrites the TLS files of a node of the cluster `shop`.
     pub(in crate::runtime::tokio) fn files(&self, directory: &Path, node: NodeId) -> TlsFiles {
         let [certificate, key] = self.issue(&format!("{node}.shop"), 4000);
         write(directory, node, &self.certificate, &certificate, &key)
@@ -67,7 +67,7 @@ pub(in crate::runtime::tokio) fn write(
 ) -> TlsFiles {
     let files = ["authority.pem", "pem", "key"].map(|end| directory.join(format!("{node}.{end}")));
     for (file, content) in files.iter().zip([authority, certificate, key]) {
-        // Whole or not at all, as a tool that replaces certificates does it.
+        // Replace the file atomically, as certificate rotation tools do.
         let unfinished = file.with_extension("new");
         fs::write(&unfinished, content).unwrap();
         fs::rename(unfinished, file).unwrap();

@@ -1,4 +1,4 @@
-//! Whatever comes from a network, decoders answer in bounded memory and without a panic.
+//! Decoders handle arbitrary input in bounded memory and without panicking.
 
 use std::io;
 use std::pin::{Pin, pin};
@@ -21,7 +21,7 @@ fn now<T>(work: impl Future<Output = T>) -> T {
     }
 }
 
-/// Gives a decoder damaged inputs. It must take some for valid, and not all.
+/// Feeds corrupted inputs to a decoder, which must accept some but not all.
 fn damaged(valid: &[Vec<u8>], decode: impl Fn(&[u8]) -> bool) {
     let (mut inputs, mut taken) = (0, 0);
     read_damaged(valid, |input| {
@@ -85,7 +85,7 @@ fn notes_of_nodes() {
     for note in notes() {
         let valid = note.encode();
         assert_eq!(Note::decode(&valid), Ok(Some(note)));
-        // What a later release adds is passed over.
+        // Trailing data from a later release is ignored.
         let longer = [&valid[..], b"more"].concat();
         assert_eq!(Note::decode(&longer), Note::decode(&valid));
         damaged(&[valid], |input| matches!(Note::decode(input), Ok(Some(_))));
@@ -116,7 +116,7 @@ fn addresses() {
     });
 }
 
-/// Gives one byte at a time, and notes how much room there was for it.
+/// A reader that yields one byte at a time and records the buffer size.
 struct Trickle {
     rest: usize,
     room: usize,

@@ -1,4 +1,4 @@
-//! What a test finds in the log.
+//! Log capture for tests.
 
 use std::fmt::{self, Write as _};
 use std::sync::{Arc, Mutex};
@@ -7,12 +7,12 @@ use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
-/// What the network has logged since the program began.
+/// The network's log lines since the program started.
 #[derive(Clone, Default)]
 pub(super) struct Log(Arc<Mutex<Vec<String>>>);
 
 impl Log {
-    /// How many lines have all of these in them.
+    /// Returns the number of lines that contain all of `parts`.
     pub(super) fn count(&self, parts: &[&str]) -> usize {
         let lines = self.0.lock().unwrap();
         let found = lines
@@ -55,7 +55,7 @@ impl Subscriber for Log {
     fn exit(&self, _span: &Id) {}
 }
 
-/// Runs a program on one thread, with all that it logs.
+/// Runs a program on one thread and captures its log.
 pub(super) fn logged(program: impl AsyncFnOnce(&Log)) {
     let executor = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -1,4 +1,4 @@
-//! Claims about nodes that reach each other over TCP.
+//! Tests of nodes that communicate over TCP.
 
 mod addresses;
 #[cfg(feature = "tls")]
@@ -49,7 +49,7 @@ fn build(node: NodeId, network: TcpNetwork) -> TokioRuntime {
     builder.build().unwrap()
 }
 
-/// Two nodes that know each other, and where they listen.
+/// Returns two nodes that know each other, and their listen addresses.
 async fn pair() -> (TokioRuntime, TokioRuntime, [SocketAddr; 2]) {
     let one = TcpNetwork::bind(ANY).await.unwrap();
     let two = TcpNetwork::bind(ANY).await.unwrap();
@@ -81,8 +81,8 @@ async fn send_until_unreachable(from: &TokioRuntime, to: NodeId) {
     assert_eq!(sent, Err(SendError::Unreachable { peer: to }));
 }
 
-/// Forwards connections until the path is cut. One over which something was to go meanwhile,
-/// or that was made then, stays dead afterwards, and nobody is told.
+/// A proxy that forwards connections until the path is cut. A connection that is used or
+/// opened during the cut stays silently dead afterwards.
 #[derive(Clone, Default)]
 struct Relay {
     cut: Arc<AtomicBool>,
@@ -90,7 +90,7 @@ struct Relay {
 }
 
 impl Relay {
-    /// Where it listens for connections to `target`.
+    /// Starts forwarding to `target` and returns the listen address.
     async fn start(&self, target: SocketAddr) -> SocketAddr {
         let listener = TcpListener::bind(ANY).await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -122,7 +122,7 @@ impl Relay {
     }
 }
 
-/// Short, so that tests are; far longer than loopback takes.
+/// Short enough to keep tests fast, but far above loopback latency.
 const SILENCE: Duration = Duration::from_millis(400);
 
 #[test]
@@ -138,7 +138,7 @@ fn a_path_that_is_cut_is_noticed_and_used_again_once_it_is_back() {
         send_until_received(&one, TWO, &mut inbox).await;
         relay.cut.store(true, Ordering::Relaxed);
         let before = relay.connections.load(Ordering::Relaxed);
-        // The second is tried because the first is not answered either.
+        // The second connection is attempted because the first gets no response either.
         while relay.connections.load(Ordering::Relaxed) < before + 2 {
             one.send(TWO, PORT, b"lost".to_vec()).unwrap();
             one.sleep(Duration::from_millis(5)).await;
@@ -291,7 +291,7 @@ fn dropping_the_runtime_ends_its_tasks() {
         drop(two);
         assert_eq!(drain(&mut inbox).await, None);
         send_until_unreachable(&one, TWO).await;
-        // Nobody listens any more.
+        // The listener is closed.
         assert!(TcpStream::connect(addresses[1]).await.is_err());
     });
 }
@@ -310,7 +310,7 @@ fn bytes_that_are_no_frames_end_their_connection_and_nothing_else() {
         for garbage in [b"GET / HTTP/1.1\r\n\r\n".to_vec(), too_long] {
             let mut stream = TcpStream::connect(addresses[1]).await.unwrap();
             stream.write_all(&garbage).await.unwrap();
-            // The node closes; whether by an end or by a reset does not matter.
+            // The node closes the connection, with either an EOF or a reset.
             let mut answer = Vec::new();
             assert_eq!(stream.read_to_end(&mut answer).await.unwrap_or(0), 0);
         }

@@ -1,11 +1,11 @@
-//! Wrong peers are refused with a reason, on both sides, and disturb nobody.
+//! Invalid peers are rejected with a reason on both sides, without affecting other peers.
 
 use super::log::{Log, logged};
 use super::*;
 use crate::runtime::tokio::tcp::connections::LONG_MESSAGES_MAX;
 use crate::runtime::tokio::tcp::notes::VERSIONS;
 
-/// Long enough that a busy machine takes nobody for dead.
+/// Long enough to avoid false timeouts on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 const SIGNS_OF_LIFE: Port = Port(u16::MAX);
@@ -15,7 +15,7 @@ pub(super) async fn shop(address: SocketAddr) -> TcpNetwork {
     network.cluster("shop").silence_limit(PATIENCE)
 }
 
-/// Two nodes of one cluster that exchange messages until they are asked how that went.
+/// Two nodes of one cluster that exchange messages until the result is checked.
 pub(super) struct Exchange {
     pub(super) one: TokioRuntime,
     pub(super) two: TokioRuntime,
@@ -40,7 +40,7 @@ impl Exchange {
         }
     }
 
-    /// Goes on until the log has lines with these parts.
+    /// Continues until the log has lines with these parts.
     pub(super) async fn until(&mut self, log: &Log, parts: &[&str]) {
         let begin = self.one.now();
         while log.count(parts) == 0 {
@@ -58,7 +58,7 @@ impl Exchange {
         self.one.sleep(Duration::from_millis(5)).await;
     }
 
-    /// Every message has arrived, in order.
+    /// Asserts that every message arrived, in order.
     pub(super) async fn check(mut self) {
         for inbox in &mut self.received {
             for number in 0..self.sent {
@@ -69,7 +69,7 @@ impl Exchange {
     }
 }
 
-/// What somebody writes, and why he is refused.
+/// Returns invalid inputs with their rejection reasons.
 fn wrong_bytes() -> Vec<(Vec<u8>, &'static str)> {
     let after_hello = |bytes: &[u8]| [frame::hello(NodeId(9)), bytes.to_vec()].concat();
     let note = |note: &[u8]| {
@@ -108,9 +108,9 @@ fn whoever_says_something_wrong_is_refused_with_a_reason() {
             let mut stream = TcpStream::connect(cluster.address).await.unwrap();
             stream.write_all(&bytes).await.unwrap();
             cluster.until(log, &["link.peer_refused", reason]).await;
-            // The connection ends, with the reason or without.
+            // The connection closes, with or without the reason.
             stream.read_to_end(&mut Vec::new()).await.unwrap_or(0);
-            // The second time is no news.
+            // A repeated rejection is not logged again.
             let mut again = TcpStream::connect(cluster.address).await.unwrap();
             again.write_all(&bytes).await.unwrap();
             again.read_to_end(&mut Vec::new()).await.unwrap_or(0);
@@ -121,7 +121,7 @@ fn whoever_says_something_wrong_is_refused_with_a_reason() {
                 log.text()
             );
         }
-        // Nor does one who never reads.
+        // A peer that never reads does not affect the others either.
         let mut deaf = TcpStream::connect(cluster.address).await.unwrap();
         let mut bytes = frame::hello(NodeId(9));
         (0..10_000).for_each(|_| frame::write_life(&mut bytes));
@@ -131,7 +131,7 @@ fn whoever_says_something_wrong_is_refused_with_a_reason() {
     });
 }
 
-/// Sends to a node, again and again, until the log of both says why it does not arrive.
+/// Sends to a node repeatedly until both sides log the rejection reason.
 pub(super) async fn refused_on_both_sides(
     cluster: &mut Exchange,
     log: &Log,
@@ -155,7 +155,7 @@ pub(super) async fn refused_on_both_sides(
 fn nodes_that_are_wrong_here_are_told_why() {
     logged(async |log| {
         let mut cluster = Exchange::start([shop(ANY).await, shop(ANY).await]);
-        // The second one has to be known before another one calls itself so.
+        // The second node must be known before another peer claims its ID.
         while cluster.one.network_counts().delivered == 0 {
             cluster.step().await;
         }
@@ -215,7 +215,7 @@ fn a_node_takes_the_place_of_one_that_has_gone() {
     });
 }
 
-/// Nodes that announce long messages and never send them whole.
+/// Opens connections that declare long messages and never complete them.
 async fn slow_nodes(address: SocketAddr) -> Vec<TcpStream> {
     let mut slow = Vec::new();
     for node in 10..18 {
@@ -233,7 +233,7 @@ async fn slow_nodes(address: SocketAddr) -> Vec<TcpStream> {
 fn long_messages_that_arrive_at_the_same_time_are_bounded() {
     on_tokio(async {
         let one = TcpNetwork::bind(ANY).await.unwrap();
-        // Their time is not over before the test is.
+        // The connections must not time out during the test.
         let one = one.silence_limit(Duration::from_secs(600));
         let address = one.local_address();
         let one = build(ONE, one);
@@ -242,7 +242,7 @@ fn long_messages_that_arrive_at_the_same_time_are_bounded() {
             let mut open = slow;
             while open.len() > LONG_MESSAGES_MAX {
                 one.sleep(Duration::from_millis(5)).await;
-                // There is nothing to read on those that go on.
+                // Connections that are still open have nothing to read.
                 open.retain(|stream| match stream.try_read(&mut [0]) {
                     Ok(len) => len > 0,
                     Err(error) => error.kind() == std::io::ErrorKind::WouldBlock,

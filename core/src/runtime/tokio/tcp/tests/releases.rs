@@ -1,8 +1,8 @@
-//! Nodes of earlier releases, by what they write and how they take what they read.
+//! Wire compatibility with earlier releases.
 //!
-//! `23b4237` says hello and then messages, and gives a connection up on which anything comes
-//! back. `aa53557` adds signs of life without notes, waits for answers to them, and takes any
-//! byte for one.
+//! `23b4237` sends a hello followed by messages, and closes a connection on which it
+//! receives any data. `aa53557` adds heartbeats without notes, waits for their
+//! acknowledgements, and treats any byte as one.
 
 use super::*;
 
@@ -20,7 +20,7 @@ fn an_older_release_that_connects_hears_nothing_which_would_end_its_connection()
             assert_eq!(inbox.receive().await.unwrap().from, ONE);
         }
         two.close().await;
-        // The end, and nothing before it.
+        // EOF, with no data before it.
         assert_eq!(old.read(&mut [0]).await.unwrap_or(0), 0);
     });
 }
@@ -33,7 +33,7 @@ fn an_older_release_that_never_answers_receives_everything_over_one_connection()
         let address = one.local_address();
         let one = build(ONE, one.peer(TWO, old.local_addr().unwrap()));
         let mut inbox = one.bind(PORT, 64).unwrap();
-        // It shows what it is by what it says first.
+        // The peer's first message identifies its release.
         let mut there = TcpStream::connect(address).await.unwrap();
         let mut bytes = frame::hello(TWO);
         frame::write(&mut bytes, PORT, b"from an older release");
@@ -48,7 +48,7 @@ fn an_older_release_that_never_answers_receives_everything_over_one_connection()
             let header = frame::read_header(&mut here, 64).await.unwrap();
             let (port, len) = header.unwrap();
             let payload = frame::read_payload(&mut here, len).await.unwrap();
-            // To a port that nobody has: it is lost there.
+            // Messages to an unbound port are dropped.
             if port != PORT {
                 continue;
             }
@@ -60,7 +60,7 @@ fn an_older_release_that_never_answers_receives_everything_over_one_connection()
     });
 }
 
-/// A sign of life as `aa53557` writes it, to port 65535.
+/// A heartbeat as `aa53557` writes it, to port 65535.
 const LIFE: &[u8] = b"\x00\x00\x00\x0c\xff\xffstdfst alive";
 
 #[test]
@@ -106,7 +106,7 @@ fn the_release_before_takes_every_note_for_a_sign_of_life() {
             let port = here.read_u16().await.unwrap();
             let mut payload = vec![0; len as usize];
             here.read_exact(&mut payload).await.unwrap();
-            // As it does: whatever begins so is answered with a byte.
+            // Like that release, acknowledge any payload with this prefix with one byte.
             if port == u16::MAX {
                 assert!(payload.starts_with(b"stdfst alive"));
                 here.write_all(&[1]).await.unwrap();

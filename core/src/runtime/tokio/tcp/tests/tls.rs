@@ -1,4 +1,4 @@
-//! Nodes that know each other by certificates.
+//! Tests of nodes that authenticate each other with certificates.
 
 use std::path::Path;
 
@@ -26,7 +26,7 @@ async fn cluster(authority: &Authority, directory: &Path) -> Exchange {
     Exchange::start([network(ONE).await, network(TWO).await])
 }
 
-/// A client that trusts an authority.
+/// Returns a client configuration that trusts a CA.
 fn client(authority: &Authority) -> ConfigBuilder<ClientConfig, WantsClientCert> {
     let mut roots = RootCertStore::empty();
     let authority = CertificateDer::from_pem_slice(authority.certificate.as_bytes());
@@ -37,7 +37,7 @@ fn client(authority: &Authority) -> ConfigBuilder<ClientConfig, WantsClientCert>
         .with_root_certificates(roots)
 }
 
-/// Connects as node 9 whatever the certificate is, and waits until the connection ends.
+/// Connects as node 9 regardless of the certificate, and waits until the connection closes.
 async fn connect(cluster: &Exchange, client: ClientConfig) {
     let stream = TcpStream::connect(cluster.address).await.unwrap();
     let name = ServerName::try_from("n1.shop").unwrap();
@@ -45,9 +45,9 @@ async fn connect(cluster: &Exchange, client: ClientConfig) {
     if let Ok(mut stream) = connected.await {
         let mut bytes = frame::hello(NodeId(9));
         frame::write(&mut bytes, PORT, b"wrong");
-        // It may have ended already.
+        // The connection may already be closed.
         drop(stream.write_all(&bytes).await);
-        // One that is let in would go on.
+        // An accepted connection would stay open.
         let limit = Duration::from_secs(10);
         let mut rest = Vec::new();
         let ended = timeout(&cluster.one, limit, stream.read_to_end(&mut rest)).await;
@@ -98,7 +98,7 @@ fn whoever_cannot_prove_who_he_is_is_refused_with_a_reason() {
     });
 }
 
-/// A node with the certificate of one authority that trusts those of both.
+/// Returns a node that has a certificate from one CA and trusts both.
 async fn stranger(files: &TempDir, own: &Authority, known: &Authority) -> TcpNetwork {
     let [certificate, key] = own.issue("n5.shop", YEAR);
     let trusted = format!("{}{}", own.certificate, known.certificate);
@@ -198,7 +198,7 @@ fn certificates_are_replaced_while_the_nodes_run() {
         let files = tempfile::tempdir().unwrap();
         let (old, new) = (Authority::new("old"), Authority::new("new"));
         let mut cluster = cluster(&old, files.path()).await;
-        // What cannot be used changes nothing.
+        // Invalid files have no effect.
         let broken = write(files.path(), ONE, &old.certificate, "nothing", "nothing");
         cluster
             .until(
@@ -210,14 +210,14 @@ fn certificates_are_replaced_while_the_nodes_run() {
             )
             .await;
         drop(broken);
-        // First everybody trusts both authorities, then the certificates change.
+        // First all nodes trust both CAs, then the certificates are rotated.
         let both = format!("{}{}", old.certificate, new.certificate);
         for (trusted, issuer) in [(&both, &old), (&both, &new), (&new.certificate, &new)] {
             for node in [ONE, TWO] {
                 let [certificate, key] = issuer.issue(&format!("{node}.shop"), YEAR);
                 write(files.path(), node, trusted, &certificate, &key);
             }
-            // Each node makes its connection anew, at the latest when it is asked to.
+            // Each node reconnects, at the latest on request.
             let renewed = || {
                 log.count(&["link.renewed", "peer=n1"])
                     .min(log.count(&["link.renewed", "peer=n2"]))
@@ -250,7 +250,7 @@ fn a_certificate_that_expires_soon_is_warned_of() {
                 &key,
             );
             let node = build(ONE, shop(ANY).await.tls(files));
-            // Several looks at it.
+            // Wait for several expiry checks.
             node.sleep(Duration::from_millis(500)).await;
             assert_eq!(log.count(&["link.certificate_expires"]), warned);
         }
@@ -267,7 +267,7 @@ fn a_cluster_changes_over_to_tls_node_by_node() {
             files.optional = optional;
             Some(files)
         };
-        // What each of the two has, step by step.
+        // The configuration of the two nodes at each step.
         let steps = [
             (None, tls(TWO, true)),
             (tls(ONE, true), tls(TWO, true)),
