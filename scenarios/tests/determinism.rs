@@ -1,5 +1,5 @@
-//! Every scenario and every specimen: a seed is the same run alone, and in another process
-//! in a batch with two jobs.
+//! For every scenario and specimen, a seed produces the same run alone and in a two-job
+//! batch in another process.
 //!
 //! One seed each, since this build is slow; `.ci/run` compares more seeds, with one and
 //! with two jobs, in the release build.
@@ -16,7 +16,7 @@ use steadfast_sim::isolation::{Separation, relay};
 use steadfast_sim::sweep::{Keep, Seeds, Source, Sweep, Watchdog, run_isolated};
 use steadfast_sim::trace::Digest;
 
-/// How many seeds of each scenario and of each specimen.
+/// Number of seeds per scenario and specimen.
 const SEEDS: u64 = 1;
 
 /// A scenario's name, a seed, the digest and the key of the outcome.
@@ -26,7 +26,7 @@ fn watchdog() -> Watchdog {
     Watchdog::new(Duration::from_secs(120))
 }
 
-/// Each seed by itself, in an inner process of its own.
+/// Runs each seed in its own inner process.
 fn alone(scenarios: fn() -> Vec<Arc<dyn Scenario>>) -> Vec<Line> {
     relay(|separation| {
         assert_eq!(separation, Separation::Process);
@@ -45,7 +45,7 @@ fn alone(scenarios: fn() -> Vec<Arc<dyn Scenario>>) -> Vec<Line> {
     .unwrap()
 }
 
-/// All seeds in one sweep, in one inner process.
+/// Runs all seeds in one sweep, in one inner process.
 fn together(scenarios: fn() -> Vec<Arc<dyn Scenario>>, jobs: usize) -> Vec<Line> {
     relay(|_| {
         let mut lines = Vec::new();

@@ -1,6 +1,6 @@
-//! The store over a simulated etcd cluster: keeps the promises of engines, fails over
-//! between members, and its watches miss nothing though members crash and connections
-//! break.
+//! Tests of the store over a simulated etcd cluster: it satisfies the engine contract,
+//! fails over between members, and its watches miss no events despite crashes and broken
+//! connections.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -24,7 +24,7 @@ use steadfast_sim::etcd::{Member, MemberWire, Restrictions};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::{Key, SimRuntime, TestError, World, test};
 
-/// How long a seed may take on a machine that is busy with others.
+/// The timeout per seed, allowing for a busy machine.
 const WATCHDOG: Duration = Duration::from_secs(300);
 
 const MEMBER_PORT: Port = Port(2_379);
@@ -34,7 +34,7 @@ fn supervisor() -> SupervisorSpec<SimRuntime> {
     SupervisorSpec::new(Strategy::RestForOne).intensity(100, Duration::from_secs(1))
 }
 
-/// A store on the given node, asked of the members.
+/// Returns a store on `node` that connects to `members`.
 fn over(node: &Node<SimRuntime>, members: &[NodeId]) -> Result<Store, TestError> {
     let runtime = node.runtime().clone();
     let members = members.iter().copied();
@@ -44,7 +44,7 @@ fn over(node: &Node<SimRuntime>, members: &[NodeId]) -> Result<Store, TestError>
     Ok(EtcdStore::over(runtime, Arc::new(wire), options))
 }
 
-/// One member on n1, and who uses it on n2.
+/// One member on n1 and its client on n2.
 struct OneMember {
     server: Node<SimRuntime>,
     supervisor: SupervisorRef<SimRuntime>,
@@ -89,7 +89,7 @@ impl Harness for OneMember {
     }
 
     async fn depose(&self) {
-        // The member goes with the store.
+        // The member stops with the store.
         let child = self.supervisor.which_child("store").await;
         let process = child.expect("the supervisor runs").process;
         let process = process.expect("the store runs");
@@ -106,7 +106,7 @@ impl Harness for OneMember {
     }
 }
 
-/// How many schedules each case meets.
+/// Number of schedules per case.
 const SCHEDULES: u64 = 3;
 
 #[test]
@@ -125,7 +125,7 @@ fn the_store_over_etcd_keeps_the_promises_in_simulation() {
         });
 }
 
-/// The members of a cluster whose disks survive, and n4, who uses it.
+/// The members of a cluster with durable disks, and its client n4.
 const MEMBERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 const CLIENT: NodeId = NodeId(4);
 
@@ -151,19 +151,19 @@ async fn start(
     Ok(())
 }
 
-/// What one run saw: what was put, and what watches told.
+/// The writes and watch events observed in one run.
 #[derive(Default)]
 struct Book {
-    /// By key, the revision that was answered.
+    /// The acknowledged revision of each key.
     put: BTreeMap<String, Revision>,
-    /// Keys of which nobody can say.
+    /// Keys whose write was indeterminate.
     unknown: Vec<String>,
     increments: u64,
     increments_unknown: u64,
     told: Vec<(Revision, String)>,
 }
 
-/// Puts keys of its own, and increments what others increment, too.
+/// Writes its own keys and increments a shared counter.
 async fn writer(world: &World, store: Store, name: &str, book: &Mutex<Book>, until: Duration) {
     let store = store.within(Duration::from_secs(2));
     let mut number = 0_u64;
@@ -189,7 +189,7 @@ async fn writer(world: &World, store: Store, name: &str, book: &Mutex<Book>, unt
     }
 }
 
-/// Adds one, if nobody else did meanwhile.
+/// Increments the counter unless it was modified concurrently.
 async fn increment(store: &Store) -> Result<bool, TransactError> {
     let Ok(found) = store.get("counter").await else {
         return Ok(false);
@@ -203,7 +203,7 @@ async fn increment(store: &Store) -> Result<bool, TransactError> {
     Ok(store.transact(transaction).await?.succeeded)
 }
 
-/// Follows one watch that is never begun anew by its holder.
+/// Consumes a single watch without ever recreating it.
 async fn watcher(world: &World, store: Store, book: &Mutex<Book>) -> TestError {
     let mut watch = loop {
         match store.watch_from(KeyRange::prefix("w/"), Revision(1)).await {
@@ -224,8 +224,8 @@ async fn watcher(world: &World, store: Store, book: &Mutex<Book>) -> TestError {
     }
 }
 
-/// Polls all writers to their ends, and the watcher beside them for as long as it takes
-/// to be told everything, at most until `limit`.
+/// Runs all writers to completion, and the watcher until it has received every event or
+/// `limit` is reached.
 async fn play(
     world: &World,
     members: &[NodeId],
@@ -259,7 +259,8 @@ async fn play(
     Ok(book.into_inner()?)
 }
 
-/// What was answered is there, once, and the watch told everything that is there.
+/// Checks that each acknowledged write was applied once and that the watch reported every
+/// stored key.
 async fn audit(store: &Store, book: &Mutex<Book>) -> Result<(), TestError> {
     let reading = store.read(Read::new(KeyRange::prefix("w/"))).await?;
     let counter = store.get("counter").await?;
@@ -303,8 +304,8 @@ fn episode(fault: Fault, target: NodeId, at: u64, duration: u64) -> Episode {
     Episode::during(fault, Target::Node(target), time)
 }
 
-/// One member after the other crashes or is cut off; losses beside it, and messages
-/// that arrive twice.
+/// Returns faults that crash or isolate one member at a time, with message loss and
+/// duplication.
 fn random_faults(seed: u64, members: &[NodeId]) -> Vec<Episode> {
     let key = Key::new(seed, "weather");
     let always = |fault| Episode {
@@ -331,7 +332,7 @@ fn random_faults(seed: u64, members: &[NodeId]) -> Vec<Episode> {
     episodes
 }
 
-/// How long the stories go, and until when their watches must have told everything.
+/// The workload duration, and the deadline for watches to deliver all events.
 const STORY: Duration = Duration::from_secs(10);
 const QUIET: Duration = Duration::from_secs(16);
 
@@ -394,7 +395,7 @@ fn a_client_goes_on_at_another_member_when_its_own_is_cut_off() {
             let before = store.put("a", "1").await?;
             let mut watch = store.watch(KeyRange::key("a")).await?;
             world.sleep_until(Duration::from_secs(4)).await;
-            // A read is asked of the next member once the first one does not answer.
+            // A read fails over to the next member when the first does not respond.
             let found = store.get("a").await?;
             if found.map(|entry| entry.mod_revision) != Some(before) {
                 return Err("what was put is not there".into());
@@ -408,7 +409,8 @@ fn a_client_goes_on_at_another_member_when_its_own_is_cut_off() {
         });
 }
 
-/// Starts all members of a cluster that refuses what is said by the answer.
+/// Starts all members of a cluster and returns a handle that controls which requests it
+/// rejects.
 async fn restricted_cluster(world: &World) -> Result<Restrictions, TestError> {
     let restrictions = Restrictions::default();
     for member in MEMBERS {
@@ -418,7 +420,7 @@ async fn restricted_cluster(world: &World) -> Result<Restrictions, TestError> {
     Ok(restrictions)
 }
 
-/// Plays while the cluster changes what it refuses.
+/// Runs the workload while `change` alters the cluster's restrictions.
 async fn play_beside(world: &World, change: impl Future<Output = ()>) -> Result<Book, TestError> {
     let mut play = std::pin::pin!(play(world, &MEMBERS, STORY, QUIET));
     let mut change = std::pin::pin!(change);
@@ -553,11 +555,12 @@ fn a_lock_that_was_refused_for_want_of_room_is_free_once_there_is_some() {
             let limit = Duration::from_secs(3);
             let held = Lock::new(&one, "held").lock(limit).await?;
             restrictions.run_out_of_room();
-            // Its place was entered all the same: it is found and had, or given up.
+            // The queue entry was created anyway: it is either found and granted, or
+            // withdrawn.
             drop(Lock::new(&one, "refused").lock(limit).await);
             let refused = Lock::new(&one, "refused again").lock(limit).await;
             assert!(refused.is_err(), "{refused:?}");
-            // What takes no room goes on.
+            // Operations that need no space still succeed.
             held.release().await?;
             restrictions.make_room();
             for lock in ["held", "refused", "refused again"] {

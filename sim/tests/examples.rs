@@ -1,4 +1,4 @@
-//! The example of a store of one's own: it passes, and its flaw is found.
+//! Tests of the custom store example: it passes, and its bug is detected.
 
 use std::process::{Command, Output};
 
@@ -8,7 +8,7 @@ fn run(arguments: &[&str]) -> Output {
 }
 
 fn command(arguments: &[&str]) -> Command {
-    // This test lies in `deps`, the examples beside that. `cargo test` builds them.
+    // This test binary is in `deps`, next to the examples that `cargo test` builds.
     let test = std::env::current_exe().expect("the test has a path");
     let programs = test.ancestors().nth(2).expect("it lies in `deps`");
     let example = programs.join("examples/own_store");

@@ -1,4 +1,4 @@
-//! Claims about the model of a store: right answers pass, and planted wrong ones are found.
+//! Tests of the store model: correct responses pass, and injected wrong ones are detected.
 
 use steadfast_sim::check::{Checker as _, Findings};
 use steadfast_sim::trace::{Record, RunEvent, TraceEvent};
@@ -35,7 +35,7 @@ fn row(value: &str, changed: u64, version: u64, lease: Option<u64>) -> Row {
     }
 }
 
-/// Notes, one a millisecond, and which invariants they break.
+/// A sequence of notes, one per millisecond, to check for invariant violations.
 #[derive(Default)]
 struct Story(Vec<(u64, Note)>, u64);
 

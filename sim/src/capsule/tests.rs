@@ -1,4 +1,4 @@
-//! Capsules that are sound, broken, foreign and in the way.
+//! Tests of valid, corrupt, foreign and conflicting capsules.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -57,7 +57,7 @@ fn written(folder: &Path, text: &str) -> PathBuf {
     path
 }
 
-/// The error of a capsule that is sound but for one change.
+/// Returns the error for a valid capsule after one modification.
 fn error_of(change: impl FnOnce(&mut Value)) -> CapsuleError {
     let folder = tempfile::tempdir().unwrap();
     let mut value = serde_json::to_value(capsule(17, 5)).unwrap();
@@ -72,7 +72,7 @@ fn error_of(change: impl FnOnce(&mut Value)) -> CapsuleError {
 fn a_capsule_is_read_as_it_was_written() {
     let root = tempfile::tempdir().unwrap();
     let folder = CapsuleFolder::open(root.path()).unwrap();
-    // Every probability must come back to the last bit, or the run would be another.
+    // Every probability must round-trip exactly, or the replay would diverge.
     for seed in 0..500 {
         let capsule = capsule(seed, 5);
         let path = folder.write(&capsule).unwrap();
@@ -138,7 +138,8 @@ fn another_layout_is_told_before_anything_else() {
 fn a_capsule_of_another_build_is_refused_unless_any_build_will_do() {
     let error = error_of(|value| {
         value["build"]["executable"] = json!("0".repeat(32));
-        // The vocabulary of another build may differ; the build is what matters.
+        // Another build may use a different plan schema; the build mismatch takes
+        // precedence.
         value["plan"] = json!("unknown");
     });
     let told = matches!(
@@ -206,7 +207,7 @@ fn sweeps_side_by_side_do_not_take_the_folder_from_each_other() {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join("capsules");
     let [first, second] = [(); 2].map(|()| CapsuleFolder::open(&path).unwrap());
-    // It has made the folder, and has found nothing.
+    // It has created the folder, but found no failure.
     drop(first);
     assert!(!path.exists());
     let small = second.write_small(&capsule(17, 5)).unwrap();

@@ -1,4 +1,4 @@
-//! Claims about what runs have reached.
+//! Tests of run coverage.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Claims about guided plans.
+//! Tests of guided plans.
 
 use std::time::Duration;
 
@@ -77,7 +77,7 @@ fn plans_that_did_something_new_are_kept_and_changed() {
     for run in 0..300_u16 {
         match guide.choose() {
             Choice::Seed(seed) => {
-                // One drawn plan in four has a feature of its own.
+                // One generated plan in four has a unique feature.
                 let mut coverage = RunCoverage::default();
                 coverage.features.push(if run % 4 == 0 { run } else { 0 });
                 guide.learn(&passed(drawn(seed)), &coverage);

@@ -11,7 +11,7 @@ use super::stopwatch::Stopwatch;
 
 const LONG: Duration = Duration::from_secs(60);
 
-/// Runs the claims of a test in a process that can fork.
+/// Runs a test's assertions in a process that can fork.
 fn alone(claims: impl FnOnce()) {
     relay(|separation| {
         assert_eq!(separation, Separation::Process);
@@ -98,7 +98,7 @@ fn each_call_of_a_test_runs_once() {
     let process = || relay(|_| process::id()).unwrap();
     let (first, second) = (process(), process());
     assert_ne!(first, second);
-    // The third call sees what the first ones answered, not what they would now.
+    // The third call sees the recorded results of the first two, not recomputed ones.
     let seen = [first, second];
     assert_eq!(relay(|_| seen).unwrap(), seen);
 }

@@ -1,4 +1,4 @@
-//! Texts of failures, from the plain to the overlong.
+//! Tests of failure reports, from simple to oversized.
 
 use std::path::Path;
 use std::time::Duration;

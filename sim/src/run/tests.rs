@@ -1,4 +1,4 @@
-//! Claims about how runs go and end.
+//! Tests of run execution and outcomes.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, Weak};
@@ -29,7 +29,7 @@ fn plan(nodes: u32) -> Plan {
     plan
 }
 
-/// Every node answers what it gets and sends to the next one from time to time.
+/// Every node responds to each message and periodically sends to the next node.
 fn gossip() -> ScenarioBuilder {
     script().process(|context| async move {
         let runtime = context.runtime().clone();
@@ -91,14 +91,14 @@ fn a_reseeded_run_is_the_same_up_to_its_time_and_not_after_it() {
         let pairs = whole.trace.iter().zip(&reseeded.trace);
         let same = pairs.take_while(|(left, right)| left == right).count();
         let parts = Duration::from_nanos(whole.trace[same].time);
-        // A message that was under way when the seed changed arrives as it would have.
+        // A message in flight when the seed changed is delivered unchanged.
         assert!(parts >= half && parts < half + half / 2, "{parts:?}");
     }
 }
 
 #[test]
 fn nothing_of_a_world_is_left_after_its_run() {
-    /// Holds what holds the world, as scenarios do that hand their nodes around.
+    /// Indirectly holds the world, as scenarios that share their nodes do.
     #[derive(Default)]
     struct Token(Mutex<Option<Node<SimRuntime>>>);
     let kept: Arc<Mutex<Vec<Weak<Token>>>> = Arc::default();
@@ -107,8 +107,7 @@ fn nothing_of_a_world_is_left_after_its_run() {
         let token = world.shared_state::<Token>();
         *token.0.lock().unwrap() = world.node(NodeId(1));
         seen.lock().unwrap().push(Arc::downgrade(&token));
-        // An alarm that is still to ring when the run is over, and a task that waits
-        // for it.
+        // A timer that is still pending when the run ends, and a task that waits for it.
         let far = world.sleep(100 * SECOND);
         async move {
             far.await;
@@ -138,7 +137,7 @@ fn the_same_plan_gives_the_same_trace_and_another_seed_another() {
     assert_ne!(first.report.digest, gossip().run(&other).report.digest);
 }
 
-/// A node that is down longer than anything waits, and one that comes back.
+/// Returns a crash episode; `duration` is the node's downtime, if limited.
 fn crash(node: u32, at: Duration, duration: Option<Duration>) -> Episode {
     Episode {
         fault: Fault::Crash { wipe_disk: false },

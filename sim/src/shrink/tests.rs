@@ -1,4 +1,4 @@
-//! Failures that become small: of plans alone, and of runs.
+//! Tests of shrinking, on plans alone and on runs.
 
 use std::convert::Infallible;
 use std::ops::ControlFlow;
@@ -24,12 +24,12 @@ const CRASH: Fault = Fault::Crash { wipe_disk: false };
 
 const WATCHDOG: Watchdog = Watchdog::new(Duration::from_secs(60));
 
-/// Runs alone decide, so that a slow machine changes nothing.
+/// Limits only the number of runs, so that machine speed does not affect the result.
 fn runs(runs: u64) -> ShrinkLimits {
     ShrinkLimits::default().time(Duration::MAX).runs(runs)
 }
 
-/// Answers by the plan alone whether a run fails.
+/// Decides from the plan alone whether a run fails.
 struct Judge<F> {
     fails: F,
     runs: u64,
@@ -52,7 +52,7 @@ impl<F: Fn(&Plan) -> bool> Attempts for Judge<F> {
         while !self.are_over()
             && let Some(plan) = plans.next()
         {
-            // One more is asked for than is judged.
+            // Request one more candidate than is evaluated.
             plans.peek();
             let Ok(run) = self.fails(&plan);
             if take(run).is_break() {
@@ -86,7 +86,7 @@ fn failed(plan: Plan) -> PlannedRun {
     }
 }
 
-/// What is left of a plan, whether that is all, and how many runs it took.
+/// Returns the shrunk plan, whether shrinking finished, and the number of runs.
 fn reduced(plan: Plan, runs_max: u64, fails: impl Fn(&Plan) -> bool) -> (Plan, bool, u64) {
     let mut judge = Judge {
         fails,
@@ -101,7 +101,7 @@ fn crash(node: u32, at: Duration) -> Episode {
     Episode::during(CRASH, Target::Node(NodeId(node)), at..at + SECOND / 3)
 }
 
-/// Faults and operations on 5 nodes, all day long.
+/// Returns a plan with many faults and operations on 5 nodes.
 fn busy_plan() -> Plan {
     let mut plan = Plan::new("busy", 7, 5);
     let times = |count: u32| (1..=count).map(move |index| (index, SECOND * 8 / count * index));
@@ -174,7 +174,8 @@ fn a_plan_that_does_not_fail_is_never_the_answer() {
 
 #[test]
 fn a_failure_that_takes_luck_gets_some() {
-    // With less than all there is, one scheduler in ten shows it, and only for one fault.
+    // The reduced plan fails for only one scheduler seed in ten, and only with a single
+    // fault.
     let (plan, finished, _) = reduced(busy_plan(), u64::MAX, |plan| {
         let is_lucky = plan.scheduler_seed == 8 && plan.episodes.len() == 1;
         plan.episodes.len() == 12 || is_lucky
@@ -267,7 +268,7 @@ fn a_run_becomes_small_and_fails_for_the_same_reason() {
 fn runs_alone_decide_if_time_does_not() {
     let [one, other] = [1, 3].map(|jobs| shrunk(3, runs(25).jobs(jobs)));
     assert_eq!((&one.planned, one.runs), (&other.planned, other.runs));
-    // One more explains what is left.
+    // One extra run explains the shrunk plan.
     assert_eq!((one.runs, one.finished), (26, false));
 }
 

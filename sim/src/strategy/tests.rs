@@ -1,4 +1,4 @@
-//! Properties that fail become small.
+//! Tests of shrinking failing properties.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::{assert_passes, test};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// The smallest case of a property that fails, with what it said.
+/// Returns the minimal failing case of a property and its failure message.
 fn smallest<S: Strategy>(
     strategy: &S,
     property: impl Fn(S::Value) -> Result<(), TestCaseError>,

@@ -1,4 +1,4 @@
-//! What no seed decides is caught, or decided by the simulator all the same.
+//! Sources of nondeterminism are either detected or controlled by the simulator.
 
 #![expect(
     clippy::disallowed_types,
@@ -17,10 +17,11 @@ use steadfast::process::Node;
 use super::test;
 use crate::runtime::SimRuntime;
 
-/// What code may ask for, and how.
+/// The name of a source of nondeterminism, and a function that samples it.
 type Kind = (&'static str, fn() -> String);
 
-/// The text with which a test fails whose nodes write down what `ask` answers, if it does.
+/// Runs a test whose nodes record the result of `ask`, and returns its failure message, if
+/// any.
 fn twice(ask: fn() -> String) -> Option<String> {
     let boot = move |node: Node<SimRuntime>| async move {
         node.runtime().note(format!("found {}", ask()));
@@ -100,7 +101,7 @@ fn what_the_simulator_decides_is_the_same_in_every_process() {
         ("the number of processors", || {
             format!("{:?}", thread::available_parallelism())
         }),
-        // By this `tokio::select!` chooses its branch.
+        // `tokio::select!` uses this to choose a branch.
         ("a branch at random", || {
             let drawn = (0..64).map(|_| tokio::macros::support::thread_rng_n(2));
             format!("{:?}", drawn.collect::<Vec<_>>())

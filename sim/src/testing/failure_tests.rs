@@ -1,5 +1,5 @@
-//! A failing test is small, has files, and comes again from them; a passing one says what it
-//! has seen.
+//! A failing test is shrunk, saved to files and replayed from them; a passing test reports
+//! what it observed.
 
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -20,7 +20,7 @@ use crate::plan::Plan;
 use crate::report::LINES_MAX;
 use crate::run_report::{EpisodeReport, RunReport};
 
-/// Fails if n2 has crashed, among much that has nothing to do with it.
+/// Returns a test that fails if n2 crashes, with much unrelated activity.
 fn fragile(jobs: usize) -> Test {
     let millis = Duration::from_millis;
     let crash = Fault::Crash { wipe_disk: false };
@@ -55,7 +55,7 @@ fn failure(test: Test) -> String {
     payload.downcast_ref::<String>().unwrap().trim().to_owned()
 }
 
-/// The rest of the line that begins so.
+/// Returns the rest of the line that begins with `start`.
 fn after<'a>(text: &'a str, start: &str) -> &'a str {
     let found = text
         .lines()
@@ -89,7 +89,7 @@ fn a_failure_is_made_smaller_and_comes_again_from_its_capsule() {
             .replay(&capsule),
     );
     assert!(again.contains("n2 has crashed"), "{again}");
-    // It is no seed that has failed, but the test as it is.
+    // The failure belongs to the test itself, not to a seed.
     assert!(
         again.lines().last().unwrap().starts_with("cargo test"),
         "{again}"
@@ -125,7 +125,7 @@ fn files_of_failures_overwrite_nothing_and_do_not_pile_up() {
     let files = folder.files("seed-1", "a capsule").unwrap();
     let path = files.capsule();
     assert_eq!(folder.files("seed-1", "a capsule").unwrap().capsule(), path);
-    // One that was changed by hand is left alone.
+    // A manually edited file is not overwritten.
     fs::write(&path, "edited").unwrap();
     let other = folder.files("seed-1", "a capsule").unwrap().capsule();
     assert_eq!(other.file_name().unwrap(), "seed-1-2.json");
@@ -143,7 +143,7 @@ fn files_of_failures_overwrite_nothing_and_do_not_pile_up() {
         FailureFolder::below(target.path(), &format!("test-{number}")).unwrap();
     }
     assert!(count(&target.path().join("steadfast-failures")) <= 102);
-    // A folder of somebody else is not touched.
+    // A folder that Steadfast did not create is not modified.
     let foreign = tempfile::tempdir().unwrap();
     fs::create_dir(foreign.path().join("steadfast-failures")).unwrap();
     fs::write(foreign.path().join("steadfast-failures/thesis.txt"), "").unwrap();

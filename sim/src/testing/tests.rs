@@ -1,4 +1,4 @@
-//! A simulated test passes, fails with its seed, and tells how to repeat it.
+//! A simulated test passes, or fails with its seed and reproduction instructions.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process;
@@ -241,10 +241,10 @@ fn nodes_that_do_not_settle_fail_and_name_the_limit() {
     }
 }
 
-/// Who is there when something panics.
+/// The context in which a panic occurs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Panics {
-    /// A process of its own, which nobody watches.
+    /// A standalone, unmonitored process.
     Process,
     /// The same, when its node stops.
     ProcessAtStop,
@@ -252,19 +252,19 @@ enum Panics {
     Monitored,
     /// A process that is linked to another one, which traps exits.
     Linked,
-    /// A process whose end code outside of it waits for.
+    /// A process whose exit is awaited from outside.
     Awaited,
-    /// A process below another one.
+    /// A child of another process.
     Child,
     /// A task of a task supervisor, which reports it.
     Task,
-    /// A task that gives its failure to whoever waits for it.
+    /// A task that returns its failure to a waiter.
     TaskAwaited,
     /// A task of the runtime whose handle is kept.
     Bare,
-    /// A task of the runtime whose handle is asked later.
+    /// A runtime task whose handle is queried later.
     BareAsked,
-    /// A task of the runtime that is waited for.
+    /// A runtime task that is awaited.
     BareAwaited,
 }
 
@@ -324,7 +324,7 @@ async fn serve(context: Context<SimRuntime>, how: Panics) -> Result<(), TestErro
     Ok(())
 }
 
-/// The text with which a test fails in which something panics beside it, if it does.
+/// Runs a test with a concurrent panic and returns its failure message, if any.
 fn beside(how: Panics) -> Option<String> {
     let boot = move |node: Node<SimRuntime>| async move {
         node.start(ProcessSpec::new("server"), move |context| async move {
@@ -417,7 +417,7 @@ fn a_test_that_does_something_else_in_another_process_stays_in_its_own() {
     }
 }
 
-/// An application that is written for every runtime.
+/// An application that works on any runtime.
 async fn app(node: Node) -> Result<(), SpawnError> {
     node.start(ProcessSpec::new("root"), |_| std::future::pending::<()>())?;
     Ok(())

@@ -1,4 +1,4 @@
-//! A plain program under all faults does the same wherever its seed is run.
+//! A plain program under all faults behaves identically wherever its seed is run.
 
 #![expect(
     clippy::disallowed_macros,
@@ -23,7 +23,7 @@ use tokio::time::{interval, sleep, timeout};
 
 type Counts = Arc<Mutex<HashMap<String, u64>>>;
 
-/// Counts the words that it is sent, and tells all counts at every tick.
+/// Counts the words it receives and records all counts at every tick.
 async fn server() -> io::Result<()> {
     let counts = Counts::default();
     let listener = TcpListener::bind("0.0.0.0:7000").await?;
@@ -35,7 +35,7 @@ async fn server() -> io::Result<()> {
                 drop(tokio::spawn(serve(stream, counts.clone())));
             }
             _ = ticks.tick() => {
-                // In the order of the map, which is another one in each process.
+                // In the map's iteration order, which differs between processes.
                 let all: Vec<_> = counts.lock().await.keys().cloned().collect();
                 note(format!("counts {}", all.join(" ")));
             }
@@ -63,7 +63,7 @@ async fn serve(stream: TcpStream, counts: Counts) {
     }
 }
 
-/// Asks again and again, whatever becomes of it.
+/// Sends requests repeatedly, regardless of their outcome.
 async fn client(name: &'static str) {
     for number in 0..25 {
         let asking = async {
@@ -104,7 +104,7 @@ fn program(seeds: std::ops::Range<u64>) -> Test {
         .client("two", || client("two"))
 }
 
-/// How many seeds: few, unless the environment asks for more.
+/// Returns the number of seeds, which `STEADFAST_TOKIO_SEEDS` overrides.
 fn count() -> u64 {
     let asked = std::env::var("STEADFAST_TOKIO_SEEDS").ok();
     asked.map_or(12, |count| count.parse().expect("a number"))

@@ -34,7 +34,7 @@ fn quick(name: &'static str) -> Test {
         .duration(5 * SECOND)
 }
 
-/// The text that a test fails with.
+/// Returns the failure message of a test.
 fn failure(run: impl FnOnce() + UnwindSafe) -> String {
     let payload = catch_unwind(run).expect_err("the test fails");
     let text = payload.downcast_ref::<String>().expect("with a text");
@@ -45,7 +45,7 @@ fn node() -> SimRuntime {
     SimRuntime::current().expect("this runs on a node")
 }
 
-/// What programs tell the test.
+/// State that programs report to the test.
 #[derive(Default)]
 struct Told {
     starts: AtomicU32,
@@ -348,7 +348,7 @@ fn programs_are_asked_to_end() {
             _ = terminate.recv() => tell("terminate"),
             () = pending() => {}
         }
-        // What is left to do is done, and then the program ends by itself.
+        // The program finishes its remaining work and then exits by itself.
         sleep(SECOND / 10).await;
         node().note("the last words");
         io::Result::Ok(())

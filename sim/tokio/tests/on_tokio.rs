@@ -1,5 +1,5 @@
-//! The same behaviours on tokio itself, without a word of ours between: what they see here is
-//! what they must see elsewhere.
+//! Runs the same behaviours directly on tokio, without this package, to verify the expected
+//! observations.
 
 #![expect(
     clippy::disallowed_macros,
@@ -28,7 +28,7 @@ mod tasks;
 #[path = "behaviours/time.rs"]
 mod time;
 
-/// Makes each function a test: it must see what is written down.
+/// Turns each function into a test that must match its recorded observation.
 macro_rules! behaviours {
     ($clock:ident: $($name:ident)*) => {
         mod on_tokio {

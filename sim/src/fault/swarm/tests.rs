@@ -1,4 +1,4 @@
-//! Claims about swarms.
+//! Tests of swarms.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -51,7 +51,7 @@ fn a_seed_has_one_swarm_and_seeds_differ() {
             format!("{episodes:?}")
         })
         .collect();
-    // The calm ones are alike.
+    // Swarms without faults are identical.
     assert!(swarms.len() > SEEDS as usize * 9 / 10, "{}", swarms.len());
 }
 

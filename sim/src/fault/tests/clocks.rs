@@ -12,7 +12,7 @@ use crate::run_report::Run;
 use crate::trace::{RunEvent, TraceEvent};
 use crate::world::World;
 
-/// What the clocks of a node showed, every 100 milliseconds of simulated time.
+/// A node's clock readings, every 100 milliseconds of simulated time.
 type Readings = Vec<(NodeId, u64, Timestamp, Duration)>;
 
 fn read(episodes: impl IntoIterator<Item = Episode>) -> (Run, Readings) {

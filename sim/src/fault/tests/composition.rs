@@ -1,4 +1,4 @@
-//! Episodes together, and how they are healed.
+//! Tests of overlapping episodes and healing.
 
 use std::sync::{Arc, Mutex};
 
@@ -19,8 +19,8 @@ fn forever(fault: Fault, target: Target) -> Episode {
     }
 }
 
-/// Runs with faults that never end; answers the core and which nodes were up after
-/// the core was healed.
+/// Runs with permanent faults; returns the healed quorum and which nodes were up after it
+/// was healed.
 fn settled(episodes: Vec<Episode>, seed: u64) -> (Run, Vec<NodeId>, Vec<bool>) {
     let seen = Arc::new(Mutex::new((Vec::new(), Vec::new())));
     let found = seen.clone();
@@ -96,7 +96,7 @@ fn an_episode_on_the_core_alone_is_over_when_the_core_is_healed() {
         record.map(|record| record.time / 1_000_000)
     };
     assert_eq!(resumed_at(inside), Some(1_000));
-    // The rest goes on only to be stopped in an orderly way.
+    // The other nodes resume only for an orderly shutdown.
     assert_eq!(resumed_at(outside), Some(1_200));
 }
 

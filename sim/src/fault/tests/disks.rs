@@ -47,8 +47,8 @@ fn crash(wipe_disk: bool) -> Episode {
     episode(Fault::Crash { wipe_disk }, node(1), 500, 600)
 }
 
-/// Writes a synced and an unsynced part before the crash; answers what is left of
-/// the file after it.
+/// Writes a synced and an unsynced part before the crash, and returns the file's contents
+/// after it.
 fn survivors(episodes: Vec<Episode>, seed: u64) -> (Run, Option<String>) {
     let left = Arc::new(Mutex::new(None));
     let found = left.clone();
@@ -221,7 +221,7 @@ fn a_sync_that_a_crash_interrupts_makes_nothing_durable() {
     });
 }
 
-/// One operation of each kind on a file that is there, and how long each took.
+/// Runs one operation of each kind on an existing file and returns their durations.
 async fn one_of_each(world: &World, id: u32) -> Result<[Duration; 6], StorageError> {
     let (disk, name) = (disk(world, id), file("a"));
     let mut times = [Duration::ZERO; 6];
@@ -253,7 +253,7 @@ fn a_stalled_disk_answers_nothing_until_the_episode_ends() {
         let elsewhere = one_of_each(&world, 2).await?;
         world.sleep_until(ms(300)).await;
         assert_eq!(one_of_each(&world, 2).await?, elsewhere);
-        // The node itself goes on.
+        // The node itself keeps running.
         disk(&world, 1).sleep(ms(50)).await;
         assert!(world.time() < ms(351));
         let [first, rest @ ..] = one_of_each(&world, 1).await?;
@@ -321,7 +321,7 @@ fn a_slow_disk_takes_a_time_more_for_each_operation_that_the_seed_decides() {
     let bounds = min - tick..max + tick;
     assert!(alone.iter().all(|more| bounds.contains(more)), "{alone:?}");
     assert!(alone.windows(2).any(|pair| pair[0] != pair[1]), "{alone:?}");
-    // Another fault does not move them.
+    // Another fault does not change the timings.
     assert_eq!(times(vec![stall(2, 350, 900), slow()]), alone);
 }
 
@@ -363,7 +363,7 @@ fn a_stalled_disk_is_told_as_such() {
     );
 }
 
-/// Runs nodes whose boot gives its disk 100 ms, with that of n1 stalled until a time.
+/// Runs nodes whose boot has a 100 ms disk timeout, with n1's disk stalled until `until`.
 fn boot_on_stalled_disk(until: u64, always_fails: bool) -> Run {
     let script = script().boot(move |node, _| async move {
         let runtime = node.runtime();

@@ -20,7 +20,7 @@ fn on(event: Trigger, count: u32, fault: Fault, target: Target) -> Episode {
     }
 }
 
-/// Where an episode began, and when that and its end were, in milliseconds.
+/// Returns an episode's target and its start and end times in milliseconds.
 fn course(run: &Run) -> (Option<Target>, Vec<u64>) {
     let mut place = None;
     let mut times = Vec::new();
@@ -99,7 +99,7 @@ fn an_event_ends_what_another_one_began() {
         ..hold.clone()
     }));
     assert_eq!(times, [100, 200]);
-    // The length that it has holds as well.
+    // The episode's duration also applies.
     let short = Some(ms(30));
     let (_, times) = course(&writes(Episode {
         duration: short,

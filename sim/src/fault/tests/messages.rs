@@ -95,7 +95,7 @@ fn a_fault_that_never_strikes_is_not_effective() {
     }
 }
 
-/// How much longer than the healthy bounds messages took under a delay.
+/// Returns the message latencies in excess of the healthy bounds under a delay fault.
 fn under_delay(delay: Delay) -> Vec<u64> {
     let (run, observed) = run([episode(Fault::Delay(delay), link(2, 3), 200, 800)]);
     assert!(is_effective(&run, 0));
@@ -227,7 +227,7 @@ fn overlapping_holds_release_at_the_end_of_the_last() {
     assert!(is_effective(&run, 0) && is_effective(&run, 1));
 }
 
-/// Under way for 30 to 32 milliseconds when the link is cut.
+/// Cuts a link on which messages are in flight for 30 to 32 milliseconds.
 fn cut_under_way(in_flight: bool) -> (Run, Observed) {
     let slow = Delay::Uniform {
         min: ms(30),
@@ -247,7 +247,7 @@ fn a_cut_loses_what_is_sent_while_it_holds_and_spares_what_is_under_way() {
         match effects {
             [Effect::Dropped(DropCause::Cut, 0)] => assert!(is_cut, "sent at {at}"),
             [Effect::Delivered { copy: 0, .. }] => assert!(!is_cut, "sent at {at}"),
-            // Under way when the run ends.
+            // In flight when the run ends.
             [] => assert!(at / MILLISECOND > 900, "sent at {at}"),
             other => panic!("sent at {at}: {other:?}"),
         }
@@ -375,7 +375,7 @@ fn faults_on_one_link_decide_apart_from_each_other() {
     }
 }
 
-/// The same but for the microsecond that the scheduler may take.
+/// Returns whether two effects are equal within the scheduler's one-microsecond tolerance.
 fn is_same(effect: Effect, other: Effect) -> bool {
     match (effect, other) {
         (

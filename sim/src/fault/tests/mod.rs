@@ -1,4 +1,4 @@
-//! Each fault changes what it says, and nothing else.
+//! Each fault has its documented effect and no other.
 
 mod clocks;
 mod composition;

@@ -23,7 +23,7 @@ fn run(episodes: impl IntoIterator<Item = Episode>) -> Run {
     run
 }
 
-/// What happened to a node, with the milliseconds when.
+/// Returns a node's events with their times in milliseconds.
 fn life_of(run: &Run, id: u32) -> Vec<(u64, NodeEvent)> {
     let of_node = run
         .trace
@@ -120,7 +120,7 @@ fn a_message_to_a_node_that_is_down_is_refused_but_lost_if_the_link_is_cut() {
     assert!((29..=31).contains(&refused.count()));
 }
 
-/// Does everything that a destructor can do, and keeps what came of it.
+/// Attempts every operation available to a destructor and records the results.
 struct Last(SimRuntime, Arc<Mutex<Vec<Answers>>>);
 
 /// Whether it could send and bind, and how a task that it started ended.
@@ -182,7 +182,7 @@ fn a_paused_node_does_nothing_until_it_goes_on() {
     };
     assert_eq!((sent(2, 1), sent(2, 3)), (0, 0));
     assert!(sent(1, 2) >= 29 && sent(3, 1) >= 29);
-    // What became due meanwhile is done late, not lost.
+    // Work that became due in the meantime is delayed, not lost.
     let late = observed
         .link(2, 1)
         .filter(|(at, _)| at / MILLISECOND == 500);

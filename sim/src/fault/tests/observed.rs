@@ -1,4 +1,4 @@
-//! What a run did to each message.
+//! The observed outcome of each message in a run.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::run_report::Run;
 use crate::scenario::ScenarioBuilder;
 use crate::trace::{DropCause, MessageId, NetEvent, TraceEvent};
 
-/// What became of one message or copy, and how long after it was sent.
+/// The outcome of one message or duplicate, and its time since sending.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Effect {
     Delivered { copy: u8, after: u64 },
@@ -19,7 +19,7 @@ pub(super) enum Effect {
     Refused,
 }
 
-/// Of every message when it was sent and what became of it, in the order of arrival.
+/// The send time and outcomes of every message, in arrival order.
 pub(super) struct Observed {
     pub(super) sent: BTreeMap<MessageId, u64>,
     pub(super) effects: BTreeMap<MessageId, Vec<Effect>>,
@@ -61,14 +61,14 @@ impl Observed {
         observed
     }
 
-    /// The messages of one link, with when they were sent and their fates.
+    /// Returns the messages of one link with their send times and outcomes.
     pub(super) fn link(&self, from: u32, to: u32) -> impl Iterator<Item = (u64, &[Effect])> {
         let of_link = move |id: &MessageId| (id.from, id.to) == (NodeId(from), NodeId(to));
         let sent = self.sent.iter().filter(move |(id, _)| of_link(id));
         sent.map(|(id, at)| (*at, self.effects[id].as_slice()))
     }
 
-    /// How long messages took that were sent on a link within a span of milliseconds.
+    /// Returns the latencies of messages sent on a link within a range of milliseconds.
     pub(super) fn delays(&self, from: u32, to: u32, span: std::ops::Range<u64>) -> Vec<u64> {
         let sent = self.link(from, to);
         let sent = sent.filter(|(at, _)| span.contains(&(at / super::MILLISECOND)));

@@ -1,4 +1,4 @@
-//! Files in a few words.
+//! Helpers for writing history files compactly.
 
 use crate::check::linearizability::{Register, RegisterAnswer, RegisterCall};
 use crate::history::{Format, History, HistoryError, HistoryLimits, Operation, Outcome, read};
@@ -9,7 +9,7 @@ pub(super) fn registers(text: &str) -> Result<(Registers, Format), HistoryError>
     read(text.as_bytes(), None, &Register, HistoryLimits::default())
 }
 
-/// What is wrong with a file.
+/// Returns the parse error of a file.
 pub(super) fn complaint(text: &str) -> String {
     registers(text).map(|_| ()).unwrap_err().to_string()
 }

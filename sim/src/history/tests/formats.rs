@@ -1,4 +1,4 @@
-//! What the formats say, and what is no history.
+//! Tests of history formats and of invalid input.
 
 use super::fixture::{complaint, registers, shown};
 use crate::check::linearizability::{Kv, Register};
@@ -94,7 +94,7 @@ fn lines_of_json_are_read() {
     );
 }
 
-/// Each of these texts is refused with this complaint.
+/// Asserts that each text is rejected with the given error.
 fn refused(cases: &[(&str, &str)]) {
     for (text, expected) in cases {
         assert_eq!(complaint(text), *expected, "{text}");
@@ -220,7 +220,7 @@ fn a_bad_line_of_json_is_told_with_its_reason() {
             "line 2: process 0 completes key \"b\", but invoked \"a\"",
         ),
     ]);
-    // What the JSON parser says is its own; the place is ours.
+    // The message comes from the JSON parser; only the location is ours.
     for text in ["{\"process\":0,\"process\":1}", "{\"process\":", "[]{"] {
         let complaint = complaint(&format!("{{\"history_version\":1}}\n{text}"));
         assert!(complaint.starts_with("line 2: column "), "{complaint}");

@@ -1,4 +1,4 @@
-//! Whatever the input is, it is read or refused.
+//! Arbitrary input is either parsed or rejected.
 
 use proptest::prelude::*;
 
@@ -11,7 +11,7 @@ const SAMPLES: [&str; 3] = [
     "{\"history_version\":1}\n{\"process\":\"é\",\"type\":\"invoke\",\"op\":\"write\",\"value\":[1,[2]],\"time\":3}\n{\"process\":\"é\",\"type\":\"ok\"}\n",
 ];
 
-/// Reads the bytes as everything. An error names a line that is there, or the file.
+/// Parses the bytes in every format. An error must name an existing line or the file.
 fn readable<M: Model>(model: &M, bytes: &[u8]) {
     let ends = bytes.iter().filter(|byte| [b'\n', b'\r'].contains(byte));
     let lines = ends.count() as u64 + 1;

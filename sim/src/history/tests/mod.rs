@@ -1,4 +1,4 @@
-//! Claims about files of histories.
+//! Tests of history files.
 
 mod fixture;
 mod formats;

@@ -1,4 +1,4 @@
-//! Histories as people have them are read like clean ones.
+//! Untidy real-world histories parse like clean ones.
 
 use super::fixture::{complaint, registers, shown};
 use crate::check::linearizability::{Bounds, Counter, Kv, Register, Verdict, check};
@@ -130,7 +130,7 @@ lein run test --time-limit 180
     let nemesis = ":nemesis\t:info\t:kill\t(\"n5\" \"n4\")\n0 :invoke :write 3\n1 :invoke :read \
         nil\n0 :ok :write 3\n1 :ok :read 3";
     assert_eq!(said(nemesis).0, OPERATIONS);
-    // An operation that was cut short is no further text.
+    // A truncated operation is not skipped as unrelated text.
     let cut = text.replace("1\t:ok\t:read\t3", "1\t:o");
     assert_eq!(
         complaint(&cut),
@@ -164,7 +164,7 @@ fn times_may_be_late_or_missing_but_not_begin_anew() {
         let lines = lines.map(|(line, time)| line.replace('}', &format!(", :time {time}}}\n")));
         lines.collect::<String>()
     };
-    // The second one was a little late to look at its clock.
+    // The second client read its clock slightly late.
     for times in [
         [584_353, 584_300, 585_436, 585_478],
         [-1, -1, 5, -1],
@@ -203,7 +203,7 @@ fn a_read_may_be_invoked_with_what_it_will_answer_and_with_nothing_else() {
 fn what_was_cut_off_is_told_at_its_beginning() {
     let vector = format!("[{CLEAN}");
     assert!(complaint(&vector).starts_with("line 1: the file ends before the ']'"));
-    // The next event is not taken for a part of the one that was cut off.
+    // The next event is not parsed as part of the truncated one.
     let cut = CLEAN.replacen(", :value 3}", "", 1);
     assert_eq!(
         complaint(&cut),
@@ -248,7 +248,7 @@ fn a_counter_of_jepsen_repeats_what_was_added_unless_it_answers_sums() {
     };
     let (yes, no) = ("linearizable", "not linearizable");
     assert_eq!(counter(&edn(adds("f", [1, 1], 2))), yes);
-    // In JSON the answer of an operation is in Jepsen's form only with Jepsen's names.
+    // In JSON, a result is read in Jepsen's form only if Jepsen's field names are used.
     let ok = adds("f", [1, 1], 2).replace("\"type\":\"ok\"", "\"type\":\"ok\",\"f\":\"add\"");
     let ok = ok.replace("\"f\":\"add\",\"value\":2", "\"value\":2");
     assert_eq!(counter(&ok), yes);

@@ -1,5 +1,5 @@
-//! Claims about the state machine of a connection, over a wire that loses, copies, delays
-//! and reorders.
+//! Tests of the connection state machine over a wire that drops, duplicates, delays and
+//! reorders segments.
 
 use nix::errno::Errno;
 use proptest::prelude::*;
@@ -11,14 +11,14 @@ use crate::sockets::variation::Variation;
 const MILLISECOND: u64 = 1_000_000;
 const SECOND: u64 = 1_000 * MILLISECOND;
 
-/// What the wire does to the next segment: when each of its copies arrives after it was sent.
+/// Maps the next segment to the delivery delay of each of its copies.
 type Treat<'a> = Box<dyn FnMut(u64, &Segment) -> Vec<u64> + 'a>;
 
 /// Two ends and the wire between them.
 struct Wire<'a> {
     now: u64,
     ends: [Option<Connection>; 2],
-    /// Due, in the order of sending, for which end, and what.
+    /// Segments in flight: due time, send order, destination end and segment.
     under_way: Vec<(u64, u64, usize, Segment)>,
     sent: u64,
     treat: Treat<'a>,
@@ -66,7 +66,7 @@ impl<'a> Wire<'a> {
         }
     }
 
-    /// Does what is due next, if that is before `until`.
+    /// Processes the next event if it is due before `until`.
     fn step(&mut self, until: u64) -> bool {
         let arrival = self.under_way.iter().map(|(due, ..)| *due).min();
         let ends = self.ends.iter().flatten();
@@ -98,7 +98,7 @@ impl<'a> Wire<'a> {
         while self.step(until) {}
     }
 
-    /// All that can be read now; `None` once the stream has ended.
+    /// Reads all available bytes; returns `None` at the end of the stream.
     fn read(&mut self, side: usize) -> Option<Result<Vec<u8>, Errno>> {
         let (now, mut bytes) = (self.now, Vec::new());
         let read = self
@@ -132,7 +132,7 @@ fn a_request_and_its_answer_take_two_segments() {
         assert_eq!(wire.read(0), Some(Ok(b"answer".to_vec())));
     }
     assert_eq!(wire.sent - before, 20);
-    // Only the last answer is acknowledged by itself.
+    // Only the last response needs a separate acknowledgement.
     wire.run_for(SECOND);
     assert_eq!(wire.sent - before, 21);
 }

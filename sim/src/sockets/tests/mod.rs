@@ -1,4 +1,4 @@
-//! Claims about sockets.
+//! Tests of sockets.
 
 mod connection;
 mod streams;

@@ -1,4 +1,4 @@
-//! Claims about streams between simulated nodes, with what can go wrong there.
+//! Tests of streams between simulated nodes, including under faults.
 
 use std::future::poll_fn;
 use std::io::ErrorKind;
@@ -59,7 +59,7 @@ async fn write(stream: &TcpStream, mut bytes: &[u8]) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Answers every connection with what it says, one after the other.
+/// Echoes each connection's data, one connection at a time.
 async fn echo(context: Context<SimRuntime>) {
     let listener = TcpListener::bind(context.runtime(), at(context.runtime().node().0), 16);
     let listener = listener.unwrap();
@@ -92,8 +92,7 @@ fn episode(fault: Fault, target: Target, at: Duration, duration: Duration) -> Ep
     }
 }
 
-/// When each answer of node 1 came to the workload, which asks every 100 ms, and what ended
-/// it.
+/// Sends a request to node 1 every 100 ms; returns the response times and the final error.
 fn answers(plan: &Plan) -> (Vec<Duration>, Option<ErrorKind>, Run) {
     answers_under(SimulationModel::default(), plan)
 }

@@ -1,4 +1,4 @@
-//! Claims about datagrams.
+//! Tests of datagrams.
 
 use std::future::poll_fn;
 use std::io::ErrorKind;

@@ -1,4 +1,4 @@
-//! What a sweep finds by looking at its runs does not depend on the number of workers.
+//! The results of a guided sweep do not depend on the number of workers.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -52,7 +52,7 @@ fn guided_runs_are_the_same_with_any_number_of_workers() {
         let planned = &result.result.planned;
         let fails = planned.plan.seed % 3 == 2;
         assert_eq!(planned.run.report.outcome != Outcome::Passed, fails);
-        // A run that failed is as any other sweep has it.
+        // A failed run is reported as in any other sweep.
         assert_eq!(!planned.run.report.tail.is_empty(), fails);
         assert!(!result.coverage.features.is_empty());
     }

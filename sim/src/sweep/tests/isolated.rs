@@ -1,4 +1,4 @@
-//! Every way in which a run can end is an outcome, and ends that run only.
+//! Every way a run can terminate produces an outcome and affects only that run.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::sweep::run_seed;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Runs one seed in a process of its own and answers how it ended.
+/// Runs one seed in a separate process and returns the result.
 fn run(deed: Deed, keep: Keep, limit: Duration) -> PlannedRun {
     relay(|separation| {
         assert_eq!(separation, Separation::Process);

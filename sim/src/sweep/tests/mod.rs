@@ -1,4 +1,4 @@
-//! Claims about workers, isolated runs and sweeps.
+//! Tests of workers, isolated runs and sweeps.
 
 mod guided;
 mod isolated;

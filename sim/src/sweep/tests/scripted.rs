@@ -19,36 +19,36 @@ use crate::runtime::SimRuntime;
 use crate::scenario::{BoxFuture, Scenario};
 use crate::world::World;
 
-/// What a scenario does in its safety phase.
+/// The action of a scenario in its safety phase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Deed {
-    /// Ends well.
+    /// Passes.
     Pass,
-    /// Ends with an error in every third seed.
+    /// Fails for every third seed.
     FailSometimes,
-    /// Writes down what is random or counted for the whole process.
+    /// Records process-global random values and counters.
     Gamble,
-    /// Writes down which operating-system process it is, then fails.
+    /// Records its OS process ID, then fails.
     TellProcess,
-    /// Never gives the thread back.
+    /// Blocks the thread forever.
     Hang,
     /// Waits for ever in simulated time.
     Wait,
-    /// Ends the process by a signal.
+    /// Terminates the process with a signal.
     Abort,
     /// Panics in a destructor while it panics.
     PanicTwice,
-    /// Ends the process by itself.
+    /// Exits the process.
     Exit,
     /// Panics.
     Panic,
-    /// Panics while the plan is drawn.
+    /// Panics while the plan is generated.
     PanicInPlan,
 }
 
 pub(super) struct Scripted(pub(super) Deed);
 
-/// A counter for the whole process, as dependencies have them.
+/// A process-global counter, like those in dependencies.
 static COUNTER: AtomicU64 = AtomicU64::new(0);
 
 impl Scenario for Scripted {
@@ -125,13 +125,13 @@ impl Drop for PanicsWhenDropped {
     }
 }
 
-/// Draws from everything that a seed does not decide.
+/// Samples every source that the seed does not control.
 fn gamble(world: &World) {
     world.note(format!("count {}", COUNTER.fetch_add(1, Ordering::SeqCst)));
     world.note(format!("hash {}", RandomState::new().hash_one(17)));
     world.note(format!("fast {}", fastrand::u64(..)));
     for _ in 0..20 {
-        // What an unbiased `tokio::select!` of two branches begins with.
+        // The first branch that an unbiased two-branch `tokio::select!` polls.
         let branch = tokio::macros::support::thread_rng_n(2);
         world.note(format!("branch {branch}"));
     }

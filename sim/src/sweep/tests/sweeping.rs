@@ -1,4 +1,4 @@
-//! A seed is the same run alone, in a batch, with any number of workers.
+//! A seed produces the same run alone, in a batch, and with any number of workers.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -67,8 +67,8 @@ fn code_that_gambles_does_the_same_alone_and_in_any_batch() {
             "{workers} workers"
         );
     }
-    // A fresh thread does not make up for what is counted for the whole process; if it
-    // did, this test could not fail.
+    // A fresh thread does not reset process-global counters; if it did, this test could not
+    // fail.
     assert_ne!(alone(Deed::Gamble, Separation::Thread), expected);
 }
 

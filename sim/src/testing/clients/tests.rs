@@ -1,4 +1,4 @@
-//! Clients ask for what the plan says, and their histories say what came of it.
+//! Clients issue the planned requests and record the results in their histories.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -15,10 +15,10 @@ use crate::plan::Plan;
 use crate::scenario::TestError;
 use crate::testing::test;
 
-/// Not much of a store: a map outside of the nodes.
+/// A minimal store: a map outside the nodes.
 type Map = Mutex<BTreeMap<String, String>>;
 
-/// By what a client reaches the map.
+/// A client's handle to the map.
 struct Handle(Arc<Map>);
 
 async fn put(map: Arc<Handle>, call: ClientCall) -> Result<(), TestError> {
@@ -76,7 +76,7 @@ fn answers_that_fit_together_pass_and_others_show_their_contradiction() {
         .operation("put", put)
         .operation("get", |map, call| async move {
             let found = get(map, call.clone()).await?;
-            // Some readers miss what is there.
+            // Some reads miss existing values.
             Ok(found.filter(|_| call.number() % 5 > 0))
         });
     let text = failure(|| test("forgetful").seeds(0..5).run_clients(forgetful));
@@ -140,7 +140,7 @@ fn every_model_has_operations_that_mean_something() {
 
 #[test]
 fn errors_and_silence_leave_open_what_happened_unless_they_say_otherwise() {
-    // Half of the writes are done and not confirmed: no answer may contradict that.
+    // Half of the writes are applied but unconfirmed; the history must remain linearizable.
     let unsure = of_a_map()
         .operation("get", get)
         .operation("put", |map, call| async move {
@@ -156,7 +156,7 @@ fn errors_and_silence_leave_open_what_happened_unless_they_say_otherwise() {
             }
         });
     test("unsure").seeds(0..5).run_clients(unsure);
-    // A refused write that was done all the same is a contradiction.
+    // A rejected write that was applied anyway is a violation.
     let liar = of_a_map()
         .operation("get", get)
         .operation("put", |map, call| async move {

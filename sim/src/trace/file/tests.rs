@@ -1,4 +1,4 @@
-//! What is written is read back; what was changed is refused.
+//! Trace files round-trip, and modified files are rejected.
 
 use steadfast::runtime::NodeId;
 
@@ -11,7 +11,7 @@ use crate::trace::{MessageId, NetEvent, NodeEvent, Record, RunEvent, TraceEvent,
 fn a_trace() -> (Header, Vec<Record>, Footer) {
     let mut plan = Plan::new("echo", u64::MAX, 2);
     plan.episodes.push(Episode {
-        // A number that a careless reader of floats gets wrong in its last bit.
+        // A number whose last bit an imprecise float parser gets wrong.
         fault: Fault::Drop {
             probability: 0.123_456_789_012_345_67,
         },

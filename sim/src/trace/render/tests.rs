@@ -1,4 +1,4 @@
-//! Each event in words, and what the options leave out.
+//! Tests of event rendering and of the options that filter it.
 
 use std::time::Duration;
 

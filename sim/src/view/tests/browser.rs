@@ -1,6 +1,6 @@
 //! Opens pages in a headless Chromium.
 //!
-//! Without one on the path the tests are skipped, and say so, unless
+//! If Chromium is not on the path, the tests print a notice and are skipped, unless
 //! `STEADFAST_REQUIRE_CHROMIUM` is set.
 
 use std::io::Write;
@@ -10,9 +10,9 @@ use serde::de::DeserializeOwned;
 
 const PROGRAMS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 
-/// Opens a page with a script at its end, and returns its `result`; `None` if there is no
-/// browser. Scripts may wait: time passes at once. With `real_time` it is that of the
-/// machine, and they may not.
+/// Opens a page with a script appended and returns its `result`, or `None` if there is no
+/// browser. Scripts may wait, because time is virtual. With `real_time`, the machine's
+/// clock is used and they must not wait.
 pub(super) fn open<R: DeserializeOwned>(page: &[u8], script: &str, real_time: bool) -> Option<R> {
     let program = browser()?;
     let folder = tempfile::tempdir().unwrap();

@@ -5,8 +5,7 @@ use std::fmt::Write;
 use super::fixture::{SampleRun, failed, told};
 use crate::view::chart::Chart;
 
-/// A line for each row and for each of its bars: records, what it is, how it ended, and how it
-/// looks.
+/// Returns a line for each row and each of its bars: records, label, outcome and style.
 fn bars(run: &SampleRun) -> String {
     let chart = Chart::new(&run.plan, &run.records, &run.outcome);
     let mut text = String::new();

@@ -1,4 +1,4 @@
-//! Pictures of small runs that are written by hand, and pages in a browser.
+//! Tests of diagrams of small handwritten runs, and of pages in a browser.
 
 mod browser;
 mod charts;

@@ -8,10 +8,10 @@ use crate::view::chart::Chart;
 use crate::view::html;
 use crate::view::html::data::{is_traffic, shorten};
 
-/// How long a page of 50,000 events may take to open, and to search.
+/// Maximum time to open or search a page of 50,000 events.
 const MILLISECONDS_MAX: f64 = 2_000.0;
 
-/// The machine may be busy with something else.
+/// Number of attempts, since the machine may be busy.
 const TRIES: usize = 5;
 
 fn page(run: &SampleRun) -> Vec<u8> {
@@ -135,7 +135,7 @@ fn a_page_that_would_be_too_long_leaves_out_traffic_far_from_the_failure() {
         places.iter().filter(|place| is_traffic(place)).count(),
         traffic - left_out
     );
-    // The failure is near the beginning, and so is what stays.
+    // The failure is near the beginning, and so are the retained records.
     assert!(places.iter().filter(|place| is_traffic(place)).max() < all.max().as_ref());
     run.records.truncate(50);
     let mut few: Vec<usize> = (0..50).collect();
@@ -150,7 +150,7 @@ struct Times {
     searched: f64,
 }
 
-/// Reading a pixel of a copy has the diagram drawn to its end.
+/// Reading a pixel of a copy forces the diagram to finish rendering.
 const MEASURE: &str = r#"
 const drawn = () => {
   diagram.paint();

@@ -21,7 +21,7 @@ crate::behaviours! {
 
 const LOCAL: &str = "127.0.0.1:0";
 
-/// The longest that UDP over IPv4 carries.
+/// The maximum UDP payload over IPv4.
 const LONGEST: usize = 65_507;
 
 async fn pair() -> (UdpSocket, UdpSocket) {
@@ -49,7 +49,7 @@ async fn a_datagram_that_is_too_long_is_cut() -> (usize, [u8; 4], usize) {
     one.send_to(b"next", address).await.unwrap();
     let mut bytes = [0; 4];
     let (count, _) = other.recv_from(&mut bytes).await.unwrap();
-    // The rest is gone.
+    // The rest of the datagram is discarded.
     let (next, _) = other.recv_from(&mut [0; 16]).await.unwrap();
     (count, bytes, next)
 }
@@ -65,7 +65,7 @@ async fn datagrams_are_not_joined() -> Vec<usize> {
     for _ in 0..3 {
         lengths.push(other.recv_from(&mut [0; 100]).await.unwrap().0);
     }
-    // Within one node they keep their order only as a rule.
+    // Ordering is not guaranteed, even within one node.
     lengths.sort_unstable();
     lengths
 }

@@ -1,4 +1,4 @@
-//! Ticks, and those that were missed.
+//! Interval ticks and missed-tick behaviour.
 
 use std::time::Duration;
 
@@ -49,7 +49,7 @@ async fn an_interval_may_begin_later() -> (u128, u128) {
     (steps(first), steps(start.elapsed()))
 }
 
-/// When ticks come after more than two were missed.
+/// Returns the tick times after more than two ticks were missed.
 async fn after_a_break(behavior: MissedTickBehavior) -> Vec<u128> {
     let start = Instant::now();
     let mut ticks = interval(millis(100));

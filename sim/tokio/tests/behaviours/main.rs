@@ -1,7 +1,7 @@
-//! What programs rely on in tokio, observed in both worlds of this package: on tokio and in the
-//! simulator.
+//! Tokio behaviours that programs rely on, tested on both of this package's backends: tokio
+//! and the simulator.
 //!
-//! Each behaviour answers what it has seen. That must be what it sees on tokio itself.
+//! Each behaviour returns its observations, which must match those on tokio itself.
 
 #![expect(
     clippy::disallowed_macros,
@@ -25,7 +25,7 @@ mod tasks;
 mod time;
 mod world;
 
-/// Makes each function a test: it must see the same in both worlds.
+/// Turns each function into a test that must observe the same on both backends.
 macro_rules! behaviours {
     ($clock:ident: $($name:ident)*) => {
         mod in_both_worlds {

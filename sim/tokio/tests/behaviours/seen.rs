@@ -1,6 +1,7 @@
-//! What each behaviour sees on tokio itself: `tests/on_tokio.rs` checks that it does.
+//! The expected observations of each behaviour, which `tests/on_tokio.rs` verifies on tokio
+//! itself.
 
-/// What a behaviour must see, in whatever world.
+/// Returns the expected observation of a behaviour on any backend.
 pub(crate) fn seen(name: &str) -> &'static str {
     let mut lines = include_str!("seen.txt").lines();
     let line = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));

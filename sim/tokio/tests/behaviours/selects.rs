@@ -1,4 +1,4 @@
-//! Futures that run beside each other in one task.
+//! Futures that run concurrently in one task.
 
 use std::future::{pending, ready};
 use std::sync::Arc;
@@ -37,7 +37,8 @@ async fn ready_branches_are_chosen_fairly() -> [bool; 3] {
             () = ready(()) => chosen[2] += 1,
         }
     }
-    // Each is due a thousand times; this far off it is once in a universe.
+    // Each branch is expected 1,000 times; a count outside this range is vanishingly
+    // unlikely.
     chosen.map(|times| (700..1_300).contains(&times))
 }
 

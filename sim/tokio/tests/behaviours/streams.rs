@@ -44,10 +44,10 @@ crate::behaviours! {
 
 const LOCAL: &str = "127.0.0.1:0";
 
-/// Long enough for whatever ends by itself.
+/// Long enough for any operation that terminates.
 const LONG: Duration = Duration::from_secs(20);
 
-/// A connection within the node: who asked, and who accepted.
+/// Returns the connecting and accepting ends of a local connection.
 async fn connected() -> (TcpStream, TcpStream) {
     let listener = TcpListener::bind(LOCAL).await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -97,7 +97,7 @@ async fn a_port_is_free_after_its_listener() -> Option<ErrorKind> {
     kind(TcpListener::bind(address).await)
 }
 
-/// An address on which nobody listens.
+/// Returns an address with no listener.
 async fn closed() -> SocketAddr {
     let listener = TcpListener::bind(LOCAL).await.unwrap();
     listener.local_addr().unwrap()
@@ -126,7 +126,7 @@ async fn a_listener_that_is_gone_refuses() -> (Option<ErrorKind>, u8) {
     let mut asked = TcpStream::connect(address).await.unwrap();
     let (mut accepted, _) = listener.accept().await.unwrap();
     drop(listener);
-    // What it has accepted goes on.
+    // Accepted connections stay open.
     accepted.write_u8(5).await.unwrap();
     (
         kind(TcpStream::connect(address).await),
@@ -216,7 +216,7 @@ async fn a_reader_that_is_slow_holds_the_writer_back() -> (bool, bool) {
     (held, count == total as u64)
 }
 
-/// What writing ends with, sooner or later.
+/// Writes until an error occurs and returns its kind.
 async fn until_broken(stream: &mut TcpStream) -> Option<ErrorKind> {
     let writing = async {
         loop {
@@ -232,7 +232,7 @@ async fn until_broken(stream: &mut TcpStream) -> Option<ErrorKind> {
 async fn a_peer_that_is_gone_breaks_the_stream() -> bool {
     let (mut one, other) = connected().await;
     drop(other);
-    // The first answer to what was written is a reset, which may be told once.
+    // The peer responds to the first write with a reset, which may be reported once.
     let ends = [ErrorKind::BrokenPipe, ErrorKind::ConnectionReset];
     until_broken(&mut one)
         .await

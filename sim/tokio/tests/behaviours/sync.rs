@@ -1,4 +1,4 @@
-//! What tasks share.
+//! Synchronization primitives.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -113,7 +113,8 @@ async fn a_watch_shows_the_last_value() -> (u32, u32, bool) {
 async fn permits_are_given_in_the_order_of_asking() -> Vec<u32> {
     let permits = Arc::new(Semaphore::new(0));
     let order = Arc::new(Mutex::new(Vec::new()));
-    // The first asks for more than there is at first, and is not overtaken.
+    // The first task requests more permits than are initially available, and is not
+    // overtaken.
     for (number, count) in [(1, 3), (2, 1), (3, 1)] {
         let (permits, order) = (permits.clone(), order.clone());
         drop(tokio::spawn(async move {
@@ -139,7 +140,7 @@ async fn a_lock_is_given_in_the_order_of_asking() -> Vec<u32> {
         drop(tokio::spawn(async move {
             let mut order = order.lock().await;
             order.push(number);
-            // Who waits is not overtaken by who asks again.
+            // A waiter is not overtaken by a task that acquires again.
             yield_now().await;
         }));
         sleep(millis(10)).await;

@@ -1,4 +1,4 @@
-//! Tasks: how they start, end and are aborted.
+//! Spawning, completing and aborting tasks.
 
 use std::cell::Cell;
 use std::future::pending;
@@ -41,7 +41,7 @@ mod on_the_clock_of_the_machine {
     crate::behaviours! { Real: blocking_work_counts_on_time_that_passes }
 }
 
-/// Says that it was dropped.
+/// Sets a flag when dropped.
 struct Dropped(Arc<AtomicBool>);
 
 impl Drop for Dropped {
@@ -170,7 +170,7 @@ async fn yielding_lets_others_run() -> bool {
     let done = Arc::new(AtomicBool::new(false));
     let shared = done.clone();
     drop(tokio::spawn(async move { shared.store(true, Relaxed) }));
-    // How soon is not promised, only that it is.
+    // Only eventual completion is guaranteed.
     for _ in 0..100_000 {
         if done.load(Relaxed) {
             return true;
@@ -183,7 +183,7 @@ async fn yielding_lets_others_run() -> bool {
 async fn a_busy_task_lets_others_run() -> bool {
     let stop = Arc::new(AtomicBool::new(false));
     let shared = stop.clone();
-    // It never waits: only its budget ends its turn.
+    // The task never blocks: it yields only when its budget is exhausted.
     let busy = tokio::spawn(async move {
         while !shared.load(Relaxed) {
             task::consume_budget().await;

@@ -1,4 +1,4 @@
-//! Waiting for times, and limits.
+//! Sleeps and timeouts.
 
 use std::future::{pending, ready};
 use std::io;
@@ -173,7 +173,7 @@ async fn a_limit_ends_a_future_that_is_always_busy() -> bool {
         loop {
             count.fetch_add(1, Relaxed);
             tokio::task::consume_budget().await;
-            // Without it the paused clock of tokio would stand still for ever.
+            // Without this sleep, tokio's paused clock would never advance.
             if count.load(Relaxed).is_multiple_of(1_000) {
                 sleep(millis(1)).await;
             }

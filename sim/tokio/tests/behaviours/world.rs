@@ -1,4 +1,4 @@
-//! The two worlds.
+//! Runs behaviours on tokio and in the simulator.
 
 use std::fmt::Debug;
 use std::future::Future;
@@ -8,15 +8,15 @@ use std::time::Duration;
 use steadfast_sim::SimRuntime;
 use tokio::runtime::Builder;
 
-/// How long a behaviour may take in simulated time.
+/// The timeout of a behaviour, in simulated time.
 const LIMIT: Duration = Duration::from_secs(120);
 
 /// The clock of a behaviour on tokio.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Clock {
-    /// Moves on when there is nothing to do.
+    /// Advances automatically when the runtime is idle.
     Paused,
-    /// Is that of the machine, because sockets are.
+    /// The machine's clock, which real sockets require.
     Real,
 }
 
@@ -24,7 +24,7 @@ pub(crate) enum Clock {
 #[derive(Default)]
 struct Ended(AtomicBool);
 
-/// Observes a behaviour in both worlds.
+/// Runs a behaviour on both backends.
 pub(crate) fn compare<F>(name: &'static str, clock: Clock, behaviour: fn() -> F)
 where
     F: Future<Output: Debug> + 'static,

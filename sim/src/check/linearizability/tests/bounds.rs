@@ -1,4 +1,4 @@
-//! Checks that would not end.
+//! Tests of the bounds on checks that would otherwise not finish.
 
 use super::fixture::history;
 use crate::check::linearizability::problem::whole;
@@ -7,8 +7,8 @@ use crate::check::linearizability::{
     Bound, Bounds, CheckResult, Kv, KvState, Model, Register, UnknownReason, Verdict, check,
 };
 
-/// Texts appended at the same time, and a look at all of them but one: to see that
-/// there is no order, every order of the texts must be tried.
+/// Returns concurrent appends and a read of all but one: refuting this history requires
+/// trying every order of the appends.
 fn pathological(writers: u32) -> String {
     let mut lines = Vec::new();
     let mut seen = String::new();
@@ -45,7 +45,7 @@ fn a_pathological_history_ends_as_unknown_within_its_memory() {
     };
     assert_eq!(judgement.verdict, Verdict::Unknown(reason));
     assert!(judgement.memory_bytes >= memory_bytes / 2, "{judgement:?}");
-    // One state may be above it: it is seen once it is there.
+    // The bound is checked after allocation, so one state may exceed it.
     assert!(
         judgement.memory_bytes <= memory_bytes + 1_000,
         "{judgement:?}"
@@ -66,14 +66,14 @@ fn a_pathological_history_ends_as_unknown_within_its_steps() {
         reason.to_string(),
         "the bound of 5000 steps was hit with key \"a\""
     );
-    // The hasty search and the pass through time keep to the bound, too.
+    // The fast search and the chronological pass also respect the bound.
     assert_eq!(judgement.steps, 15_000);
 }
 
 #[test]
 fn no_order_of_one_key_outweighs_that_another_is_not_known() {
     let mut text = pathological(20);
-    // The key that cannot be judged is the first one.
+    // The undecidable key comes first.
     text += "|1000 :invoke :get [z nil]|1000 :ok :get [z wrong]";
     let bounds = Bounds {
         steps: 5_000,
@@ -86,8 +86,8 @@ fn no_order_of_one_key_outweighs_that_another_is_not_known() {
     assert_eq!(witness.key, "z");
 }
 
-/// Of many writes of unknown outcome with few values, and reads in between, a subset
-/// explains the reads. Without reductions that is 2 to the power of their number.
+/// A subset of many indeterminate writes with few values explains the interleaved reads.
+/// Without reductions, the number of subsets is exponential.
 #[test]
 fn many_operations_of_unknown_outcome_are_no_trouble() {
     let mut lines = Vec::new();
@@ -134,7 +134,7 @@ fn the_memory_of_states_counts() {
     let items = whole(&Kv, &operations);
     let mut search = Search::new(&Kv, &items, bounds);
     assert_eq!(search.run(), Found::Nothing(Bound::Memory { bytes }));
-    // One state may be above it: it is seen once it is there.
+    // The bound is checked after allocation, so one state may exceed it.
     assert!(search.bytes() <= 17 << 20, "{}", search.bytes());
     assert_eq!(Kv.heap_bytes(&KvState(Some(long.as_str().into()))), 1_000);
 }

@@ -1,9 +1,9 @@
-//! Histories in a few words.
+//! Helpers for writing histories compactly.
 
 use crate::check::linearizability::{Bounds, CheckResult, Model, check};
 use crate::history::{Format, History, HistoryLimits, read};
 
-/// A history from lines of Jepsen's log, apart at line ends or bars.
+/// Parses Jepsen log lines separated by newlines or bars.
 pub(super) fn history<M: Model>(model: &M, text: &str) -> History<M::Call, M::Answer> {
     let lines = text.replace('|', "\n");
     read(
@@ -20,7 +20,7 @@ pub(super) fn judged<M: Model>(model: &M, text: &str) -> CheckResult {
     check(model, &history(model, text), Bounds::default())
 }
 
-/// One word for the verdict.
+/// Returns the verdict as a short string.
 pub(super) fn word<M: Model>(model: &M, text: &str) -> &'static str {
     judged(model, text).verdict.word()
 }

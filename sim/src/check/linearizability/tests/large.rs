@@ -10,9 +10,9 @@ use crate::keyed::Key;
 
 type Registers = History<RegisterCall, RegisterAnswer>;
 
-/// A history of a real register, used by clients that overlap: each call takes effect
-/// somewhere between its invocation and its completion. `unknown` of a thousand
-/// clients are not told how it ended; a call that is lost has no effect.
+/// Generates a history of a correct register with overlapping clients: each call takes
+/// effect between its invocation and its completion. `unknown` per thousand calls are
+/// indeterminate; a lost call has no effect.
 pub(super) fn registers(operations: usize, clients: u64, values: u64, unknown: u64) -> Registers {
     // Room for one more.
     let mut history = History::new(operations + 1);
@@ -30,7 +30,7 @@ pub(super) fn registers(operations: usize, clients: u64, values: u64, unknown: u
         match &mut open[client] {
             None if history.operations().len() < operations => {
                 let call = call(key, values);
-                // A client that was not told is another one from then on.
+                // After an indeterminate call, the client continues under a new process ID.
                 let process = Label::from(format!("{client}.{turn}"));
                 history
                     .invoke(process.clone(), "".into(), call.clone(), moment)
@@ -82,7 +82,7 @@ fn perform(call: &RegisterCall, value: &mut Value) -> RegisterAnswer {
     }
 }
 
-/// The history of real registers, and one more read at its end.
+/// Appends a read of `value` to a register history.
 pub(super) fn with_a_wrong_read(mut history: Registers, position: u64, value: Value) -> Registers {
     let reader = Label::from("reader");
     history
@@ -119,7 +119,7 @@ fn ten_thousand_operations_of_ten_clients_take_few_steps() {
 
 #[test]
 fn the_last_of_many_operations_is_found_wrong() {
-    // Nobody ever wrote this.
+    // This value was never written.
     let history = with_a_wrong_read(registers(2_000, 10, 5, 5), 1_000_000, Value::Int(-1));
     let judgement = check(&Register, &history, Bounds::default());
     let Verdict::Illegal(witness) = judgement.verdict else {

@@ -1,4 +1,4 @@
-//! Histories of so many clients that no search comes far.
+//! Histories with too many clients for an exhaustive search.
 
 use steadfast::Label;
 
@@ -11,8 +11,8 @@ use crate::keyed::Key;
 
 type Texts = History<KvCall, KvAnswer>;
 
-/// A history of one real text that clients put, append to and get, no two texts alike.
-/// Each call takes effect somewhere between its invocation and its completion.
+/// Generates a history of puts, appends and gets on one correct string, with unique values.
+/// Each call takes effect between its invocation and its completion.
 fn texts(operations: usize, clients: u64) -> Texts {
     let mut history = History::new(operations + 1);
     let mut open: Vec<Option<(KvCall, Option<KvAnswer>)>> = Vec::new();
@@ -84,8 +84,7 @@ fn answers_with_one_cause_each_tell_the_order_for_any_number_of_clients() {
     assert!(judgement.steps < 500_000, "{judgement:?}");
 }
 
-/// The last of thousands of answers says that nothing is there, and any text that was put
-/// before contradicts it.
+/// The last of thousands of responses reports no value, which any earlier put contradicts.
 #[test]
 fn a_wrong_answer_after_thousands_of_operations_has_a_witness_of_two() {
     for clients in [3, 50] {
@@ -117,7 +116,7 @@ fn what_cannot_be_decided_ends_as_unknown_within_its_steps() {
         ..Bounds::default()
     };
     let judgement = check(&Register, &history, bounds);
-    // Four searches keep to the bound, each by itself.
+    // Each of the four searches respects the bound separately.
     assert!(judgement.steps <= 4 * steps, "{judgement:?}");
     assert!(
         !matches!(judgement.verdict, Verdict::Illegal(_)),

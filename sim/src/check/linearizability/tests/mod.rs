@@ -1,4 +1,4 @@
-//! Claims about linearizability.
+//! Tests of the linearizability checker.
 
 mod bounds;
 mod fixture;

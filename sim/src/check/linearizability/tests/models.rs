@@ -1,4 +1,4 @@
-//! What each model does.
+//! Tests of each model's semantics.
 
 use super::fixture::{judged, word};
 use crate::check::linearizability::{Counter, Kv, Lock, Register};
@@ -44,7 +44,7 @@ fn a_write_of_unknown_outcome_may_happen_late_or_never_but_once() {
     assert_eq!(reads(&[2, 1, 1]), YES);
     assert_eq!(reads(&[1]), YES);
     assert_eq!(reads(&[2, 1, 2]), NO);
-    // An operation that has not ended when the history does is one of these.
+    // An operation still pending at the end of the history is indeterminate.
     let open = "1 :invoke :write 1|2 :invoke :read nil|2 :ok :read 1";
     assert_eq!(word(&Register, open), YES);
 }
@@ -82,7 +82,7 @@ fn keys_are_objects_of_their_own() {
 #[test]
 fn appends_add_up_and_missing_is_not_empty() {
     let text = "1 :invoke :append [k a]|1 :ok :append [k a]|1 :invoke :append [k b]|1 :ok :append [k b]|1 :invoke :get [k nil]|1 :ok :get";
-    // The key of the answer is that of the call.
+    // The response has the same key as the call.
     assert_eq!(word(&Kv, &format!("{text} [k ab]")), YES);
     assert_eq!(word(&Kv, &format!("{text} [k ba]")), NO);
     let put = |text: &str, seen: &str| {

@@ -3,8 +3,8 @@
 use crate::check::linearizability::Model;
 use crate::check::linearizability::problem::Item;
 
-/// Whether some order of all required items and any of the others respects real time
-/// and is what the model does.
+/// Returns whether some order of all required items and any of the others respects real
+/// time and is valid in the model.
 pub(super) fn has_order<M: Model>(model: &M, items: &[Item<'_, M>]) -> bool {
     extends(model, items, &mut Vec::new(), &model.initial())
 }

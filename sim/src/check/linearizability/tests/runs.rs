@@ -119,8 +119,8 @@ fn what_cannot_be_read_or_is_not_there_never_passes() {
     assert_eq!(invariants(&[foreign]), ["readable"]);
 }
 
-/// A run whose clients record that each was given the lock, one after the other, and
-/// whose second one did not wait if `hasty`.
+/// Returns a run in which clients record acquiring the lock in turn. If `hasty`, the second
+/// does not wait for the release.
 fn locks(hasty: bool) -> crate::Run {
     let drive = move |world: World| async move {
         let recorder = HistoryRecorder::of_world(&world, "locks");

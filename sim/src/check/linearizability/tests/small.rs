@@ -1,4 +1,4 @@
-//! Small histories of every kind, against the definition.
+//! Small histories of every kind, compared with the brute-force reference.
 
 use proptest::prelude::*;
 use proptest::strategy::ValueTree as _;
@@ -26,7 +26,7 @@ enum End {
     Ok,
     Failed,
     Unknown,
-    /// Weakened: it may have had its effect in its time, or not.
+    /// Weakened: it may or may not have taken effect within its interval.
     Weakened,
 }
 
@@ -135,7 +135,7 @@ fn lock() -> impl Strategy<Value = (LockCall, LockAnswer)> {
     ]
 }
 
-/// The search answers what the definition says, and so does its explanation.
+/// Asserts that the search and its explanation agree with the reference.
 fn agrees<M: Model>(model: &M, small: &Small<M>) {
     let operations: Vec<_> = small.iter().map(|(operation, _)| operation).collect();
     let weakened = |index: usize| small[index].1 != End::Weakened;
@@ -176,7 +176,7 @@ fn agrees<M: Model>(model: &M, small: &Small<M>) {
     explains(model, &operations);
 }
 
-/// If there is no order, the witness says what is so.
+/// Asserts that the witness of a non-linearizable history is accurate.
 fn explains<M: Model>(model: &M, operations: &Operations<'_, M>) {
     let items = whole(model, operations);
     let mut search = Search::new(model, &items, Bounds::default());
@@ -212,8 +212,8 @@ fn explains<M: Model>(model: &M, operations: &Operations<'_, M>) {
     assert!(!witness.possible.is_empty());
 }
 
-/// What is weaker has an order whenever the history has one: nothing that a witness
-/// says is an artefact of how it was found.
+/// Asserts that weakening preserves linearizability, so that a witness is never an artefact
+/// of the search.
 fn weakening_is_sound<M: Model>(model: &M, small: &Small<M>, end: u64, kept: usize) {
     let operations: Vec<_> = small.iter().map(|(operation, _)| operation).collect();
     let weaker = until(model, &operations, end, |index| kept >> index & 1 == 1);

@@ -1,11 +1,11 @@
-//! Long histories in which many outcomes are unknown and no two writes are alike.
+//! Long histories with many indeterminate operations and unique writes.
 
 use super::large::{registers, with_a_wrong_read};
 use crate::check::linearizability::{Bounds, Register, RegisterAnswer, Verdict, check};
 use crate::history::{Outcome, Value};
 
-/// What the search alone does not decide in a hundred million steps: an operation of
-/// unknown outcome that is used too early is missed much later.
+/// The search alone cannot decide this in 100 million steps: linearizing an indeterminate
+/// operation too early fails only much later.
 #[test]
 fn many_unknown_outcomes_among_many_values_are_decided_in_few_steps() {
     for unknown in [50, 300] {
@@ -16,7 +16,7 @@ fn many_unknown_outcomes_among_many_values_are_decided_in_few_steps() {
     }
 }
 
-/// One of the last reads sees what was overwritten long before it began.
+/// One of the last reads returns a value that was overwritten long before it began.
 #[test]
 fn a_stale_read_among_many_unknown_outcomes_is_found_with_the_fewest_facts() {
     let mut history = registers(10_000, 10, 1_000_000, 50);

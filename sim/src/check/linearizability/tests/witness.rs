@@ -1,4 +1,4 @@
-//! What is said about a history that is wrong.
+//! Tests of witnesses for non-linearizable histories.
 
 use super::fixture::judged;
 use crate::check::linearizability::{Kv, Register, Verdict, Witness};
@@ -48,7 +48,7 @@ fn a_stale_read_is_shown_with_the_write_that_it_missed() {
         .collect();
     assert_eq!(order, [1, 3, 5]);
     insta::assert_snapshot!(witness);
-    // A report that shows the beginning alone says what cannot be explained.
+    // The first lines alone identify the operation that cannot be linearized.
     let text = witness.to_string();
     let mut beginning = text.lines().take(3);
     assert!(beginning.any(|line| line.contains("read -> 1")), "{text}");

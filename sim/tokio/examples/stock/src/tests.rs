@@ -1,4 +1,4 @@
-//! Finds the two mistakes, and runs the service without them.
+//! Finds the two bugs, and runs the service with both fixed.
 
 use std::panic::catch_unwind;
 use std::time::Duration;
@@ -16,7 +16,8 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::api::{self, Mended};
 use crate::store;
 
-/// The service on three machines. The store crashes, and its answers are held up.
+/// Returns a test of the service on three machines. The store crashes, and its responses
+/// are delayed.
 fn service(name: &'static str, mended: Mended) -> Test {
     test(name)
         .duration(Duration::from_secs(15))
@@ -43,7 +44,7 @@ fn service(name: &'static str, mended: Mended) -> Test {
 
 const PAUSE: Duration = Duration::from_millis(400);
 
-/// What a browser does.
+/// Sends an HTTP request, as a browser would.
 async fn http(method: &str, path: &str) -> Result<i64, TestError> {
     let request = Request::builder()
         .method(method)
@@ -61,14 +62,14 @@ async fn http(method: &str, path: &str) -> Result<i64, TestError> {
     answered.await?
 }
 
-/// Adds one of each tea while faults happen. Then each must be there once, or perhaps not at
-/// all if nobody confirmed it.
+/// Adds one of each tea under faults. Each must then be present exactly once, or at most
+/// once if the request was not confirmed.
 async fn order_teas() -> Result<(), TestError> {
     let mut orders = Vec::new();
     let start = Instant::now();
     while start.elapsed() < Duration::from_secs(6) {
         let tea = format!("/stock/tea-{}", orders.len());
-        // Whoever adds something has looked before.
+        // A client reads an item before adding to it.
         drop(http("GET", &tea).await);
         let is_sure = http("POST", &format!("{tea}/1")).await.is_ok();
         orders.push((tea, is_sure));
@@ -84,7 +85,7 @@ async fn order_teas() -> Result<(), TestError> {
     Ok(())
 }
 
-/// Runs the service with a mistake until a seed fails, and that seed once more.
+/// Runs the service with a bug until a seed fails, then reruns that seed.
 fn is_found(name: &'static str, mended: Mended) {
     let found = |seeds| {
         let panic = catch_unwind(|| service(name, mended).seeds(seeds).run_programs());
