@@ -243,7 +243,7 @@ fn h04_who_was_taken_for_dead_comes_back_and_takes_its_verdicts_back() {
     assert_eq!(bench.own(), own.renewed().unwrap());
     assert_eq!(bench.state_of(2), Some(State::Alive));
     assert_eq!((bench.state_of(3), bench.state_of(4)), (None, None));
-    // The node announces itself to the others, starting with the one that notified it.
+    // The node announces itself directly only to the sender of the notice.
     let introduced = sent.iter().filter(|packet| {
         packet.header.src == bench.own() && packet.header.message == Message::Announce
     });

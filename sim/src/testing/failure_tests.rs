@@ -89,7 +89,7 @@ fn a_failure_is_made_smaller_and_comes_again_from_its_capsule() {
             .replay(&capsule),
     );
     assert!(again.contains("n2 has crashed"), "{again}");
-    // The failure belongs to the test itself, not to a seed.
+    // The failure comes from a kept capsule, so the command to repeat it needs no seed.
     assert!(
         again.lines().last().unwrap().starts_with("cargo test"),
         "{again}"

@@ -210,7 +210,7 @@ fn e19_a_holder_that_is_asked_to_let_go_learns_that_and_may() {
         assert!(held.is_held());
         held.release().await.unwrap();
         assert_eq!(fixture.places().await, Vec::<String>::new());
-        // The next holder was not asked.
+        // The revocation request does not carry over to the next holder.
         let held = Mutex::new(&a, "x");
         drop(held.lock(LONG).await);
         let held = held.lock(LONG).await.unwrap();

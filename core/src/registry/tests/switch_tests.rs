@@ -117,8 +117,8 @@ fn follow(table: &mut Vec<Entry>, notices: Vec<Notice>) {
     }
 }
 
-/// Registers and unregisters names and lets holders exit for a while. Returns the names
-/// still held.
+/// Registers and unregisters names, then kills the holder if `number` is even. Returns the
+/// names still held.
 async fn live(fixture: Fixture, number: u64) -> Vec<Label> {
     let mut held: Vec<Label> = Vec::new();
     let process = fixture.idler();

@@ -174,7 +174,7 @@ fn a_registry_does_not_switch_from_a_store_to_the_same_and_keeps_all_it_has_ther
         scene.pass(TTL * 3).await;
         assert_eq!(scene.holder("k"), Some(holder));
         assert!(scene.node.is_alive(holder) && scene.in_store("k").await);
-        // Its own driver uses a different store.
+        // A backend built from the registry's own configuration uses a different store.
         let own = BackendConfig::consistent(ConsistentConfig::default().ttl(TTL));
         let spec = scene.registry.config().backend_spec_for(&own).cast();
         scene.registry.switch_to(spec, WITHIN).await.unwrap();
