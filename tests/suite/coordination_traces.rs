@@ -18,13 +18,13 @@ use steadfast_sim::{SimRuntime, TestError, assert_trace_snapshot};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// How long anything waits.
+/// Timeout for every wait.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// Until when the store has a leader.
+/// The time by which the store has a leader.
 const READY: Duration = Duration::from_millis(900);
 
-/// What takes part in a story, and how its node is called: 1, 2 or 3.
+/// A participant and its node number: 1, 2 or 3.
 struct Part {
     context: Context<SimRuntime>,
     coordinator: Coordinator<SimRuntime>,
@@ -49,7 +49,7 @@ impl Part {
     }
 }
 
-/// A node of the group, on which a part is played once the store is ready.
+/// Boots a store node and runs `part` once the store is ready.
 async fn play<F>(
     node: Node<SimRuntime>,
     part: impl Fn(Part) -> F + Clone + Send + Sync + 'static,
@@ -123,7 +123,7 @@ fn the_node_of_a_leader_crashes_and_the_next_one_leads() {
     assert_trace_snapshot!("election__the_next_one_leads", trace);
 }
 
-/// Both take the same lock; what they do under it carries their token.
+/// Two participants take the same lock and write with their fencing tokens.
 async fn write(part: Part) -> Result<Part, TestError> {
     part.sleep(u64::from(part.number) * 20).await;
     if part.number < 3 {
@@ -195,7 +195,7 @@ fn those_who_wait_at_a_barrier_pass_when_it_is_lifted() {
     assert_trace_snapshot!("barrier__passed_when_it_is_lifted", trace);
 }
 
-/// The first two propose at once, the third one asks later.
+/// The first two propose concurrently; the third reads the decision later.
 async fn propose_or_learn(part: Part) -> Result<Part, TestError> {
     let plan = Consensus::new(&part.coordinator, "plan");
     let decided = match part.number {

@@ -1,4 +1,4 @@
-//! Files that were damaged are refused or read, and never a panic.
+//! Corrupt files are rejected or read, and never cause a panic.
 
 use std::fs;
 use std::path::Path;

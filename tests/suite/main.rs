@@ -1,4 +1,4 @@
-//! The tests of Steadfast as a whole; one binary, a module a subject.
+//! Steadfast's integration tests: one binary, with one module per subject.
 
 mod conformance;
 mod coordination_traces;

@@ -1,9 +1,9 @@
-//! The public items of both crates, one line an item, as `public_items.txt` holds them:
-//! what is removed or changed is seen in review.
+//! Compares the public items of both crates with `public_items.txt`, one per line, so that
+//! API changes are visible in review.
 //!
-//! They are read from the source, of all features, so this costs no second build. Of what
-//! macros make it sees the names that are exported and nothing else; bounds that stand at
-//! an `impl` are not shown with its methods.
+//! Items of all features are parsed from the source, which avoids a second build. For
+//! macro-generated items only the exported names are seen. Bounds on an `impl` are not
+//! shown with its methods.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -29,7 +29,7 @@ type Module = Vec<String>;
 
 enum Entry {
     Module,
-    /// What stands for an item of another path.
+    /// A `use` of an item at another path.
     Use(Vec<String>),
     Item(Box<Item>),
 }
@@ -49,7 +49,7 @@ struct Source {
     impls_of: BTreeMap<(Module, String), Vec<usize>>,
 }
 
-/// What can be named from outside of a crate.
+/// The externally visible items of a crate.
 #[derive(Default)]
 struct Exports<'a> {
     /// By module and name where they are defined; with the paths that lead there.
@@ -57,7 +57,7 @@ struct Exports<'a> {
     lines: BTreeSet<String>,
 }
 
-/// The text of a piece of source, with the spaces that people write.
+/// Formats tokens with conventional spacing.
 fn text(tokens: &impl ToTokens) -> String {
     let mut text = tokens.to_token_stream().to_string();
     for (spaced, close) in [
@@ -99,7 +99,7 @@ fn is_test(attributes: &[Attribute]) -> bool {
         .any(|condition| condition == "cfg(test)")
 }
 
-/// The words before an item that say how it may be used.
+/// Returns the attributes that restrict an item's use.
 fn marks(attributes: &[Attribute]) -> String {
     let marks = ["deprecated", "non_exhaustive"].into_iter();
     marks
@@ -117,7 +117,7 @@ fn derives(attributes: &[Attribute]) -> String {
         .collect()
 }
 
-/// What stands after a name and at the end of its line.
+/// Returns the generic parameters and the `where` clause.
 fn generics(generics: &Generics) -> (String, String) {
     let params = text(&generics.params);
     let clause = generics.where_clause.as_ref();
@@ -298,7 +298,7 @@ impl Source {
         }
     }
 
-    /// Notes under which paths the items of a module are known, which itself has this one.
+    /// Records the export paths of the items of a module that is exported as `path`.
     fn export<'a>(&'a self, path: &str, module: &Module, exports: &mut Exports<'a>) {
         let names = self.modules.get(module).into_iter().flatten();
         for named in names.filter(|named| named.public) {
@@ -331,7 +331,7 @@ impl Source {
         self.export(name, &Module::new(), &mut exports);
         lines.append(&mut exports.lines);
         for (place, (item, paths)) in exports.items {
-            // The path that is most like the place stands for the others.
+            // The path closest to the definition is the canonical one.
             let likeness = |path: &&String| {
                 let parts = path.split("::").skip(1).zip(&place.0);
                 let same = parts.take_while(|(part, module)| part == module).count();

@@ -17,7 +17,7 @@ use steadfast_sim::{SimRuntime, TestError, assert_trace_snapshot};
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Where the test finds what a node has made.
+/// The registry that a node created, shared with the test.
 type Made = std::sync::Mutex<Option<Registry<SimRuntime>>>;
 
 async fn local(node: &Node<SimRuntime>) -> Result<Registry<SimRuntime>, TestError> {
@@ -36,7 +36,7 @@ fn spec() -> SupervisorSpec<SimRuntime> {
     SupervisorSpec::new(Strategy::OneForOne)
 }
 
-/// Asks for the name once it is time, says what it was told, and lives on.
+/// Registers the name at time `at`, notes the result and keeps running.
 async fn ask(
     context: Context<SimRuntime>,
     registry: Registry<SimRuntime>,
@@ -135,8 +135,7 @@ fn a_backend_changes_and_nobody_notices() {
     assert_trace_snapshot!("migration__a_backend_changes_and_nobody_notices", trace);
 }
 
-/// A registry that both nodes share, and a process that asks for the name while they
-/// do not hear each other.
+/// Starts a replicated registry and a process that registers the name during a partition.
 async fn shared(node: Node<SimRuntime>) -> Result<(), TestError> {
     let runtime = node.runtime();
     let config = MembershipConfig::fast("traces").seeds([NodeId(1), NodeId(2)]);
@@ -150,7 +149,7 @@ async fn shared(node: Node<SimRuntime>) -> Result<(), TestError> {
         backend
     });
     registry.open_scope("agents", Keys::Unique).await?;
-    // Neither has heard of the other's claim, so neither is earlier: identity decides.
+    // The claims are concurrent, so identity breaks the tie.
     let at = SECOND * 4 + SECOND / 10 * runtime.node().0;
     let body = move |context| ask(context, registry.clone(), at);
     let children = std::iter::once(membership.child_spec("membership"))

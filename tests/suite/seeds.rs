@@ -1,4 +1,4 @@
-//! The runs that once found a bug, replayed.
+//! Replays the runs that found bugs, as regression tests.
 
 use std::fs;
 use std::path::{Path, PathBuf};

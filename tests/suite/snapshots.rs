@@ -44,7 +44,7 @@ fn a_restart_limit_that_is_used_up() {
     assert_trace_snapshot!("supervision__a_restart_limit_that_is_used_up", trace);
 }
 
-/// Tells a peer that is gone for a while that it is alive, once a second.
+/// Sends a heartbeat every second to a peer that is temporarily down.
 async fn announce(context: Context<SimRuntime>) {
     loop {
         context.runtime().sleep(Duration::from_secs(1)).await;

@@ -1,4 +1,4 @@
-//! Waits before restarts, in the world's own time.
+//! Restart backoff, in virtual time.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ cases! {
 }
 
 const SECOND: Duration = Duration::from_secs(1);
-/// What a step may cost in simulation, where polling is not free.
+/// Tolerance for the simulated time that polling takes.
 const STEP: Duration = Duration::from_millis(1);
 
 fn growing(factor: f64, jitter: f64) -> Backoff {
@@ -43,7 +43,7 @@ fn patient<R: Runtime>(backoff: Backoff) -> SupervisorSpec<R> {
         .backoff(backoff)
 }
 
-/// When `a` next started after `mark`, and which delay was announced before.
+/// Returns the next start time of `a` after `mark`, and the delay scheduled before it.
 async fn next_start<R: Runtime>(bench: &Bench<R>, mark: Mark) -> (Timestamp, Duration) {
     bench
         .until_since(mark, "the restart", |facts| {
@@ -67,7 +67,7 @@ async fn wait_of<R: Runtime>(bench: &Bench<R>) -> Duration {
     bench.cue("a", Cue::Panic("boom"));
     let (started, announced) = next_start(bench, mark).await;
     let waited = started.since(began);
-    // What was announced is what happened.
+    // The actual delay matches the scheduled one.
     assert!(
         waited >= announced && waited < announced + STEP,
         "{waited:?} instead of {announced:?}"
@@ -106,7 +106,7 @@ async fn c62_jitter_takes_off_a_part_and_never_adds<R: Runtime>(bench: Bench<R>)
     for wait in &waits {
         assert!(*wait >= SECOND / 2 && *wait <= SECOND, "{wait:?}");
     }
-    // Forty equal draws are as good as no draw.
+    // Forty equal delays would mean that there is no jitter.
     assert!(waits.iter().any(|wait| *wait != waits[0]), "{waits:?}");
 }
 
@@ -145,7 +145,7 @@ async fn c62_a_childs_own_back_off_goes_before_its_supervisors<R: Runtime>(bench
     same(&bench, &wait_of(&bench).await, &SECOND);
 }
 
-/// Waits until a restart was decided on since `mark`.
+/// Waits until a restart is scheduled after `mark`.
 async fn held_off<R: Runtime>(bench: &Bench<R>, mark: Mark) {
     let scheduled = |fact: &Fact| {
         let event = fact.supervision();
@@ -205,7 +205,7 @@ async fn c62_a_child_that_waits_can_be_terminated_at_once<R: Runtime>(bench: Ben
     same(&bench, &refused.err(), &Some(RestartChildError::Restarting));
     same(&bench, &top.terminate_child("a").await, &Ok(()));
     assert!(bench.now().since(began) < STEP);
-    // It stays stopped when the wait would have been over.
+    // It stays stopped after the backoff would have elapsed.
     bench.pass(2 * LONG).await;
     bench.told(top.id(), mark, &["exit a: panic: boom"]).await;
     top.restart_child("a").await.expect("it starts");

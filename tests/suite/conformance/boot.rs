@@ -1,4 +1,4 @@
-//! Services that need each other: their order, and what is wrong with it by name.
+//! Services with dependencies: start order and validation errors.
 
 use steadfast::boot::{Boot, BootError, BootSpec, PlanError, ServiceSpec};
 use steadfast::event::{BootEvent, Event};
@@ -18,7 +18,7 @@ cases! {
     c65_a_service_is_restarted_with_those_that_need_it_and_no_others,
 }
 
-/// A service of the phase `phase`, directed from the control.
+/// Returns a scripted service in `phase`.
 fn service<R: Runtime>(
     bench: &Bench<R>,
     name: &'static str,
@@ -28,7 +28,7 @@ fn service<R: Runtime>(
     ServiceSpec::new(phase, bench.worker(name)).depends_on(needs.iter().copied())
 }
 
-/// Declared against their order, so that only what they need puts them right.
+/// Declares the services out of order, so that only their dependencies can order them.
 fn shop<R: Runtime>(bench: &Bench<R>) -> BootSpec<R> {
     BootSpec::new(["base", "front"])
         .intensity(10, LONG)
@@ -41,10 +41,10 @@ fn shop<R: Runtime>(bench: &Bench<R>) -> BootSpec<R> {
         .service(service(bench, "clock", "base", &[]))
 }
 
-/// The order of the shop: by phase, after what is needed, then as declared.
+/// The expected start order: by phase, then dependencies, then declaration.
 const ORDER: [&str; 7] = ["mail", "disk", "store", "clock", "orders", "search", "web"];
 
-/// What the boot announced since `mark`: `+a` started, `-a` stopped.
+/// Returns the boot events since `mark`: `+a` for a start, `-a` for a stop.
 fn script<R: Runtime>(bench: &Bench<R>, mark: Mark) -> Vec<String> {
     bench.since(mark, |facts| {
         let words = facts.iter().filter_map(|fact| {
@@ -70,7 +70,7 @@ fn words(text: &str) -> Vec<String> {
     text.split_whitespace().map(str::to_owned).collect()
 }
 
-/// Refused by name, before anything was started.
+/// Asserts that the spec is rejected with this error before anything starts.
 async fn refused<R: Runtime>(bench: &Bench<R>, spec: BootSpec<R>, error: PlanError, text: &str) {
     same(bench, &error.to_string().as_str(), &text);
     let answer = Boot::start(bench.node(), "shop", spec).await;
@@ -118,7 +118,7 @@ async fn c65_a_dependency_on_a_later_phase_is_refused_and_named<R: Runtime>(benc
 }
 
 async fn c65_services_start_after_what_they_need_and_stop_before_it<R: Runtime>(bench: Bench<R>) {
-    // The same again and again: the order is a function of the declaration.
+    // The order is deterministic for a given declaration.
     for _ in 0..3 {
         let mark = bench.mark();
         let boot = Boot::start(bench.node(), "shop", shop(&bench)).await;

@@ -1,5 +1,5 @@
-//! Every local case has a test in both worlds. Read from the sources of this suite,
-//! so that a case that is dropped, or never listed, is noticed.
+//! Checks that every local case has a test on both runtimes. Parses the suite's source to
+//! detect cases that were dropped or never listed.
 
 use std::collections::BTreeSet;
 
@@ -39,22 +39,22 @@ const DISTRIBUTED: &[(&str, &str)] = &[
     ),
 ];
 
-/// The cases of membership (H). Most need a network that fails, which only the simulation
-/// has, and are plain tests over many seeds; three are held on tokio as well.
+/// The membership cases (H). Most need network faults and are plain simulation tests over
+/// many seeds; three also run on tokio.
 const MEMBERSHIP: &[&str] = &[
     "h01", "h02", "h04", "h05", "h06", "h07", "h09", "h12", "h14", "h15",
 ];
 
-/// The distributed cases of the registry (B), and those of membership (H) that are about
-/// what a registry keeps. They run in simulation, on clusters with faults.
+/// The distributed registry cases (B), and the membership cases (H) that concern registry
+/// state. They run on simulated clusters with faults.
 const CLUSTER: &[&str] = &[
     "b01", "b02", "b04", "b05", "b06", "b07", "b09", "b10", "b11", "b12", "b14", "b15", "b16",
     "b17", "b19", "b20", "b21", "b22", "b24", "b25", "b26", "b27", "b31", "b32", "b34", "b37",
     "b39", "b40", "b41", "b42", "h10",
 ];
 
-/// The cases of the registry (B) that only the consistent backend promises. Plain tests on
-/// a replicated store, in simulation.
+/// The registry cases (B) that only the consistent backend guarantees. They are plain
+/// simulation tests on a replicated store.
 const CONSISTENT: &[&str] = &["b35", "b36"];
 
 /// The distributed cases of the registry that are not here, and why.
@@ -73,14 +73,14 @@ const NOT_CLUSTER: &[(&str, &str)] = &[
     ),
 ];
 
-/// The cases of consensus (I). Plain tests of the replicated store under faults, in a
-/// program of their own.
+/// The consensus cases (I): plain tests of the replicated store under faults, in a separate
+/// binary.
 const CONSENSUS: &[&str] = &[
     "i01", "i02", "i04", "i05", "i06", "i07", "i09", "i10", "i11", "i12", "i14", "i15", "i16",
     "i17", "i19", "i20", "i21",
 ];
 
-/// Those of consensus that are looked after elsewhere, and where.
+/// The consensus cases that are covered elsewhere, and where.
 const NOT_CONSENSUS: &[(&str, &str)] = &[
     (
         "i22",

@@ -1,5 +1,5 @@
-//! The end of whole trees: asked for, by force, by themselves; and what may not
-//! begin any more while they end.
+//! Termination of whole trees (graceful, forced and automatic), and the operations rejected
+//! during it.
 
 use std::time::Duration;
 
@@ -37,11 +37,10 @@ cases! {
 }
 
 const SECOND: Duration = Duration::from_secs(1);
-/// What a step may cost in simulation, where polling is not free.
+/// Tolerance for the simulated time that polling takes.
 const STEP: Duration = Duration::from_millis(1);
 
-/// A supervisor with something of each kind below it, all of which takes its time
-/// to stop.
+/// Starts a tree with every kind of descendant, each slow to stop.
 async fn grow<R: Runtime>(bench: &Bench<R>) -> (SupervisorRef<R>, TaskSupervisorRef<R>) {
     let slow = Manner::Linger(SECOND);
     let deep = SupervisorSpec::new(Strategy::OneForAll).child(bench.player("deep", slow.clone()));
@@ -78,7 +77,7 @@ async fn grow<R: Runtime>(bench: &Bench<R>) -> (SupervisorRef<R>, TaskSupervisor
         })
         .await;
     bench.quiet().await;
-    // Five supervisors, five players, three tasks.
+    // Five supervisors, five workers, three tasks.
     same(bench, &bench.living().len(), &13);
     (top, tasks)
 }
@@ -87,7 +86,7 @@ async fn c45_when_a_stop_returns_every_descendant_is_gone<R: Runtime>(bench: Ben
     let (top, tasks) = grow(&bench).await;
     let mark = bench.mark();
     let stopped = top.stop(STOP_LIMIT).await;
-    // Now, not soon.
+    // They are gone as soon as the stop returns.
     same(&bench, &bench.node().process_count(), &0);
     same(&bench, &bench.living().len(), &0);
     same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
@@ -140,7 +139,7 @@ async fn c46_the_kill_of_a_supervisor_ends_all_below_it<R: Runtime>(bench: Bench
     let (mark, began) = (bench.mark(), bench.now());
     bench.node().kill(top.id());
     same(&bench, &bench.exit_of(top.id()).await, &ExitReason::Killed);
-    // Nothing outlives it, not even what would take its time.
+    // No descendant outlives it, not even those that are slow to stop.
     same(&bench, &bench.node().process_count(), &0);
     assert!(bench.now().since(began) < STEP);
     let ends = bench.exits(mark);
@@ -166,7 +165,7 @@ async fn c46_the_kill_of_a_nested_supervisor_ends_all_below_it_before_it_is_rest
     let ends = bench.exits(mark);
     same(&bench, &ends.len(), &4);
     same(&bench, &bench.living().len(), &13);
-    // Every end came before the first start.
+    // Every exit precedes the first start.
     let order = bench.since(mark, |facts| {
         let ends_and_starts = facts.iter().filter_map(|fact| match fact.exited() {
             Some(_) => Some("end"),
@@ -228,7 +227,7 @@ async fn c59_a_static_supervisor_that_stops_takes_no_children<R: Runtime>(bench:
     same(&bench, &deleted, &Err(stopping.into()));
     let terminated = top.terminate_child("slow").await;
     same(&bench, &terminated, &Err(stopping.into()));
-    // What only reads is answered to the end.
+    // Read-only calls are served until it exits.
     let children = top.which_children().await.expect("it answers");
     same(&bench, &children.len(), &2);
 
@@ -356,7 +355,7 @@ async fn c61_a_supervisor_without_children_ends_by_itself_if_told_to<R: Runtime>
         &bench.exit_of(top.id()).await,
         &ExitReason::SHUTDOWN,
     );
-    // One that was told nothing stays.
+    // A supervisor with default settings keeps running.
     let stays = bench
         .supervise(SupervisorSpec::new(Strategy::OneForOne))
         .await;
@@ -373,7 +372,7 @@ async fn c61_a_supervisor_ends_with_its_last_child_if_told_to<R: Runtime>(bench:
     let top = bench.supervise(spec).await;
     bench.cue("a", Cue::End(ExitReason::Normal));
     bench.quiet().await;
-    // A child that is stopped on request has not ended by itself.
+    // Terminating a child on request does not count as its own exit.
     same(&bench, &top.terminate_child("c").await, &Ok(()));
     bench.quiet().await;
     assert!(bench.node().is_alive(top.id()));

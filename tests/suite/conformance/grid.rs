@@ -1,5 +1,5 @@
-//! Tables of cases × what they are held against × worlds, read from the sources of the
-//! tests. A cell is empty only for a stated reason.
+//! Coverage tables of cases × implementations × runtimes, parsed from the test sources. An
+//! empty cell needs a stated reason.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -10,20 +10,20 @@ use super::sources::Sources;
 pub(super) struct Grid {
     /// The folder of the cases.
     pub(super) folder: &'static str,
-    /// The macro that lists cases and makes their tests. With `_on` at the end, it is the one
-    /// that makes them for one column.
+    /// The macro that lists cases and generates their tests. The variant with the suffix
+    /// `_on` generates them for one column.
     pub(super) lists: &'static str,
     /// The file of both macros.
     pub(super) makers: &'static str,
-    /// The letters with which the ids of the cases begin.
+    /// The prefix letters of the case IDs.
     pub(super) letters: &'static str,
     /// All cases.
     pub(super) cases: &'static [&'static str],
-    /// What each case is held against, as the modules of its tests are called.
+    /// The implementations under test, named like their test modules.
     pub(super) columns: Vec<&'static str>,
     /// Why a case has no test here.
     pub(super) elsewhere: &'static [(&'static str, &'static str)],
-    /// How many tests cases have that are in no list, in every column and world.
+    /// The number of tests per case that are in no list, for every column and runtime.
     pub(super) unlisted: BTreeMap<String, usize>,
 }
 
@@ -32,8 +32,8 @@ impl Grid {
         Sources::of(&format!("tests/suite/conformance/{}", self.folder))
     }
 
-    /// How many tests each case has, in each column and world, and what is wrong with the
-    /// lists.
+    /// Returns the number of tests per case for each column and runtime, and any errors in
+    /// the lists.
     fn counts(&self) -> (BTreeMap<String, usize>, Vec<String>) {
         let (mut counts, complaints) = self.sources().cases(self.letters, &[self.lists]);
         for (id, count) in &self.unlisted {
@@ -68,7 +68,7 @@ impl Grid {
     ///
     /// # Panics
     ///
-    /// If one has not, or has both.
+    /// Panics if a case has neither or both.
     pub(super) fn assert_complete(&self) {
         let (counts, mut complaints) = self.counts();
         let elsewhere: BTreeSet<_> = self.elsewhere.iter().map(|(id, _)| *id).collect();

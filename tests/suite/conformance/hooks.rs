@@ -1,5 +1,4 @@
-//! Code of the user that runs at the edges of a child's life: starts and stops that
-//! panic, and destructors.
+//! User code at the start and exit of a child: panicking starts and stops, and destructors.
 
 use std::time::Duration;
 
@@ -24,7 +23,7 @@ cases! {
     c60_a_kill_overrides_a_stop_in_progress,
 }
 
-/// What a step may cost in simulation, where polling is not free.
+/// Tolerance for the simulated time that polling takes.
 const STEP: Duration = Duration::from_millis(1);
 
 fn panicked(text: &'static str) -> ExitReason {
@@ -130,7 +129,7 @@ async fn c54_panics_while_stopping_hold_up_nobody<R: Runtime>(bench: Bench<R>) {
     same(&bench, &bench.incidents(mark).len(), &4);
 }
 
-/// Does something when it is dropped.
+/// Calls a closure on drop.
 struct AtEnd<F: FnMut()>(F);
 
 impl<F: FnMut()> Drop for AtEnd<F> {
@@ -177,8 +176,8 @@ async fn c54_a_destructor_that_panics_holds_up_nobody<R: Runtime>(bench: Bench<R
     same(&bench, &bench.node().process_count(), &0);
 }
 
-/// A child that runs for ever and writes down, when it is dropped, whether its end
-/// has been told by then.
+/// Returns a child that runs forever and records, on drop, whether its exit was already
+/// reported.
 fn tidy<R: Runtime>(
     bench: &Bench<R>,
     name: &'static str,
@@ -212,7 +211,7 @@ async fn c60_destructors_have_run_before_an_end_is_told<R: Runtime>(bench: Bench
         let ended = ended.expect("it runs");
         same(&bench, &told.take(), &vec![(ended, false)]);
 
-        // One that ignores its stop is killed, and dropped no less.
+        // A child that ignores its stop request is killed and still dropped.
         let deaf = top
             .start_child(tidy(&bench, "deaf", &told).trap_exit(true))
             .await;

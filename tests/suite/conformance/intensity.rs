@@ -1,4 +1,4 @@
-//! Restart intensity: how many failures in which time are too many.
+//! Restart intensity: the maximum number of failures in a time window.
 
 use std::time::Duration;
 
@@ -152,7 +152,7 @@ async fn c20_an_escalation_is_one_failure_for_the_parent<R: Runtime>(bench: Benc
 }
 
 async fn c20_an_escalation_does_not_restart_a_transient_supervisor<R: Runtime>(bench: Bench<R>) {
-    // The end is `shutdown`, which is not abnormal.
+    // The exit reason is `shutdown`, which is not abnormal.
     let inner = ChildSpec::supervisor("inner", two(&bench, Strategy::OneForOne));
     let outer = SupervisorSpec::new(Strategy::OneForOne).child(inner.restart(Restart::Transient));
     let top = bench.supervise(outer).await;
@@ -248,7 +248,7 @@ async fn c22_every_failed_try_to_restart_a_dynamic_child_counts<R: Runtime>(benc
         let ended = tries == 3;
         same(&bench, &bench.node().is_alive(top.id()), &!ended);
         if !ended {
-            // It came up in the end, and goes before the next round.
+            // It eventually started; stop it before the next round.
             bench.cue("a", Cue::End(ExitReason::Normal));
             bench.quiet().await;
         }

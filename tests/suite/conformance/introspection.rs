@@ -1,4 +1,4 @@
-//! What a supervisor answers about its children, above all while they change.
+//! Queries about a supervisor's children, especially while they change.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -143,7 +143,7 @@ fn started(event: &SupervisionEvent, of: &str) -> Option<ProcessId> {
     (child == of).then_some(*process)
 }
 
-/// Waits until a start of `child` since `mark` is announced.
+/// Waits for a start event of `child` after `mark`.
 async fn restart_of<R: Runtime>(bench: &Bench<R>, mark: Mark, child: &str) -> ProcessId {
     let look = |facts: &[Fact]| {
         let events = facts.iter().filter_map(Fact::supervision);
@@ -153,7 +153,7 @@ async fn restart_of<R: Runtime>(bench: &Bench<R>, mark: Mark, child: &str) -> Pr
     bench.until_since(mark, "the restart", look).await
 }
 
-/// Makes `child` crash and waits until its restart is announced.
+/// Crashes `child` and waits for its restart event.
 async fn crash<R: Runtime>(bench: &Bench<R>, child: &'static str) -> ProcessId {
     let mark = bench.mark();
     bench.cue(child, Cue::Panic("boom"));
@@ -194,7 +194,7 @@ async fn c64_once_a_restart_is_seen_the_old_process_is_never_answered<R: Runtime
     for asker in askers {
         same(&bench, &bench.exit_of(asker).await, &ExitReason::Normal);
     }
-    // The questions were asked in the midst of it.
+    // The queries overlapped with the restarts.
     let answers: BTreeSet<_> = answers.take().into_iter().flatten().collect();
     assert!(answers.len() > 1, "only {answers:?} was ever answered");
 }
@@ -276,7 +276,7 @@ async fn c75_an_id_that_waits_for_its_restart_is_present_and_not_started<R: Runt
     bench.cue("a", Cue::Panic("boom"));
     bench.told(top.id(), mark, &["exit a: panic: boom"]).await;
     stuck(&bench, &top).await;
-    // It was disturbed by none of that.
+    // None of these calls affected it.
     bench.pass(LONG).await;
     bench
         .told(top.id(), mark, &["exit a: panic: boom", "start a"])
@@ -314,7 +314,7 @@ async fn c75_an_id_in_a_loop_of_failing_restarts_is_present_and_not_started<R: R
     same(&bench, &bench.since(Mark::default(), failures), &failed);
 }
 
-/// Every call that wants `a` to run is told that it is being restarted.
+/// Asserts that every call that would start `a` fails while it is restarting.
 async fn stuck<R: Runtime>(bench: &Bench<R>, top: &SupervisorRef<R>) {
     let started = top.start_child(bench.worker("a")).await;
     let error = started.expect_err("the id is in use");

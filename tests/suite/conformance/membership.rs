@@ -1,4 +1,4 @@
-//! Who is in the cluster: members come, fall silent, come back and leave.
+//! Cluster membership: members join, fail, rejoin and leave.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -41,7 +41,7 @@ pub(super) async fn agreement(
     ))
 }
 
-/// The word and the member of what was said, if it is about another node.
+/// Returns the kind and the member of an event about another node.
 fn about(event: &MembershipEvent) -> Option<(&'static str, NodeId, Incarnation)> {
     let (word, member) = match event {
         MembershipEvent::MemberUp { member } => ("up", member),
@@ -56,7 +56,7 @@ fn about(event: &MembershipEvent) -> Option<(&'static str, NodeId, Incarnation)>
     Some((word, member.node, member.incarnation))
 }
 
-/// What each observer said of `node` between two times, as `up 1`, by observer.
+/// Returns each observer's events about `node` in a time range, formatted like `up 1`.
 fn said_of(
     sayings: &[Saying],
     node: u32,

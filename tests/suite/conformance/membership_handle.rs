@@ -1,4 +1,4 @@
-//! What holds for the handle of a membership whatever happens to its driver.
+//! Guarantees of the membership handle, even when its driver fails.
 
 use std::task::Poll;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use super::membership::agreement;
 const SECOND: Duration = Duration::from_secs(1);
 const MILLISECOND: Duration = Duration::from_millis(1);
 
-/// How many incidents of the cluster name this.
+/// Counts the incidents that contain `named`.
 fn incidents(history: &History, named: &str) -> usize {
     let incident = |event: &TraceEvent| {
         let TraceEvent::Core(Event::Failure(FailureEvent::Incident { severity, what, .. })) = event
@@ -70,7 +70,7 @@ fn a_driver_that_crashes_loses_no_member_and_no_subscriber() {
             if let Some(change) = changes.try_next() {
                 return Err(format!("{change:?}, but nothing has changed"));
             }
-            // It still hears.
+            // It still receives updates.
             let leaver = world.shared_state::<Views>().of(4).membership;
             leaver
                 .leave(SECOND)
@@ -84,7 +84,7 @@ fn a_driver_that_crashes_loses_no_member_and_no_subscriber() {
         });
     for seed in 0..10 {
         let sayings = cluster.run(seed).sayings();
-        // Nobody noticed: the members stayed members.
+        // No node declared a member down.
         let early = sayings.iter().filter(|saying| saying.at < 12 * SECOND);
         let down = |event: &MembershipEvent| matches!(event, MembershipEvent::MemberDown { .. });
         assert!(
@@ -132,7 +132,7 @@ fn a_wish_to_leave_that_was_refused_is_forgotten() {
             let driver = child.ok().and_then(|child| child.process);
             let driver = driver.ok_or("the driver does not run")?;
             let node = world.node(NodeId(3)).ok_or("the node is down")?;
-            // Asked, and gone before it could hear it.
+            // Request a leave and kill the driver before it receives the request.
             let mut leaving = std::pin::pin!(view.membership.leave(SECOND));
             let asked = std::future::poll_fn(|task| Poll::Ready(leaving.as_mut().poll(task)));
             if asked.await.is_ready() {
@@ -282,7 +282,7 @@ fn garbage_is_counted_and_changes_nothing() {
                 .ok_or_else(|| "the view has changed".to_owned())
         });
     let history = cluster.run(1);
-    // Two other versions, but it is reported once for each peer, until it speaks ours.
+    // Two other versions, but each peer is reported only once until it uses ours.
     assert!(incidents(&history, "n2 uses unsupported version") >= 1);
     let downs = history
         .sayings()

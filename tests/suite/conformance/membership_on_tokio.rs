@@ -27,7 +27,7 @@ impl Site {
             .incarnation(Incarnation(incarnation))
             .local_network(network);
         let node = Node::new(runtime.build().expect("a runtime without storage"));
-        // Who stops says nothing, as if it had crashed.
+        // Stop without a graceful leave, like a crash.
         let config = MembershipConfig::fast("trio")
             .seeds((1..=3).map(NodeId))
             .leaves_at_shutdown(false);
@@ -78,7 +78,7 @@ fn play<F: Future<Output = ()>>(case: impl FnOnce(LocalNetwork) -> F) {
     executor.block_on(case(LocalNetwork::new()));
 }
 
-/// What was told of the third node since the subscription began.
+/// Returns the changes received since the subscription began.
 fn told(changes: &mut MembershipSubscription<TokioRuntime>) -> Vec<MemberChange> {
     let told = std::iter::from_fn(|| changes.try_next());
     let is_news = |change: &MemberChange| !matches!(change, MemberChange::Snapshot { .. });
@@ -103,7 +103,7 @@ fn h05_a_restart_takes_the_place_of_the_old_and_no_old_news_marks_it() {
         one.sees(3, Some(2)).await;
         two.sees(3, Some(2)).await;
         again.sees(1, Some(1)).await;
-        // Whatever is still said of the old one does nothing.
+        // Late gossip about the old incarnation has no effect.
         one.node.runtime().sleep(SECOND * 10).await;
         let mut told = told(&mut changes);
         told.retain(|change| *change != MemberChange::Suspected(third(1)));

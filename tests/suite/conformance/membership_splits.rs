@@ -1,4 +1,4 @@
-//! Memberships on bad networks: splits, losses, and how many are taken for dead wrongly.
+//! Membership under partitions and message loss, including false positive rates.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -48,7 +48,7 @@ fn h01_a_cut_between_two_is_bridged_by_the_others() {
                     && (matches!(event, MembershipEvent::MemberSuspected { .. })
                         || matches!(event, MembershipEvent::MemberDown { .. }))
             });
-            // Two nodes have no third to ask.
+            // Two nodes have no third node for an indirect probe.
             assert_eq!(doubted.count() > 0, size == 2, "seed {seed}: {sayings:#?}");
         }
     }
@@ -154,8 +154,7 @@ fn h14_stable_members_do_not_flap_on_a_faulty_network_and_the_dead_are_seen() {
     }
 }
 
-/// How many were suspected, and how many of them were taken for dead wrongly, in half
-/// minutes of five nodes.
+/// Counts suspicions and false deaths in 30-second runs of five nodes.
 fn errors(preset: fn() -> MembershipConfig, probability: f64, seeds: u64) -> (usize, usize) {
     let cluster = Cluster::new(5)
         .configured(move |_| preset().seeds([NodeId(1)]))
@@ -181,7 +180,7 @@ fn the_living_are_rarely_taken_for_dead_on_a_lossy_network() {
     let lan = || MembershipConfig::lan("test");
     let fast = || MembershipConfig::fast("test");
     let counts = [(errors(lan, 0.1, 100)), (errors(fast, 0.3, 20))];
-    // Plain SWIM with the numbers of `lan` takes 43 for dead at 10 %.
+    // Plain SWIM with the `lan` parameters has 43 false deaths at 10 % loss.
     let [(suspected, dead), (often_suspected, often_dead)] = counts;
     assert!(
         suspected > 20 && often_suspected > 200,

@@ -1,5 +1,4 @@
-//! Nodes whose start numbers do not say which start is there: a clock was set back, or two
-//! nodes have one id.
+//! Ambiguous incarnation numbers: a clock was set back, or two nodes share an ID.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -47,7 +46,7 @@ impl Site {
         }
     }
 
-    /// Waits until it sees this start of a node, or none.
+    /// Waits until it sees this incarnation of a node, or none.
     async fn sees(&self, node: u32, incarnation: Option<u32>) {
         let clock = self.node.runtime();
         let begun = clock.now();
@@ -62,7 +61,7 @@ impl Site {
         }
     }
 
-    /// Ends it. Nobody was started again until now, or said much.
+    /// Asserts that no process exited and few incidents were reported, then stops the node.
     async fn end(self) {
         assert_eq!(self.told("has ended"), Vec::<String>::new());
         assert!(self.told("").len() <= 4, "{:#?}", self.told(""));
@@ -70,7 +69,7 @@ impl Site {
         self.node.runtime().close().await;
     }
 
-    /// The incidents and ends that say this.
+    /// Returns the incidents and exits that contain `what`.
     fn told(&self, what: &str) -> Vec<String> {
         let incidents = self.incidents.lock().expect("nobody panics");
         let told = incidents.iter().filter(|incident| incident.contains(what));
@@ -103,7 +102,7 @@ fn comes_back(leaves: bool) {
         again.sees(1, Some(500)).await;
         one.node.runtime().sleep(LIMIT).await;
         assert!(one.membership.is_up(NodeId(2)) && again.membership.is_up(NodeId(1)));
-        // Both have said so, with both numbers and what to do.
+        // Both nodes report it, with both numbers and the remedy.
         let said = "n2.85600 comes after n2.100000, but incarnation numbers must increase";
         assert_eq!(one.told(said).len(), 1, "{:#?}", one.told(""));
         assert_eq!(again.told(said).len(), 1, "{:#?}", again.told(""));
@@ -172,7 +171,7 @@ fn a_second_node_with_the_id_of_one_that_lives_displaces_nobody() {
                 site.sees(node, Some(incarnation)).await;
             }
         }
-        // A later start would take the place of an earlier one that has gone.
+        // A later incarnation would replace an earlier one only if that were gone.
         let duplicate = start(2, fourth, 21, peers).await;
         one.node.runtime().sleep(Duration::from_secs(3)).await;
         for site in [&one, &three] {

@@ -1,4 +1,4 @@
-//! How much memberships say: the length of messages and their number.
+//! Size and rate of membership messages.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -31,7 +31,7 @@ fn sends(history: &History) -> BTreeMap<(NodeId, u64), u64> {
 #[test]
 fn h15_an_idle_cluster_sends_the_same_number_of_messages_whatever_its_size() {
     let config = MembershipConfig::fast("test");
-    // A probe and an answer in each period, a question for members and an answer.
+    // Per period: a probe and its ack, and a member request and its response.
     let at_rest =
         2.0 / config.probe_period.as_secs_f64() + 2.0 / config.announce_period.as_secs_f64();
     for size in [10, 20, 40, 100] {
@@ -64,7 +64,7 @@ fn h15_an_idle_cluster_sends_the_same_number_of_messages_whatever_its_size() {
         );
         assert!(busiest < 1.5 * at_rest, "{busiest} of {at_rest}");
         assert!(burst < 30, "{burst}");
-        // Not even the start exceeds the ration of a second and what was saved up.
+        // Even startup stays within one second's rate limit plus the burst allowance.
         assert!(
             start <= 2 * u64::from(config.sends_per_second_max),
             "{start}"

@@ -1,5 +1,5 @@
-//! Messages and signals of a process: in which order they are dealt with, and what
-//! becomes of messages when their receiver stops or crashes.
+//! The order in which a process handles messages and signals, and what happens to messages
+//! when it stops or crashes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,16 +29,16 @@ cases! {
 }
 
 const SECOND: Duration = Duration::from_secs(1);
-/// What a step may cost in simulation, where polling is not free.
+/// Tolerance for the simulated time that polling takes.
 const STEP: Duration = Duration::from_millis(1);
 
-/// What the process of a case takes in.
+/// A message for the process under test.
 enum Order {
     Work(u32),
     Ask(Reply<u32>),
 }
 
-/// Takes in whatever comes and writes it down, working for a second first.
+/// Works for a second, then records every message and signal.
 async fn take_in<R: Runtime>(
     context: Context<R>,
     target: ProcessId,
@@ -103,11 +103,11 @@ async fn busy<R: Runtime>(bench: &Bench<R>) -> (ProcessId, Ledger<String>, Ledge
 
 async fn c51_requests_go_before_notices_and_notices_before_messages<R: Runtime>(bench: Bench<R>) {
     let (receiver, seen, addresses) = busy(&bench).await;
-    // It ends once nobody can send to it any more.
+    // It exits once all senders are dropped.
     drop(addresses.take_one());
     same(&bench, &bench.exit_of(receiver).await, &ExitReason::Normal);
     let mut seen = seen.take();
-    // The end of the target is told twice, as the link and as the monitor.
+    // The target's exit is reported twice: by the link and by the monitor.
     seen[1..3].sort();
     let expected = [
         "stop: shutdown",
@@ -148,7 +148,7 @@ async fn c51_a_request_to_stop_does_not_interrupt_the_work_at_hand<R: Runtime>(b
     assert!(took >= 10 * SECOND && took < 10 * SECOND + STEP, "{took:?}");
 }
 
-/// Handles orders, one a second, until it is asked to exit; then what is queued.
+/// Handles one order per second until it receives an exit request, then drains its mailbox.
 async fn drain<R: Runtime>(
     context: Context<R>,
     addresses: Ledger<Address<Order>>,
@@ -236,8 +236,8 @@ fn child_of<R: Runtime>(bench: &Bench<R>) -> ProcessId {
     child.expect("it runs")
 }
 
-/// A child that handles the numbers of a durable mailbox; 13 kills it, and 100
-/// takes it for ever.
+/// Returns a child that handles numbers from a durable mailbox. 13 kills it and 100 blocks
+/// it forever.
 fn handler<R: Runtime>(
     orders: DurableMailbox<u32>,
     handled: &Ledger<(ProcessId, u32)>,
@@ -321,7 +321,7 @@ async fn c56_messages_survive_a_kill_and_arrive_while_nobody_receives<R: Runtime
     same(&bench, &handled.take(), &vec![(second, 1), (second, 2)]);
 }
 
-/// A durable mailbox whose undelivered messages are written down.
+/// Returns a durable mailbox that records undelivered messages.
 fn durable(undelivered: &Ledger<Vec<u32>>) -> DurableMailbox<u32> {
     let told = undelivered.clone();
     DurableMailbox::new(16, FullPolicy::Reject).on_undelivered(move |left| told.write(left))
@@ -340,7 +340,7 @@ async fn c57_undelivered_messages_are_given_up_once_with_the_supervisor<R: Runti
     address.try_send(13).expect("there is room");
     address.try_send(1).expect("there is room");
     bench.quiet().await;
-    // A mere restart gives up nothing.
+    // A restart discards no messages.
     same(&bench, &handled.take().len(), &1);
     same(&bench, &undelivered.len(), &0);
 
@@ -376,7 +376,7 @@ async fn c57_messages_of_a_child_given_up_alone_wait_until_its_spec_is_deleted<R
         address.try_send(order).expect("there is room");
     }
     bench.quiet().await;
-    // It could still be started again, so nothing is given up.
+    // It can still be restarted, so no messages are discarded.
     same(&bench, &handled.take(), &Vec::new());
     same(&bench, &undelivered.len(), &0);
     let again = top.restart_child("a").await.expect("it starts").process;

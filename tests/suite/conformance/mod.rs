@@ -1,10 +1,10 @@
-//! What the test suites of the peers check, restated as our own cases.
+//! Conformance cases, restated from the test suites of comparable systems such as
+//! Erlang/OTP and etcd.
 //!
-//! A case carries its number (`c12_…`), is generic over the runtime, and is run
-//! twice by [`cases!`]: on tokio with time that stands still while anything can run,
-//! and in simulation under several schedules with every standard check on. A case
-//! therefore never waits for the machine; what it waits for is a fact. Some cases run
-//! on several threads as well ([`cases_on_threads!`]).
+//! Each case is named after its ID (`c12_…`) and is generic over the runtime. [`cases!`]
+//! runs it twice: on tokio with paused time, and in simulation under several schedules with
+//! all standard checkers. Cases therefore wait for events, never for real time. Some also
+//! run on several threads ([`cases_on_threads!`]).
 
 mod backoff;
 mod boot;

@@ -1,4 +1,4 @@
-//! Supervisors under supervisors, and supervisors that do not come up.
+//! Nested supervisors, and supervisors that fail to start.
 
 use steadfast::event::SupervisionEvent;
 use steadfast::process::{ExitReason, ProcessId, ProcessSpec};
@@ -146,8 +146,8 @@ async fn c76_a_permanent_inner_supervisor_that_shuts_down_is_restarted<R: Runtim
     bench.told(inner.id(), mark, &["start a", "start a2"]).await;
 }
 
-/// Starts a supervisor from a process that traps exits: what came of it, and the
-/// signals that the process got.
+/// Starts a supervisor from a process that traps exits, checks the signals that it
+/// received, and returns the start error.
 async fn start_from_a_process<R: Runtime>(
     bench: &Bench<R>,
     init: impl FnOnce() -> SupervisorInit<R> + Send + 'static,
@@ -184,7 +184,7 @@ async fn c79_a_supervisor_with_a_wrong_spec_says_what_is_wrong<R: Runtime>(bench
     let error = SpecError::DuplicateId { child: "a".into() };
     same(&bench, &answer, &Some(StartError::Invalid(error)));
 
-    // A child that fails is no less an answer, and no signal either.
+    // A failing child is also returned as an error, without a signal.
     bench.next_openings("b", [Opening::Fail("no")]);
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("a"))

@@ -1,4 +1,4 @@
-//! Who is told of an end, and how often: supervisors, linked processes, peers.
+//! Exit notifications to supervisors, linked processes and peers.
 
 use std::error::Error;
 use std::fmt;
@@ -120,7 +120,7 @@ async fn c47_a_panic_before_a_child_is_up_is_told_with_its_text<R: Runtime>(benc
     let process = bench.spawned(mark, "top/a").await;
     let once = vec![(top.id(), reason)];
     same(&bench, &bench.seen(process), &once);
-    // It was given back to the caller, so it is no incident besides.
+    // The error was returned to the caller, so no incident is reported.
     same(&bench, &bench.incidents(mark), &Vec::new());
 
     // During a restart there is no caller.
@@ -153,7 +153,7 @@ async fn c47_a_panic_while_a_child_stops_is_told_with_its_text<R: Runtime>(bench
     assert!(what.contains("panic: not now"), "{what}");
 }
 
-/// Starts a process that traps exits, does `first` and writes down its signals.
+/// Starts a process that traps exits, calls `first` and records its signals.
 fn listener<R: Runtime>(
     bench: &Bench<R>,
     first: impl FnOnce(&Context<R>) + Send + 'static,
@@ -168,7 +168,7 @@ fn listener<R: Runtime>(
     (process, ledger)
 }
 
-/// Writes down signals until the process is asked to exit.
+/// Records signals until the process receives an exit request.
 async fn listen<R: Runtime>(context: Context<R>, heard: Ledger<Signal>) -> ExitReason {
     loop {
         let signal = context.signal().await;
@@ -216,7 +216,7 @@ async fn c49_linking_twice_gives_one_notice<R: Runtime>(bench: Bench<R>) {
     same(&bench, &heard.take(), &once);
     same(&bench, &heard_by_other.take(), &once);
 
-    // The restarted child is another process, which nobody is linked to.
+    // The restarted child is a new process without links.
     bench.cue("a", Cue::Panic("boom"));
     bench.quiet().await;
     same(&bench, &heard.take(), &Vec::new());
@@ -336,7 +336,7 @@ async fn c50_each_monitor_gives_its_own_notice<R: Runtime>(bench: Bench<R>) {
         .await;
 }
 
-/// A child that writes down its signals.
+/// Returns a child that records its signals.
 fn hearer<R: Runtime>(name: &'static str, heard: &Ledger<Signal>) -> ChildSpec<R> {
     let heard = heard.clone();
     let body = move |context| listen(context, heard.clone());
@@ -380,7 +380,7 @@ async fn c55_peers_are_told_of_an_end_for_good_once<R: Runtime>(bench: Bench<R>)
         // Terminated on request.
         (Restart::Permanent, None, None, ExitReason::SHUTDOWN),
     ] {
-        // The tie holds both ways, whoever declared it, and for nobody else.
+        // The peer relation is symmetric and affects no other child.
         let (declared, declaring, stranger) =
             (Ledger::default(), Ledger::default(), Ledger::default());
         let mut b = bench.worker("b").restart(restart).peers(["a"]);

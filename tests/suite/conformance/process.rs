@@ -1,4 +1,4 @@
-//! Processes without supervisors, which also shows that the bench works.
+//! Unsupervised processes. These cases also test the bench.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -18,7 +18,7 @@ cases! {
     time_stands_still_while_anything_can_run,
 }
 
-/// Starts a player without a supervisor.
+/// Starts a scripted child without a supervisor.
 fn player<R: Runtime>(bench: &Bench<R>, name: &'static str) -> steadfast::process::ProcessId {
     let control = bench.control().clone();
     let body = |context| control.play(name.into(), Manner::Plain, context);
@@ -155,7 +155,7 @@ async fn a_repeated_request_to_exit_waits_once<R: Runtime>(bench: Bench<R>) {
     };
     let waited = received.lock().expect("no holder panics").clone();
     same(&bench, &waited, &vec![request(&first), request(&second)]);
-    // One that was looked at does not stand in for the next.
+    // An exit request that was already received does not mask the next one.
     bench.node().exit(busy, &first);
     bench.quiet().await;
     let last = received.lock().expect("no holder panics").last().cloned();

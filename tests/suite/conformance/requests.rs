@@ -1,4 +1,4 @@
-//! Waiting for another node that is lost meanwhile.
+//! Requests to a node that is lost while they are in flight.
 
 use std::time::Duration;
 
@@ -18,13 +18,12 @@ cases_with_a_peer! {
 }
 
 const SECOND: Duration = Duration::from_secs(1);
-/// What a step may cost in simulation, where polling is not free.
+/// Tolerance for the simulated time that polling takes.
 const STEP: Duration = Duration::from_millis(1);
 const ANSWERS: Port = Port(1);
 const REQUESTS: Port = Port(2);
 
-/// Runs a process on the peer that takes requests and answers none; what it took is
-/// written down.
+/// Starts a process on the peer that records requests and never responds.
 fn silent<R: Runtime>(peer: &Peer<R>) -> Ledger<Vec<u8>> {
     let taken = Ledger::default();
     let told = taken.clone();
@@ -33,7 +32,7 @@ fn silent<R: Runtime>(peer: &Peer<R>) -> Ledger<Vec<u8>> {
         .start(ProcessSpec::new("silent"), |context| async move {
             let mut responder =
                 Responder::open(context.runtime(), REQUESTS, 8).expect("the port is free");
-            // A request that is dropped would leave its asker waiting, too.
+            // A dropped request would also leave the requester waiting.
             let mut kept = Vec::new();
             while let Some(request) = responder.receive().await {
                 told.write(request.payload.clone());
@@ -48,10 +47,10 @@ fn limits() -> RequestLimits {
     RequestLimits::default().probe_interval(SECOND)
 }
 
-/// What came of a request, and when.
+/// The result of a request and its completion time.
 type Answer = (Result<Vec<u8>, RequestError>, Timestamp);
 
-/// The loss was noticed by the next probe, long before the limit of the request.
+/// Asserts that the next probe detected the loss, long before the request's timeout.
 fn noticed<R: Runtime>(bench: &Bench<R>, answer: &Answer, expected: RequestError, lost: Timestamp) {
     same(bench, &answer.0, &Err(expected));
     let took = answer.1.since(lost);

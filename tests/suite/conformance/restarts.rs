@@ -1,4 +1,4 @@
-//! Restart types: which end restarts which child.
+//! Restart types: which exit reasons restart which children.
 
 use steadfast::process::ExitReason;
 use steadfast::runtime::Runtime;
@@ -21,7 +21,7 @@ cases_on_threads! {
     c14_a_temporary_bystander_is_stopped_and_not_brought_back,
 }
 
-/// Every way in which a child can end by itself, and how that is written.
+/// Returns every way for a child to exit by itself, with the resulting reason.
 fn ends() -> Vec<(Cue, ExitReason)> {
     let end = |reason: ExitReason| (Cue::End(reason.clone()), reason);
     vec![
@@ -40,7 +40,7 @@ fn over<R: Runtime>(bench: &Bench<R>, restart: Restart) -> SupervisorSpec<R> {
         .child(bench.worker("a").restart(restart))
 }
 
-/// Kills the process of a child behind the supervisor's back.
+/// Kills a child's process directly, bypassing the supervisor.
 async fn kill<R: Runtime>(bench: &Bench<R>, top: &SupervisorRef<R>, child: &str) {
     let info = top.which_child(child).await.expect("it is there");
     bench.node().kill(info.process.expect("it runs"));

@@ -10,7 +10,7 @@ cases! {
     c36_the_work_for_dynamic_children_grows_in_proportion,
 }
 
-/// What was done for a number of children.
+/// The work done for a number of children.
 #[derive(Debug, Clone, Copy)]
 struct Work {
     polls: u64,
@@ -43,9 +43,9 @@ async fn come_and_go<R: Runtime>(bench: &Bench<R>, children: usize) -> Work {
     }
 }
 
-/// Counted work, not time: polls of tasks and facts. A supervisor that woke every
-/// child for each, or went over all of them at every turn of a task, would need a
-/// hundred times as much for ten times as many.
+/// Measures task polls and events rather than time. A quadratic supervisor, such as one
+/// that wakes or scans all children for each child, would need a hundred times the work for
+/// ten times the children.
 async fn grows_in_proportion<R: Runtime>(bench: &Bench<R>, few: usize) {
     let base = come_and_go(bench, few).await;
     let tenfold = come_and_go(bench, 10 * few).await;

@@ -1,4 +1,4 @@
-//! How children are stopped, and what is said about those who stop badly.
+//! Stopping children, and the errors reported for unclean stops.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ cases_on_threads! {
 }
 
 const SECOND: Duration = Duration::from_secs(1);
-/// What a step may cost in simulation, where polling is not free.
+/// Tolerance for the simulated time that polling takes.
 const STEP: Duration = Duration::from_millis(1);
 
 fn under<R: Runtime>(child: ChildSpec<R>) -> SupervisorSpec<R> {
@@ -55,7 +55,7 @@ fn errors<R: Runtime>(bench: &Bench<R>, mark: Mark) -> usize {
     })
 }
 
-/// How often a supervisor saw the end of `process`, expected or not.
+/// Counts how often a supervisor observed the exit of a process, expected or not.
 fn seen<R: Runtime>(bench: &Bench<R>, ended: ProcessId) -> usize {
     bench.count(Mark::default(), |event| {
         let Event::Supervision(event) = event else {
@@ -165,8 +165,7 @@ async fn c30_a_child_that_ends_by_itself_while_being_stopped_is_seen_once<R: Run
             let child = bench.player("a", Manner::Obey).restart(restart);
             let started = top.start_child(child).await.expect("it starts");
             let mark = bench.mark();
-            // Both are under way before either is seen; which one comes first is up
-            // to the schedule.
+            // The exit and the stop request race; the schedule decides which comes first.
             bench.cue("a", cue.clone());
             let stopped = top.terminate_child("a").await;
             if restart == Restart::Permanent {
@@ -177,7 +176,8 @@ async fn c30_a_child_that_ends_by_itself_while_being_stopped_is_seen_once<R: Run
             same(&bench, &count.specs, &0);
             same(&bench, &seen(&bench, started.process), &1);
             assert!(errors(&bench, mark) <= 1);
-            // A cue that came too late for the first is not left for the next.
+            // Discard an unconsumed command so that the next incarnation does not receive
+            // it.
             bench.clear_cues("a");
         }
     }

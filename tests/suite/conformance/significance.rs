@@ -47,7 +47,7 @@ fn family<R: Runtime>(
         .child(bench.worker("last"))
 }
 
-/// The supervisor has stopped its children and ended by itself.
+/// Asserts that the supervisor stopped its children and shut down automatically.
 async fn shut_down<R: Runtime>(
     bench: &Bench<R>,
     top: &SupervisorRef<R>,
@@ -71,7 +71,7 @@ fn decided<R: Runtime>(bench: &Bench<R>, mark: Mark) -> usize {
     })
 }
 
-/// Ends that do not restart a transient child.
+/// Returns the exits that do not restart a transient child.
 fn orderly_ends() -> [(Cue, &'static str); 3] {
     [
         (Cue::End(ExitReason::Normal), "exit s1: normal"),
@@ -250,7 +250,7 @@ async fn c42_a_significant_bystander_of_a_restart_ends_nothing<R: Runtime>(bench
                     "exit s1: shutdown",
                     "start first",
                 ];
-                // A temporary one is not brought back, and its end does not count.
+                // A temporary child is not restarted, and its exit does not count.
                 if restart == Restart::Transient {
                     story.extend(["start s1", "start s2"]);
                 }

@@ -1,4 +1,4 @@
-//! The cases of this suite, as its sources write them down and list them.
+//! Parses this suite's source to find the cases that are defined and listed.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,7 +15,7 @@ pub(super) fn text(file: &str) -> String {
 }
 
 impl Sources {
-    /// Those of a folder of the workspace, without the folders in it.
+    /// Reads the Rust files of a workspace folder, non-recursively.
     pub(super) fn of(folder: &str) -> Self {
         let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
         let workspace = tests.parent().expect("the tests are in a workspace");
@@ -42,8 +42,8 @@ impl Sources {
         self.0.values().map(String::as_str)
     }
 
-    /// How often each case is listed in one of these macros, which make its tests, and what
-    /// is written down and listed in none. `letters` are those with which its ids begin.
+    /// Returns how often each case is listed in `macros`, and an error for each case that
+    /// is defined but not listed. `letters` are the prefix letters of the case IDs.
     pub(super) fn cases(
         &self,
         letters: &str,

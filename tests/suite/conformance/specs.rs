@@ -1,4 +1,4 @@
-//! Specs: their defaults, and what is wrong with a wrong one.
+//! Defaults and validation of specs.
 
 use std::time::Duration;
 
@@ -45,8 +45,8 @@ async fn c01_the_defaults_of_a_spec_are_those_of_otp<R: Runtime>(_bench: Bench<R
     assert_eq!(flags.auto_shutdown, AutoShutdown::Never);
 }
 
-/// Specs with one thing wrong, and what that is. Every one has a good child first,
-/// which must not be started.
+/// Returns specs with one error each, and that error. Each begins with a valid child, which
+/// must not be started.
 fn wrong_specs<R: Runtime>(bench: &Bench<R>) -> Vec<(SupervisorSpec<R>, SpecError)> {
     let spec = || SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("good"));
     let any = || spec().auto_shutdown(AutoShutdown::AnySignificant);

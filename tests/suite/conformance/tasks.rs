@@ -1,4 +1,4 @@
-//! Tasks: where they belong, whom their failures reach, and how they end.
+//! Tasks: ownership, failure propagation and termination.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ cases_on_threads! {
 }
 
 const SECOND: Duration = Duration::from_secs(1);
-/// What a step may cost in simulation, where polling is not free.
+/// Tolerance for the simulated time that polling takes.
 const STEP: Duration = Duration::from_millis(1);
 
 /// A task supervisor at the top of the node.
@@ -69,7 +69,7 @@ async fn d01_an_awaited_task_gives_its_value_and_is_a_child_of_the_supervisor<R:
             let path = context.node().path(process).map(|path| path.to_string());
             assert_eq!(path.as_deref(), Some("tasks/answer#1"));
             assert_eq!(task.wait(LONG).await, Ok(process));
-            // The value comes when all of the task is gone.
+            // The value is returned only after the task's process has exited.
             assert!(!context.node().is_alive(process));
         })
         .await;
@@ -95,7 +95,7 @@ async fn d01_a_task_is_linked_to_its_caller<R: Runtime>(bench: Bench<R>) {
     let mark = bench.mark();
     bench.node().exit(caller, &ExitReason::failed("no"));
     bench.quiet().await;
-    // The one that was handed over to the supervisor is tied to nobody any more.
+    // The task that was handed over to the supervisor is no longer linked.
     let ended: Vec<_> = bench.exits(mark);
     assert!(ended.contains(&(caller, ExitReason::failed("no"))));
     let task = ended.iter().find(|(process, _)| *process == processes[1]);
@@ -115,7 +115,7 @@ async fn d02_a_linked_task_that_panics_fails_its_caller_with_the_reason<R: Runti
     });
     same(&bench, &bench.exit_of(caller).await, &boom());
     bench.quiet().await;
-    // The link has told it; nobody else need be told.
+    // The link delivered the failure, so no incident is reported.
     same(&bench, &bench.exits(mark).len(), &2);
     same(&bench, &bench.incidents(mark), &Vec::new());
 }
@@ -173,7 +173,7 @@ async fn d02_an_unlinked_task_that_panics_is_an_error_for_its_caller_only<R: Run
         .await;
     same(&bench, &bench.incidents(mark), &Vec::new());
 
-    // When nobody waits, the supervisor reports it.
+    // Without a waiter, the supervisor reports the failure.
     let tasks = task_supervisor(&bench);
     let mark = bench.mark();
     bench
@@ -263,7 +263,7 @@ async fn d17_a_supervisor_that_is_killed_takes_all_its_tasks_along<R: Runtime>(b
         &bench.exit_of(supervisor).await,
         &ExitReason::Killed,
     );
-    // The waiting caller is told, and no task outlives its supervisor.
+    // The waiting caller is notified, and no task outlives its supervisor.
     same(&bench, &bench.exit_of(waiting).await, &ExitReason::Normal);
     assert!(answers.take_one().since(began) < STEP);
     same(&bench, &bench.node().process_count(), &0);

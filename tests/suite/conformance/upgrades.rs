@@ -1,4 +1,4 @@
-//! Settings and children of a supervisor that change while it runs.
+//! Changing the settings and children of a running supervisor.
 
 use std::time::Duration;
 
@@ -39,14 +39,14 @@ fn any<R: Runtime>(bench: &Bench<R>) -> SupervisorSpec<R> {
         .child(bench.worker("c"))
 }
 
-/// Makes `b` crash and tells what the supervisor did then.
+/// Crashes `b` and asserts the supervisor's reaction.
 async fn crash_of_b<R: Runtime>(bench: &Bench<R>, top: &SupervisorRef<R>, story: &[&str]) {
     let mark = bench.mark();
     bench.cue("b", Cue::Panic("boom"));
     bench.told(top.id(), mark, story).await;
 }
 
-/// What was announced of settings since `mark`.
+/// Counts the settings events since `mark`.
 fn taken_over<R: Runtime>(bench: &Bench<R>, mark: Mark) -> usize {
     bench.since(mark, |facts| {
         let events = facts.iter().filter_map(Fact::supervision);
@@ -121,7 +121,7 @@ async fn c66_new_child_specs_apply_to_later_ends_and_stops<R: Runtime>(bench: Be
         .child(bench.worker("b").restart(Restart::Temporary))
         .child(slow.shutdown(ShutdownPolicy::Infinite));
     same(&bench, &top.upgrade(upgrade).await, &Ok(()));
-    // Nobody was disturbed, and nobody moved.
+    // No child was restarted or reordered.
     same(&bench, &processes(&top).await, &before);
 
     let mark = bench.mark();
@@ -173,7 +173,7 @@ async fn c66_new_children_come_without_a_process_and_others_stay<R: Runtime>(ben
     crash_of_b(&bench, &top, &story).await;
 }
 
-/// The supervisor is as it was: same processes, same strategy.
+/// Asserts that the supervisor's processes and strategy are unchanged.
 async fn unharmed<R: Runtime>(
     bench: &Bench<R>,
     top: &SupervisorRef<R>,
@@ -257,7 +257,7 @@ async fn c66_an_upgrade_with_a_wrong_child_is_refused_without_damage<R: Runtime>
         (vec![ChildSpec::supervisor("d", inner)], nested),
     ];
     for (children, error) in bad {
-        // The first is right, and is not taken over either.
+        // The first child is valid, but is not applied either.
         let mut upgrade = SupervisorSpec::new(Strategy::OneForAll)
             .child(bench.worker("b").restart(Restart::Temporary));
         for child in children {
@@ -288,7 +288,7 @@ async fn c66_a_dynamic_supervisor_takes_over_new_settings<R: Runtime>(bench: Ben
         period: LONG,
     };
     same(&bench, &top.reconfigure(flags).await, &Ok(()));
-    // Those above the new maximum stay, and none comes any more.
+    // Children above the new maximum keep running, but new ones are rejected.
     let count = top.count_children().await.expect("it answers");
     same(&bench, &count.active, &4);
     let full = top.start_child(bench.worker("c")).await.err();
@@ -319,7 +319,7 @@ fn family<R: Runtime>(bench: &Bench<R>, auto_shutdown: AutoShutdown) -> Supervis
         .child(bench.worker("last"))
 }
 
-/// Ends `name` normally; whether its supervisor ended with it.
+/// Makes `name` exit normally. Returns whether its supervisor exited too.
 async fn ends_with<R: Runtime>(
     bench: &Bench<R>,
     top: &SupervisorRef<R>,

@@ -1,4 +1,4 @@
-//! Names that are given away twice.
+//! Conflicting registrations of one name.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ fn broken() -> Resolver {
     Resolver::new(|_| panic!("no idea"))
 }
 
-/// Both sides give the same name away while they do not see each other.
+/// Registers the same name on both sides of a partition.
 async fn both_register(fixture: &Fixture) -> [steadfast::process::ProcessId; 2] {
     fixture.world.note("split");
     fixture.pass(8).await;

@@ -1,5 +1,5 @@
-//! The registry that a replicated store decides for: what a minority is told, and in which
-//! order everything happened.
+//! The registry backed by a replicated store: errors in a minority, and ordering of
+//! changes.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -16,11 +16,11 @@ use steadfast_sim::trace::Capture;
 use steadfast_sim::{Outcome, SimRuntime, TestError, World, run_plan};
 
 const SECOND: Duration = Duration::from_secs(1);
-/// How long a change may take.
+/// Timeout for a change.
 const LIMIT: Duration = Duration::from_secs(3);
 const NODES: u32 = 3;
 
-/// Where the case finds the registries.
+/// The registry of each node.
 type Made = Mutex<BTreeMap<NodeId, Registry<SimRuntime>>>;
 
 async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
@@ -89,7 +89,7 @@ fn b35_a_minority_is_refused_in_time_and_the_majority_goes_on() {
                 "{refused:?}"
             );
             assert!(world.time() <= asked + LIMIT);
-            // A leader on the wrong side has to be replaced first.
+            // A leader in the minority has to be replaced first.
             let mut holder = register(&world, 1, "k").await;
             while holder.is_err() && world.time() < SECOND * 7 {
                 holder = register(&world, 1, "k").await;
@@ -100,7 +100,7 @@ fn b35_a_minority_is_refused_in_time_and_the_majority_goes_on() {
             assert_eq!(register(&world, 2, "k").await, Err(taken.clone()));
             world.sleep_until(SECOND * 12).await;
             assert_eq!(register(&world, 3, "k").await, Err(taken));
-            // What the minority held is its own still.
+            // The minority keeps its registrations.
             let key = steadfast::registry::RegistryKey::new("services", "before");
             let taken = RegistryError::AlreadyRegistered {
                 key,

@@ -1,4 +1,4 @@
-//! What holders on other nodes are to local callers, and how they are found.
+//! Lookup of and messaging to holders on remote nodes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -80,7 +80,7 @@ async fn a_message_to_a_group_names_the_members_elsewhere(fixture: Fixture) {
     assert_eq!(acted, [Ok(near)], "nothing is called for those elsewhere");
 }
 
-/// Every tier is found as a scan finds it, on every node.
+/// Asserts that indexed queries by tier match a full scan on every node.
 fn found_as_scanned(fixture: &Fixture) {
     for node in fixture.up() {
         let registry = fixture.office(node).registry;
@@ -108,13 +108,13 @@ fn found_as_scanned(fixture: &Fixture) {
 async fn indexes_equal_a_scan_through_split_and_heal(fixture: Fixture) {
     fixture.world.note("split");
     for step in 0..24_u32 {
-        // Both sides give away the same names, with tiers of their own.
+        // Both sides register the same names with different tiers.
         for node in 1..=2 {
             let process = fixture.process(node);
             let tier = i64::from(step % 3) + i64::from(node == 2);
             let metadata = Metadata::new().with("tier", tier);
             let wanted = Registration::new(NAMES, format!("k{}", step % 8), process);
-            // Refused where the name is held already: then its tier changes.
+            // If the name is already held, update its tier instead.
             if fixture
                 .enter(node, wanted.metadata(metadata))
                 .await
@@ -123,7 +123,7 @@ async fn indexes_equal_a_scan_through_split_and_heal(fixture: Fixture) {
                 let metadata = Metadata::new().with("tier", 3 - i64::from(step % 2));
                 let name = format!("k{}", step % 8);
                 let update = Update::new(NAMES, name, MetadataUpdate::Replace(metadata));
-                // Not here if the holder lives elsewhere.
+                // Fails if the holder is remote.
                 drop(fixture.office(node).registry.update(update).await);
             }
         }

@@ -1,4 +1,4 @@
-//! A cluster with a shared registry, and what a case does with it.
+//! A cluster with a replicated registry, and helpers for cases.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -17,7 +17,7 @@ use steadfast_sim::{BoxFuture, Plan, Scenario, SimRuntime, World};
 
 use crate::conformance::harness::passes_in_simulation;
 
-/// Makes the tests of the named cases, in simulation under several schedules.
+/// Generates tests that run the named cases in simulation under several schedules.
 macro_rules! cluster_cases {
     ($($case:ident: $setting:expr),+ $(,)?) => {
         mod simulation {
@@ -36,10 +36,10 @@ pub(super) use cluster_cases;
 
 pub(super) const NAMES: &str = "names";
 pub(super) const GROUPS: &str = "groups";
-/// How long a cluster may take to agree.
+/// Timeout for convergence.
 pub(super) const AGREEMENT: Duration = Duration::from_secs(30);
 
-/// What a case wants to be so.
+/// The cluster configuration of a case.
 #[derive(Debug, Clone)]
 pub(super) struct Setting {
     nodes: u32,
@@ -48,7 +48,7 @@ pub(super) struct Setting {
     losers_live: bool,
 }
 
-/// So many nodes.
+/// Returns a setting with this many nodes.
 pub(super) fn nodes(nodes: u32) -> Setting {
     Setting {
         nodes,
@@ -59,7 +59,7 @@ pub(super) fn nodes(nodes: u32) -> Setting {
 }
 
 impl Setting {
-    /// What goes wrong when the case writes a note, and for how long.
+    /// Adds a fault that starts when the case emits `note` and lasts `seconds`.
     pub(super) fn on(mut self, note: &str, fault: Fault, target: Target, seconds: u64) -> Self {
         let event = Trigger::Note(note.into());
         let duration = (seconds > 0).then(|| Duration::from_secs(seconds));
@@ -72,7 +72,7 @@ impl Setting {
         self
     }
 
-    /// What goes wrong at a time since the start, and for how long, in milliseconds.
+    /// Adds a fault with a start time and a duration, in milliseconds.
     pub(super) fn at(mut self, start: u64, fault: Fault, target: Target, duration: u64) -> Self {
         self.faults.push(Episode {
             fault,
@@ -83,21 +83,21 @@ impl Setting {
         self
     }
 
-    /// The nodes are parted when the case writes `split`, for so long.
+    /// Partitions the nodes for `seconds` when the case emits `split`.
     pub(super) fn split(self, left: &[u32], right: &[u32], seconds: u64) -> Self {
         let [left, right] = [left, right].map(|side| side.iter().copied().map(NodeId).collect());
         let cut = Fault::Cut { in_flight: true };
         self.on("split", cut, Target::Between { left, right }, seconds)
     }
 
-    /// A node dies when the case writes `crash N`; for good if it takes no time.
+    /// Crashes a node when the case emits `crash N`, permanently if `seconds` is 0.
     pub(super) fn crash(self, node: u32, seconds: u64) -> Self {
         let fault = Fault::Crash { wipe_disk: false };
         let note = format!("crash {node}");
         self.on(&note, fault, Target::Node(NodeId(node)), seconds)
     }
 
-    /// Messages are lost, doubled and put behind each other for the first minute.
+    /// Drops, duplicates and reorders messages for the first minute.
     pub(super) fn weather(mut self) -> Self {
         let probability = 0.05;
         let window = Duration::from_millis(50);
@@ -130,7 +130,7 @@ impl Setting {
     }
 }
 
-/// What runs on one node.
+/// The components of one node.
 #[derive(Clone)]
 pub(super) struct Office {
     pub(super) registry: Registry<SimRuntime>,
@@ -160,7 +160,7 @@ impl Fixture {
         self.world.node(NodeId(node)).expect("the node is up")
     }
 
-    /// Starts a process that does nothing until it is asked to exit.
+    /// Starts a process that idles until it receives an exit request.
     pub(super) fn process(&self, node: u32) -> ProcessId {
         let started = self
             .node(node)
@@ -205,7 +205,7 @@ impl Fixture {
         all.filter(|node| self.world.is_up(NodeId(*node))).collect()
     }
 
-    /// What all nodes see under a name, if they see the same.
+    /// Returns the holder of a name if all nodes agree on it.
     pub(super) fn common(&self, name: &str) -> Option<Option<ProcessId>> {
         let mut seen: Vec<_> = self
             .up()
@@ -229,7 +229,7 @@ impl Fixture {
         self.audit();
     }
 
-    /// Waits until all nodes see the same holder under a name, and answers it.
+    /// Waits until all nodes agree on the holder of a name, and returns it.
     pub(super) async fn agreed(&self, name: &str) -> ProcessId {
         let agreed = self
             .world
@@ -243,7 +243,7 @@ impl Fixture {
         up.map(|node| (node, self.holder(node, name))).collect()
     }
 
-    /// Waits until a node sees so many other members with all that they hold.
+    /// Waits until a node has synchronized with `others` peers.
     pub(super) async fn meets(&self, node: u32, others: usize) {
         let met = self.world.until(AGREEMENT, || {
             let peers = self.office(node).backend.peers();
@@ -267,7 +267,7 @@ impl Fixture {
         self.world.sleep(Duration::from_secs(seconds)).await;
     }
 
-    /// Nothing that is stored twice disagrees, on any node.
+    /// Asserts that the registry's redundant state is consistent on every node.
     pub(super) fn audit(&self) {
         for node in self.up() {
             let complaints = self.office(node).registry.audit();
@@ -318,7 +318,7 @@ async fn boot(node: Node<SimRuntime>, world: Arc<Offices>, setting: Setting) -> 
 struct Case<C> {
     setting: Setting,
     case: C,
-    /// Whether it was carried out to its end.
+    /// Whether the case ran to completion.
     finished: Arc<AtomicBool>,
 }
 
@@ -380,7 +380,7 @@ where
         let finished = self.finished.load(Ordering::Acquire);
         let unfinished = "the case takes longer than the run";
         Box::pin(async move {
-            // Who was crashed for good starts again here, and must have started to stop.
+            // Permanently crashed nodes restart here, and must boot before they can stop.
             world.sleep(Duration::from_secs(1)).await;
             finished.then_some(()).ok_or_else(|| unfinished.to_owned())
         })

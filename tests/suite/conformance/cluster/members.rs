@@ -1,4 +1,4 @@
-//! Nodes that come, go, come back, or are wrongly taken for gone.
+//! Nodes that join, leave, rejoin or are falsely declared dead.
 
 use std::time::Duration;
 
@@ -240,7 +240,7 @@ async fn names_leave_with_their_member_and_come_back_with_it(fixture: Fixture) {
     assert_eq!(left, Ok(()));
     let gone = || [1, 2].map(|node| fixture.holder(node, "k")) == [None; 2];
     assert!(fixture.world.until(AGREEMENT, gone).await);
-    // It lives on by itself, and knows what it holds.
+    // It keeps running alone and keeps its registrations.
     assert_eq!(fixture.holder(3, "k"), Some(process));
     let joined = membership.join(NodeId(1));
     assert!(joined.is_ok(), "{joined:?}");
@@ -259,7 +259,7 @@ async fn who_hands_names_over_and_leaves_finds_their_new_holders_when_it_is_back
     let joined = office.membership.join(NodeId(2));
     assert!(joined.is_ok(), "{joined:?}");
     fixture.agree("k", Some(next)).await;
-    // Whoever hands over does so to end, and takes no name after that.
+    // A node that hands over is shutting down and accepts no more registrations.
     let late = fixture.register(3, "late").await;
     assert!(
         matches!(late, Err(RegistryError::Unavailable { .. })),

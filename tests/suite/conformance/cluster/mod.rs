@@ -1,6 +1,5 @@
-//! The registry that several nodes share: cases on simulated clusters, with a real
-//! membership below and, where the case says so, real faults between the nodes. Those
-//! that need no fault are held on tokio as well.
+//! The distributed registry on simulated clusters, with real membership and optional
+//! network faults. Cases that need no faults also run on tokio.
 
 mod conflicts;
 mod consistent;

@@ -1,8 +1,8 @@
-//! Cases of shared registries that need no fault, on tokio: two nodes on one executor,
-//! started from configurations alone, with time that moves only when nothing can run.
+//! Fault-free cases of the distributed registry on tokio: two nodes on one executor with
+//! paused time, started from configuration only.
 //!
-//! The other distributed cases part, lose, delay or crash something, which only the
-//! simulation can.
+//! The other distributed cases need partitions, loss, delay or crashes, so they run only in
+//! simulation.
 
 use std::future::Future;
 use std::time::Duration;
@@ -55,7 +55,7 @@ impl Site {
         holder.expect("the scope is open")
     }
 
-    /// Waits until something is so.
+    /// Waits until a condition holds.
     async fn until(&self, what: &str, so: impl Fn() -> bool) {
         let clock = self.node.runtime();
         let begun = clock.now();
@@ -150,7 +150,7 @@ fn b05_of_two_who_registered_before_they_met_one_holds_the_name() {
             panic!("{both:?}: they had not met");
         };
         let agreed = || one.holder("k").is_some() && one.holder("k") == other.holder("k");
-        // Both see their own until they meet; then one of them goes.
+        // Each node sees its own holder until they synchronize; then one holder loses.
         one.until("one winner", agreed).await;
         let winner = one.holder("k").expect("they agree");
         let (loser, home) = match winner == first {

@@ -1,4 +1,4 @@
-//! What goes over the wires: order, losses, congestion, strange messages.
+//! The replication protocol under reordering, loss, congestion and malformed messages.
 
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ fn held_back() -> Setting {
     nodes(2).on("hold", Fault::Hold, Target::Link { from, to }, 5)
 }
 
-/// What a node tells of the scope of names from here on.
+/// Subscribes to later changes of the name scope on a node.
 fn watch(fixture: &Fixture, node: u32) -> RegistrySubscription {
     let watched = fixture.office(node).registry.watch(NAMES, Query::all());
     let mut watched = watched.expect("the scope is open");
@@ -57,7 +57,7 @@ fn watch(fixture: &Fixture, node: u32) -> RegistrySubscription {
     watched
 }
 
-/// Waits until so many changes were told, and answers them as words.
+/// Waits for `count` changes and returns them as strings.
 async fn told(
     fixture: &Fixture,
     watched: &mut RegistrySubscription,
@@ -260,7 +260,7 @@ async fn b37_other_versions_and_garbage_are_refused_and_harm_nothing(fixture: Fi
     fixture.agree("k", Some(process)).await;
     let other = fixture.register(2, "other").await.expect("free");
     fixture.agree("other", Some(other)).await;
-    // One in four says that it has another version; the others are none of the protocol.
+    // One in four has a different protocol version; the rest are garbage.
     let counts = fixture.office(2).backend.counts();
     assert_eq!((counts.garbage, counts.other_version), (30, 10));
 }

@@ -15,7 +15,7 @@ coordination_cases! {
     g11_of_two_who_would_hold_it_one_does,
 }
 
-/// One who waits to pass.
+/// Starts a waiter at the barrier.
 async fn waits<R: Runtime>(fixture: &Fixture<R>) -> Later<Result<(), BarrierError>> {
     let barrier = Barrier::new(&fixture.session().await, "x");
     fixture.beside(async move { barrier.wait(LONG).await })
@@ -41,7 +41,7 @@ async fn g01_those_who_wait_are_blocked_until_the_release_and_then_all_pass<R: R
     fixture.pass(TTL * 2).await;
     assert!(!waiting.iter().any(Later::is_done));
     held.release().await.expect("it is held");
-    // Held again before all of them may have looked.
+    // Hold it again, possibly before every waiter has seen the release.
     let again = Barrier::new(&holder, "x")
         .hold()
         .await
@@ -90,7 +90,7 @@ async fn g07_a_change_that_lifts_nothing_lets_nobody_pass<R: Runtime>(fixture: F
         .expect("the store answers");
     let entry = entry.expect("it is held");
     for _ in 0..3 {
-        // The place says the same again, and others come and go beside it.
+        // Rewrite the key with the same value, and create and delete neighbouring keys.
         let beside = format!("{place}-other");
         let put = [
             Operation::put_leased(place.as_str(), &entry.value, holder.id()),

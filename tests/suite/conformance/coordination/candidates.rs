@@ -68,7 +68,7 @@ async fn f05_a_candidate_that_comes_back_waits_for_its_former_self<R: Runtime>(
     assert!(second.term() > first.term() && !first.is_leading());
 }
 
-/// Candidates who lead in turn, over and over; gives what each was told.
+/// Lets the candidates lead in turn for several rounds, and returns their results.
 async fn take_turns<R: Runtime>(
     fixture: &Fixture<R>,
     sessions: [Session<R>; 3],
@@ -109,7 +109,7 @@ async fn f17_those_ahead_may_go_while_one_looks_whom_to_wait_for<R: Runtime>(fix
             fixture.beside(async move { election.campaign("ahead", LONG).await })
         });
         fixture.quiet().await;
-        // All at once: one comes, those ahead of it end.
+        // A candidate joins while the sessions ahead of it close.
         let election = Election::new(&last, "x");
         let waiting = fixture.beside(async move { election.campaign("last", LONG).await });
         let ends =
@@ -127,7 +127,7 @@ async fn f17_those_ahead_may_go_while_one_looks_whom_to_wait_for<R: Runtime>(fix
 }
 
 async fn f19_what_never_reached_a_store_ends_cleanly<R: Runtime>(fixture: Fixture<R>) {
-    // Another store of the same kind, which nobody starts.
+    // A second store that is never started.
     let (_never_started, store) = Engine::Local.store(&fixture.bench);
     let node = fixture.bench.node();
     let options = CoordinatorOptions::default();
@@ -136,10 +136,10 @@ async fn f19_what_never_reached_a_store_ends_cleanly<R: Runtime>(fixture: Fixtur
     let alone = alone.expect("it needs no store to start");
     let none = alone.session(SessionOptions::ttl(TTL)).await;
     assert!(matches!(none, Err(SessionError::Lease(_))), "{none:?}");
-    // That everything stops in order is checked when the bench ends.
+    // The bench checks for a graceful shutdown when it finishes.
 }
 
-/// What the recipes announced.
+/// Returns the coordination events emitted so far.
 fn facts<R: Runtime>(fixture: &Fixture<R>) -> Vec<CoordinationEvent> {
     fixture.bench.since(Default::default(), |facts| {
         let facts = facts.iter().filter_map(|fact| match &fact.event {

@@ -47,7 +47,7 @@ async fn g16_a_value_is_set_only_if_it_is_the_expected_one_and_stored_in_any_cas
         found,
     };
     assert_eq!(early, Err(unexpected));
-    // Nobody has changed it yet, which is zero.
+    // A counter that was never written is zero.
     assert_eq!(counter.compare_and_set(0, 5, LONG).await, Ok(()));
     assert!(counter.compare_and_set(0, 7, LONG).await.is_err());
     assert_eq!(counter.load(LONG).await, Ok(5));

@@ -1,4 +1,4 @@
-//! Barriers that so many enter and leave together.
+//! Double barriers, which a fixed number of participants enter and leave together.
 
 use std::time::Duration;
 
@@ -23,13 +23,13 @@ coordination_cases! {
 
 type Entered<R> = Result<DoubleBarrierGuard<R>, BarrierError>;
 
-/// One more who comes, of so many who are expected.
+/// Starts a participant of a barrier of size `expected`.
 async fn comes<R: Runtime>(fixture: &Fixture<R>, expected: u64) -> Later<Entered<R>> {
     let barrier = DoubleBarrier::new(&fixture.session().await, "x", expected);
     fixture.beside(async move { barrier.enter(LONG).await })
 }
 
-/// All of so many, inside.
+/// Enters the barrier with `expected` participants.
 async fn all_inside<R: Runtime>(fixture: &Fixture<R>, expected: u64) -> Vec<DoubleBarrierGuard<R>> {
     let mut all = Vec::new();
     for _ in 0..expected {
@@ -155,7 +155,7 @@ async fn g10_a_reset_answers_those_who_wait<R: Runtime>(fixture: Fixture<R>) {
         let barrier = "x".into();
         assert_eq!(answer.err(), Some(BarrierError::Reset { barrier }));
     }
-    // The next generation counts from nothing.
+    // The next generation counts from zero.
     let next = [comes(&fixture, 3).await, comes(&fixture, 3).await];
     fixture.quiet().await;
     assert!(!next.iter().any(Later::is_done));

@@ -191,7 +191,7 @@ async fn f14_a_leadership_ends_with_its_session_and_its_leader_is_told<R: Runtim
     a.orphan();
     let cause = first.lost().await;
     assert_eq!(cause, LossCause::Session(SessionEnd::Orphaned));
-    // It knows first.
+    // The old leader detects the loss before the next one is elected.
     assert!(!waiting.is_done() && !first.is_leading());
     assert_eq!(first.resign().await, Err(ReleaseError::Lost { cause }));
     let second = fixture

@@ -1,4 +1,4 @@
-//! The engines under test, and the tests of each case on each of them in each world.
+//! The engines under test, and macros that run each case on each engine and runtime.
 
 use std::sync::Arc;
 
@@ -14,11 +14,11 @@ pub(super) use crate::conformance::harness::Bench;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Engine {
     Local,
-    /// A group of one node, with its log on disk. What more nodes and faults change is
-    /// told by scenarios.
+    /// A single-node Raft group with its log on disk. Scenarios cover more nodes and
+    /// faults.
     Raft,
-    /// A simulated etcd of one member, on the same node. The tests of core hold a real
-    /// one against the same contract.
+    /// A simulated single-member etcd on the same node. The core crate's tests check a real
+    /// etcd against the same contract.
     Etcd,
 }
 
@@ -41,7 +41,7 @@ impl Engine {
 const MEMBER: Port = Port(2_379);
 const ANSWERS: Port = Port(2_378);
 
-/// A member with a store behind it, and the store of whoever asks it.
+/// Returns a simulated etcd member with its backing store, and a client store.
 fn over_etcd<R: Runtime>(runtime: &R) -> (ChildSpec<R>, Store) {
     let (behind, held) = LocalStore::child_spec(runtime, "held", LocalOptions::default());
     let member = Member::child_spec(runtime, "member", held, MEMBER);
@@ -54,7 +54,7 @@ fn over_etcd<R: Runtime>(runtime: &R) -> (ChildSpec<R>, Store) {
     (ChildSpec::supervisor("store", both), store)
 }
 
-/// Makes the tests of the named cases, on every engine in each world.
+/// Generates tests of the named cases for every engine and runtime.
 macro_rules! coordination_cases {
     ($($case:ident),+ $(,)?) => {
         $crate::conformance::coordination::engines::coordination_cases_on! {
@@ -73,7 +73,7 @@ macro_rules! coordination_cases {
 }
 pub(super) use coordination_cases;
 
-/// Makes the tests of the named cases on one engine, in simulation under so many
+/// Generates tests of the named cases for one engine, with the given number of simulated
 /// schedules.
 macro_rules! coordination_cases_on {
     ($module:ident $engine:ident $schedules:literal; $($case:ident),+) => {

@@ -1,4 +1,4 @@
-//! What a case about coordination is given.
+//! The fixture of coordination cases.
 
 use std::future::Future;
 use std::sync::{Arc, Mutex};
@@ -10,10 +10,10 @@ use steadfast::runtime::{Elapsed, Runtime, timeout};
 use steadfast::store::{KeyRange, Read, Store};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 
-// The tests of core over a real server bring others of their own.
+// The core crate's tests against a real server supply their own versions.
 use super::engines::{Bench, Engine};
 
-/// How long a session lasts that is not renewed.
+/// The session TTL.
 pub(super) const TTL: Duration = Duration::from_secs(2);
 
 /// Longer than anything takes here.
@@ -40,7 +40,7 @@ impl<R: Runtime> Clone for Fixture<R> {
 }
 
 impl<R: Runtime> Fixture<R> {
-    /// A fixture whose store answers.
+    /// Creates a fixture and waits until its store is available.
     pub(crate) async fn open(bench: Bench<R>, engine: Engine) -> Self {
         let (spec, store) = engine.store(&bench);
         let options = CoordinatorOptions::default();
@@ -60,7 +60,7 @@ impl<R: Runtime> Fixture<R> {
         fixture
     }
 
-    /// Waits until the store answers: an engine may elect a leader first.
+    /// Waits until the store is available. The engine may need to elect a leader first.
     pub(super) async fn answers(&self) {
         for _ in 0..100 {
             if self.store.get("any").await.is_ok() {
@@ -71,13 +71,13 @@ impl<R: Runtime> Fixture<R> {
         panic!("the store does not answer");
     }
 
-    /// A participant.
+    /// Opens a session.
     pub(super) async fn session(&self) -> Session<R> {
         let session = self.coordinator.session(SessionOptions::ttl(TTL)).await;
         session.expect("the store gives sessions")
     }
 
-    /// So many participants.
+    /// Opens `N` sessions.
     pub(super) async fn sessions<const N: usize>(&self) -> [Session<R>; N] {
         let mut sessions = Vec::new();
         for _ in 0..N {
@@ -93,13 +93,13 @@ impl<R: Runtime> Fixture<R> {
         self.bench.pass(time).await;
     }
 
-    /// Lets everything happen that needs no limit to run out: longer than a write takes
-    /// on any engine, and much less than a session lasts.
+    /// Lets pending work settle: sleeps longer than a write takes on any engine, but much
+    /// less than the TTL.
     pub(super) async fn quiet(&self) {
         self.pass(TTL / 8).await;
     }
 
-    /// Waits for something at most so long.
+    /// Awaits `work` with a timeout.
     pub(super) async fn within<F: Future>(
         &self,
         time: Duration,
@@ -120,13 +120,13 @@ impl<R: Runtime> Fixture<R> {
             .collect()
     }
 
-    /// Complains unless every place has been given up.
+    /// Asserts that no queue entries remain.
     pub(super) async fn empty(&self) {
         self.quiet().await;
         assert_eq!(self.places().await, Vec::<String>::new());
     }
 
-    /// Does something in a process of its own.
+    /// Runs `work` in a separate process.
     pub(super) fn beside<T, F>(&self, work: F) -> Later<T>
     where
         T: Send + 'static,
@@ -142,7 +142,7 @@ impl<R: Runtime> Fixture<R> {
         later
     }
 
-    /// Waits until all of these have come to something, and gives what.
+    /// Waits for all results and returns them.
     pub(super) async fn all<T>(&self, waiting: impl IntoIterator<Item = Later<T>>) -> Vec<T> {
         let mut outcomes = Vec::new();
         for one in waiting {
@@ -160,7 +160,7 @@ impl<R: Runtime> Fixture<R> {
     }
 }
 
-/// What something that goes on beside will come to.
+/// The eventual result of background work.
 pub(super) struct Later<T>(Arc<Mutex<Option<T>>>);
 
 impl<T> Later<T> {

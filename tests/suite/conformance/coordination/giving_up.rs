@@ -1,4 +1,4 @@
-//! Whoever gives up leaves nothing behind, wherever it was.
+//! Cancellation at any point leaves no keys behind.
 
 use std::pin::Pin;
 use std::task::{Context, Waker};
@@ -18,10 +18,10 @@ coordination_cases! {
     g12_one_who_is_dropped_at_any_point_is_not_counted,
 }
 
-/// So many steps of a request, of which the first ones ask the store.
+/// Number of polls to try. The first ones send requests to the store.
 const STEPS: usize = 6;
 
-/// Lets a future do so many steps, then drops it.
+/// Polls a future `steps` times, then drops it.
 async fn steps_and_drop<R: Runtime, F: Future>(fixture: &Fixture<R>, work: F, steps: usize) {
     let mut work: Pin<Box<F>> = Box::pin(work);
     for _ in 0..steps {
@@ -65,7 +65,8 @@ async fn e11_a_request_that_nobody_drives_does_not_stay_as_a_ghost<R: Runtime>(
             }
             fixture.pass(Duration::from_millis(10)).await;
         }
-        // It is neither driven any more nor dropped: its session bounds it.
+        // The request is neither polled nor dropped, so only its session limits its
+        // lifetime.
         ghost.orphan();
         let had = Mutex::new(&next, "x").lock(TTL * 2).await;
         assert!(had.is_ok(), "after {steps} steps: {had:?}");

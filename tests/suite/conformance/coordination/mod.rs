@@ -1,4 +1,4 @@
-//! Coordination: every case on every engine of the store, in both worlds.
+//! Coordination cases, run on every store engine, on tokio and in simulation.
 //!
 //! A case is written once, against the recipes.
 

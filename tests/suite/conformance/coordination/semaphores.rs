@@ -1,4 +1,4 @@
-//! Permits.
+//! Semaphores.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ async fn g14_permits_are_had_all_or_none<R: Runtime>(fixture: Fixture<R>) {
     );
     two.release().await.expect("they are held");
     one.release().await.expect("it is held");
-    // What is left is what they agree on: how many there are.
+    // Only the key with the agreed permit count remains.
     fixture.quiet().await;
     assert_eq!(fixture.places().await.len(), 1);
     let all = a.try_acquire(3).await;

@@ -54,7 +54,7 @@ async fn e31_nobody_is_let_in_for_a_while_after_a_holder_had_to_give_up<R: Runti
     let a = a.expect("the store gives sessions");
     let other = Mutex::new(&fixture.session().await, "x");
     let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
-    // Its time runs out, and the store does not learn of it.
+    // The session expires locally before the store notices.
     a.orphan();
     fixture.pass(TTL).await;
     assert!(!held.is_held());

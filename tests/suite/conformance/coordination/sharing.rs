@@ -1,4 +1,4 @@
-//! Locks that several may have at once, and several locks that one has at once.
+//! Read-write locks, and acquiring several locks at once.
 
 use std::time::Duration;
 

@@ -5,11 +5,10 @@ use std::collections::BTreeMap;
 use crate::conformance::grid::Grid;
 use crate::conformance::sources::{Sources, id, text};
 
-/// With which letters the ids of the cases begin.
+/// The prefix letters of the case IDs.
 const LETTERS: &str = "efg";
 
-/// The cases of sessions and locks (E), elections (F) and the other recipes (G), as the
-/// peers' suites check them.
+/// The cases for sessions and locks (E), elections (F) and the other recipes (G).
 const CASES: &[&str] = &[
     "e01", "e02", "e03", "e04", "e05", "e06", "e07", "e09", "e10", "e11", "e12", "e14", "e15",
     "e16", "e17", "e19", "e20", "e21", "e22", "e24", "e25", "e26", "e27", "e29", "e30", "e31",
@@ -18,9 +17,8 @@ const CASES: &[&str] = &[
     "g10", "g11", "g12", "g14", "g15", "g16", "g17", "g19", "g20", "g21",
 ];
 
-/// The engines, as the modules of [`coordination_cases!`](super::coordination_cases) name
-/// them, and the files that hold the contract of the store against each, on tokio and in
-/// simulation.
+/// The engines, named as in [`coordination_cases!`](super::coordination_cases), and the
+/// files that check the store contract against each, on tokio and in simulation.
 const ENGINES: &[(&str, [&str; 2])] = &[
     (
         "local",
@@ -65,11 +63,11 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ),
 ];
 
-/// How many promises of the store each case is.
+/// Returns the number of store contract tests for each case.
 fn promised() -> BTreeMap<String, usize> {
     let mut counts = BTreeMap::new();
     for text in Sources::of("core/src/store/contract").texts() {
-        // A promise is called `"group.name"` in the list of its file.
+        // Each contract test is listed in its file as `"group.name"`.
         let promises = text
             .lines()
             .filter_map(|line| line.trim().strip_prefix('"'));
@@ -90,7 +88,7 @@ fn grid() -> Grid {
         cases: CASES,
         columns: ENGINES.iter().map(|(engine, _)| *engine).collect(),
         elsewhere: ELSEWHERE,
-        // Every engine is held against the contract in both worlds.
+        // The contract is checked for every engine on both runtimes.
         unlisted: promised(),
     }
 }

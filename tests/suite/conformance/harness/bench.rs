@@ -1,4 +1,4 @@
-//! What a case is given.
+//! The environment of a case.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use steadfast_sim::trace::Record;
 use super::child_control::{ChildControl, Cue, Opening};
 use super::journal::{Fact, Journal, Mark};
 
-/// One node, the journal of its facts, and the control of its players. Cheap to clone.
+/// One node, its event journal and the control of its scripted children. Cheap to clone.
 pub(crate) struct Bench<R: Runtime> {
     node: Node<R>,
     journal: Journal,
@@ -31,8 +31,8 @@ impl<R: Runtime> Clone for Bench<R> {
 }
 
 impl<R: Runtime> Bench<R> {
-    /// A bench on a fresh runtime, which writes to this journal. `patience` is how
-    /// long a case waits for a fact, in the time of its world.
+    /// Creates a bench on a fresh runtime that writes to `journal`. `patience` is the
+    /// timeout for awaiting an event, on the runtime's clock.
     pub(crate) fn new(runtime: R, journal: Journal, patience: Duration) -> Self {
         Self {
             node: Node::new(runtime),
@@ -47,22 +47,22 @@ impl<R: Runtime> Bench<R> {
         &self.node
     }
 
-    /// The directions of the players.
+    /// Returns the control of the scripted children.
     pub(crate) const fn control(&self) -> &ChildControl {
         &self.control
     }
 
-    /// Gives a player a cue.
+    /// Sends a command to a scripted child.
     pub(crate) fn cue(&self, name: &str, cue: Cue) {
         self.control.cue(name, cue);
     }
 
-    /// Takes back the cues that a player has not taken.
+    /// Discards a child's pending commands.
     pub(crate) fn clear_cues(&self, name: &str) {
         self.control.clear_cues(name);
     }
 
-    /// The next starts of a player.
+    /// Scripts the next starts of a child.
     pub(crate) fn next_openings<I>(&self, name: &str, openings: I)
     where
         I: IntoIterator<Item = Opening>,
@@ -70,7 +70,7 @@ impl<R: Runtime> Bench<R> {
         self.control.next_openings(name, openings);
     }
 
-    /// The world's time.
+    /// Returns the runtime's current time.
     pub(crate) fn now(&self) -> Timestamp {
         self.node.runtime().now()
     }
@@ -80,51 +80,51 @@ impl<R: Runtime> Bench<R> {
         self.node.runtime().sleep(time).await;
     }
 
-    /// Waits until nothing can happen any more without time passing. The time of
-    /// both worlds stands still while anything can run, so this is exact; in
-    /// simulation every step costs less than 100 ns of the 10 ms.
+    /// Waits until all tasks are idle. This is exact because time does not advance on
+    /// either runtime while a task is runnable; a simulated step costs less than 100 ns of
+    /// the 10 ms.
     pub(crate) async fn quiet(&self) {
         self.pass(Duration::from_millis(10)).await;
     }
 
-    /// The place after the last fact so far.
+    /// Returns the current end of the journal.
     pub(crate) fn mark(&self) -> Mark {
         self.journal.mark()
     }
 
-    /// How often a task of the node was polled so far: the work that was done.
+    /// Returns the number of task polls so far, as a measure of work.
     pub(crate) fn polls(&self) -> u64 {
         self.journal.tasks().polls()
     }
 
-    /// How many facts core has announced so far.
+    /// Returns the number of events emitted so far.
     pub(crate) fn facts(&self) -> u64 {
         self.journal.facts()
     }
 
-    /// Looks at the facts since `mark`.
+    /// Calls `look` with the events since `mark`.
     pub(crate) fn since<T>(&self, mark: Mark, look: impl FnOnce(&[Fact]) -> T) -> T {
         self.journal.read(mark, look)
     }
 
-    /// Looks at the facts before `mark`.
+    /// Calls `look` with the events before `mark`.
     pub(crate) fn before<T>(&self, mark: Mark, look: impl FnOnce(&[Fact]) -> T) -> T {
         self.journal.read_before(mark, look)
     }
 
-    /// How many facts since `mark` are such.
+    /// Counts the matching events since `mark`.
     pub(crate) fn count(&self, mark: Mark, such: impl Fn(&Event) -> bool) -> usize {
         self.since(mark, |facts| {
             facts.iter().filter(|fact| such(&fact.event)).count()
         })
     }
 
-    /// Waits until `look` finds what it looks for among all facts.
+    /// Waits until `look` returns a value for all events.
     pub(crate) async fn until<T>(&self, what: &str, look: impl Fn(&[Fact]) -> Option<T>) -> T {
         self.until_since(Mark::default(), what, look).await
     }
 
-    /// Waits until `look` finds what it looks for among the facts since `mark`.
+    /// Waits until `look` returns a value for the events since `mark`.
     pub(crate) async fn until_since<T>(
         &self,
         mark: Mark,
@@ -137,8 +137,8 @@ impl<R: Runtime> Bench<R> {
         }
     }
 
-    /// Waits until `look` finds what it looks for among the facts since `mark`;
-    /// `None` if it does not come.
+    /// Waits until `look` returns a value for the events since `mark`. Returns `None` on
+    /// timeout.
     pub(crate) async fn wait_for<T>(
         &self,
         mark: Mark,
@@ -150,7 +150,7 @@ impl<R: Runtime> Bench<R> {
             .ok()
     }
 
-    /// Waits for the end of a process.
+    /// Waits for a process to exit.
     pub(crate) async fn exit_of(&self, process: ProcessId) -> ExitReason {
         self.until(&format!("the end of {process}"), |facts| {
             let mut exits = facts.iter().filter_map(Fact::exited);
@@ -160,7 +160,7 @@ impl<R: Runtime> Bench<R> {
         .await
     }
 
-    /// When a process ended, if it has.
+    /// Returns the exit time of a process, if it has exited.
     pub(crate) fn exit_time(&self, process: ProcessId) -> Option<Timestamp> {
         self.since(Mark::default(), |facts| {
             let ended = |fact: &&Fact| fact.exited().is_some_and(|(ended, _)| ended == process);
@@ -168,7 +168,7 @@ impl<R: Runtime> Bench<R> {
         })
     }
 
-    /// Ends the bench: everything stops in order. Gives the trace of all that happened.
+    /// Stops the node gracefully and returns the full trace.
     pub(crate) async fn finish(&self) -> Vec<Record> {
         let stopping = self.mark();
         let orderly = self.node.stop(self.patience).await;
@@ -178,7 +178,7 @@ impl<R: Runtime> Bench<R> {
     }
 }
 
-/// Complains with the journal unless both are equal.
+/// Asserts equality, printing the journal on failure.
 #[track_caller]
 pub(crate) fn same<R: Runtime, T: PartialEq + Debug>(bench: &Bench<R>, found: &T, expected: &T) {
     assert!(

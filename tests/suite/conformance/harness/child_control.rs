@@ -1,5 +1,5 @@
-//! Children that do what a case tells them: how to start, when to end and how, and
-//! what to do when they are asked to stop.
+//! Scripted children ("players"). A case controls how they start, when and how they exit,
+//! and how they react to a stop request.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
@@ -12,51 +12,51 @@ use steadfast::Label;
 use steadfast::process::{Context, ExitReason, Signal, StartInfo};
 use steadfast::runtime::Runtime;
 
-/// How a player starts.
+/// The startup behaviour of a scripted child.
 #[derive(Debug, Clone)]
 pub(crate) enum Opening {
-    /// It is up at once.
+    /// Starts immediately.
     Up,
-    /// It is up at once and hands this number to whoever started it.
+    /// Starts immediately and returns this number to the caller.
     UpWith(u64),
-    /// It ends with this error before it is up.
+    /// Fails with this error during startup.
     Fail(&'static str),
-    /// It ends normally before it is up.
+    /// Exits normally during startup.
     Return,
-    /// It panics before it is up.
+    /// Panics during startup.
     Panic(&'static str),
-    /// It answers that it does not want to run.
+    /// Declines to start.
     Ignore,
-    /// It never comes up.
+    /// Never finishes starting.
     Hang,
 }
 
-/// What a player that is up is told to do.
+/// A command for a running child.
 #[derive(Debug, Clone)]
 pub(crate) enum Cue {
-    /// End with this reason, by itself.
+    /// Exit with this reason.
     End(ExitReason),
     /// Panic with this text.
     Panic(&'static str),
 }
 
-/// What a player does when it is asked to stop.
+/// A child's reaction to a stop request.
 #[derive(Debug, Clone)]
 pub(crate) enum Manner {
-    /// It does not trap exits, and so ends at once.
+    /// Does not trap exits, so it exits immediately.
     Plain,
-    /// It ends with the reason that it was given.
+    /// Exits with the requested reason.
     Obey,
-    /// It goes on as if nothing was asked.
+    /// Ignores the request.
     Defy,
-    /// It works for this time and then ends with the reason that it was given.
+    /// Exits with the requested reason after this delay.
     Linger(Duration),
-    /// It ends with this reason instead.
+    /// Exits with this reason instead.
     Answer(ExitReason),
 }
 
 impl Manner {
-    /// Whether exit requests reach the player as signals.
+    /// Returns whether exit requests reach the child as signals.
     pub(crate) const fn traps_exits(&self) -> bool {
         !matches!(self, Self::Plain)
     }
@@ -69,7 +69,7 @@ struct Part {
     player: Option<Waker>,
 }
 
-/// Directs the players of one bench by name. Cheap to clone.
+/// Controls the scripted children of one bench by name. Cheap to clone.
 #[derive(Clone, Default)]
 pub(crate) struct ChildControl(Arc<Mutex<BTreeMap<Label, Part>>>);
 
@@ -79,7 +79,7 @@ enum Moment {
 }
 
 impl ChildControl {
-    /// The next starts of `name` go like `openings`, later ones as before.
+    /// Scripts the next starts of `name`. Later starts are unaffected.
     pub(crate) fn next_openings<I>(&self, name: &str, openings: I)
     where
         I: IntoIterator<Item = Opening>,
@@ -89,7 +89,8 @@ impl ChildControl {
         part.openings.extend(openings);
     }
 
-    /// Gives `name` a cue. One that is not up takes it when it next is.
+    /// Sends a command to `name`. A child that is not running receives it after its next
+    /// start.
     pub(crate) fn cue(&self, name: &str, cue: Cue) {
         let player = {
             let mut parts = self.lock();
@@ -102,14 +103,14 @@ impl ChildControl {
         }
     }
 
-    /// Takes back the cues that `name` has not taken.
+    /// Discards the pending commands of `name`.
     pub(crate) fn clear_cues(&self, name: &str) {
         if let Some(part) = self.lock().get_mut(name) {
             part.cues.clear();
         }
     }
 
-    /// The body of the player `name`.
+    /// The body of the scripted child `name`.
     pub(crate) async fn play<R: Runtime>(
         self,
         name: Label,

@@ -1,4 +1,4 @@
-//! Simulated clusters whose nodes are members of each other.
+//! Simulated clusters that run the membership protocol.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -17,11 +17,11 @@ use steadfast_sim::{BoxFuture, Outcome, Plan, Run, Scenario, SimRuntime, World, 
 type Drive = dyn Fn(World) -> BoxFuture<'static, Result<(), String>> + Send + Sync;
 type Configure = dyn Fn(NodeId) -> MembershipConfig + Send + Sync;
 
-/// Where the world finds the memberships and supervisors of its nodes.
+/// The membership and supervisor handles of all nodes.
 #[derive(Default)]
 pub(crate) struct Views(Mutex<BTreeMap<NodeId, View>>);
 
-/// One node, from outside.
+/// The handles of one node.
 #[derive(Clone)]
 pub(crate) struct View {
     pub(crate) membership: Membership<SimRuntime>,
@@ -58,7 +58,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Nodes that know `n1` as their seed and live by the fast preset.
+    /// Creates a cluster that uses the fast preset and `n1` as its seed node.
     pub(crate) fn new(nodes: u32) -> Self {
         Self {
             nodes,
@@ -70,7 +70,7 @@ impl Cluster {
         }
     }
 
-    /// How each node takes part.
+    /// Sets the membership configuration of each node.
     pub(crate) fn configured(
         mut self,
         configure: impl Fn(NodeId) -> MembershipConfig + Send + Sync + 'static,
@@ -79,13 +79,13 @@ impl Cluster {
         self
     }
 
-    /// How long the safety phase is.
+    /// Sets the length of the safety phase.
     pub(crate) fn length(mut self, length: Duration) -> Self {
         self.length = length;
         self
     }
 
-    /// What goes wrong, from when, and for how long.
+    /// Adds a fault with a start time and a duration.
     pub(crate) fn fault(
         mut self,
         fault: Fault,
@@ -102,7 +102,7 @@ impl Cluster {
         self
     }
 
-    /// What the test does while the cluster runs.
+    /// Sets the test body, which runs alongside the cluster.
     pub(crate) fn drive<F>(mut self, drive: impl Fn(World) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = Result<(), String>> + Send + 'static,
@@ -125,7 +125,7 @@ impl Cluster {
         History(run)
     }
 
-    /// Runs one seed, whatever comes of it.
+    /// Runs one seed without checking the outcome.
     pub(crate) fn run_unjudged(&self, seed: u64) -> Run {
         let plan = self.plan(seed);
         std::thread::scope(|scope| {
@@ -187,8 +187,8 @@ impl Scenario for Cluster {
     }
 }
 
-/// Whether each of the nodes sees all of them, alive and as they were started last, and
-/// nobody else.
+/// Returns whether each node sees exactly these nodes, alive and in their latest
+/// incarnations.
 pub(crate) fn agree(world: &World, nodes: &[u32]) -> bool {
     let views = world.shared_state::<Views>();
     let expected: Vec<_> = nodes
@@ -209,10 +209,10 @@ pub(crate) fn agree(world: &World, nodes: &[u32]) -> bool {
     })
 }
 
-/// What happened in one run.
+/// The trace of one run.
 pub(crate) struct History(Run);
 
-/// What one node said of the membership, and when.
+/// A membership event with its observer and time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Saying {
     pub(crate) at: Duration,
@@ -229,7 +229,7 @@ impl History {
         &self.0.trace
     }
 
-    /// All that was said of the membership, in order.
+    /// Returns all membership events in order.
     pub(crate) fn sayings(&self) -> Vec<Saying> {
         let said = self.0.trace.iter().filter_map(|record| {
             let TraceEvent::Core(Event::Membership(event)) = &record.event else {

@@ -1,4 +1,4 @@
-//! The facts that core announced, in order, with their times.
+//! An ordered, timestamped log of the events that core emits.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,17 +12,17 @@ use steadfast_sim::trace::{NodeEvent, Record, RunEvent, TaskEvent, TraceEvent};
 
 use super::task::Tasks;
 
-/// One fact.
+/// A timestamped event.
 #[derive(Debug, Clone)]
 pub(crate) struct Fact {
-    /// When it was announced, on the node's clock.
+    /// The emission time, on the node's clock.
     pub(crate) at: Timestamp,
-    /// What.
+    /// The event.
     pub(crate) event: Event,
 }
 
 impl Fact {
-    /// The process that ended here, and why.
+    /// Returns the process and reason if this is an exit event.
     pub(crate) const fn exited(&self) -> Option<(ProcessId, &ExitReason)> {
         if let Event::Process(ProcessEvent::Exited { process, reason }) = &self.event {
             Some((*process, reason))
@@ -31,7 +31,7 @@ impl Fact {
         }
     }
 
-    /// The fact, if a supervisor announced it.
+    /// Returns the event if it is a supervision event.
     pub(crate) const fn supervision(&self) -> Option<&SupervisionEvent> {
         if let Event::Supervision(event) = &self.event {
             Some(event)
@@ -41,7 +41,7 @@ impl Fact {
     }
 }
 
-/// A place in a journal: how many facts came before it.
+/// A journal position: the number of preceding events.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub(crate) struct Mark(pub(super) usize);
 
@@ -49,12 +49,12 @@ pub(crate) struct Mark(pub(super) usize);
 struct Pages {
     written: u64,
     facts: Vec<Fact>,
-    /// What became of tasks, each with the number of facts before it.
+    /// Task events, each with the number of preceding core events.
     tasks: Vec<(usize, Timestamp, TaskEvent)>,
     readers: Vec<Waker>,
 }
 
-/// Writes down facts and wakes whoever waits for one. Cheap to clone.
+/// Records events and wakes waiters. Cheap to clone.
 #[derive(Clone, Default)]
 pub(crate) struct Journal {
     pages: Arc<Mutex<Pages>>,
@@ -63,7 +63,7 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
-    /// A journal that counts and keeps nothing, for cases of many facts.
+    /// Creates a journal that only counts, for cases with many events.
     pub(crate) fn only_counts() -> Self {
         Self {
             only_counts: true,
@@ -71,17 +71,17 @@ impl Journal {
         }
     }
 
-    /// How many facts there were.
+    /// Returns the number of events written.
     pub(crate) fn facts(&self) -> u64 {
         self.lock().written
     }
 
-    /// What is known of the tasks.
+    /// Returns the task statistics.
     pub(crate) fn tasks(&self) -> &Tasks {
         &self.tasks
     }
 
-    /// Writes down what became of a task.
+    /// Records a task event.
     pub(crate) fn write_task(&self, at: Timestamp, event: TaskEvent) {
         if self.only_counts {
             return;
@@ -91,7 +91,7 @@ impl Journal {
         pages.tasks.push((place, at, event));
     }
 
-    /// Writes down a fact.
+    /// Records an event.
     pub(crate) fn write(&self, at: Timestamp, event: Event) {
         let readers = {
             let mut pages = self.lock();
@@ -105,23 +105,23 @@ impl Journal {
         readers.into_iter().for_each(Waker::wake);
     }
 
-    /// The place after the last fact so far.
+    /// Returns the current end of the journal.
     pub(crate) fn mark(&self) -> Mark {
         Mark(self.lock().facts.len())
     }
 
-    /// Looks at the facts before `mark`.
+    /// Calls `look` with the events before `mark`.
     pub(crate) fn read_before<T>(&self, mark: Mark, look: impl FnOnce(&[Fact]) -> T) -> T {
         look(&self.lock().facts[..mark.0])
     }
 
-    /// Looks at the facts from `mark` on.
+    /// Calls `look` with the events since `mark`.
     pub(crate) fn read<T>(&self, mark: Mark, look: impl FnOnce(&[Fact]) -> T) -> T {
         look(&self.lock().facts[mark.0..])
     }
 
-    /// Ready once `look` finds something from `mark` on; otherwise looks again at the
-    /// next fact.
+    /// Returns `Ready` if `look` finds a value in the events since `mark`. Otherwise wakes
+    /// the task at the next event.
     pub(crate) fn poll_for<T>(
         &self,
         mark: Mark,
@@ -139,8 +139,8 @@ impl Journal {
         Poll::Pending
     }
 
-    /// The facts as the trace of a run of one node, whose orderly stop began at
-    /// `stopping` and is over.
+    /// Converts the events to a single-node trace whose graceful shutdown began at
+    /// `stopping` and has finished.
     pub(crate) fn records(&self, stopping: Mark) -> Vec<Record> {
         const NODE: NodeId = NodeId(1);
         let incarnation = Incarnation(1);
@@ -193,7 +193,7 @@ impl fmt::Display for Journal {
     }
 }
 
-/// The end of a trace as text: as much of it as is worth reading in a failed test.
+/// Renders the tail of a trace for a failure message.
 pub(crate) fn last_lines(records: &[Record]) -> String {
     const SHOWN: usize = 60;
     let text = render(records, Options::STORY);

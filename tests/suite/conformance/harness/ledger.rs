@@ -1,4 +1,4 @@
-//! What code under test wrote down, in order.
+//! An ordered log that code under test appends to.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

@@ -1,5 +1,5 @@
-//! What the cases run on: a bench with one node, a journal of the facts that its
-//! core announced, and a control that directs the children under test.
+//! The test harness: a bench with one node, a journal of its events, and a control for
+//! scripted children.
 
 mod bench;
 mod child_control;

@@ -16,7 +16,7 @@ use super::journal::Journal;
 use super::witness::Witness;
 use super::worlds::{PATIENCE, judge, passes_in_simulation};
 
-/// Makes the tests of the named cases that need a second node, one in each world.
+/// Generates tests, on both runtimes, of the named cases that need a second node.
 macro_rules! cases_with_a_peer {
     ($($case:ident),+ $(,)?) => {
         mod tokio {
@@ -53,7 +53,7 @@ impl<R: Runtime> Peer<R> {
         self.node.runtime().node()
     }
 
-    /// Loses it with everything that runs on it.
+    /// Takes the node down with all of its processes.
     pub(crate) async fn lose(self) {
         self.lose.await;
     }
@@ -89,7 +89,7 @@ where
         let lost = node.clone();
         let lose = Box::pin(async move {
             far.close().await;
-            // What ran there goes with it, without a word to anyone.
+            // Its processes die without notifying the other node.
             lost.stop(Duration::ZERO).await;
         });
         case(bench.clone(), Peer { node, lose }).await;
@@ -117,7 +117,7 @@ where
 /// A case as a scenario: two nodes, and a crash of the second one on demand.
 struct PairCase<C> {
     case: C,
-    /// Whether it was carried out to its end; a phase that is over drops what is left.
+    /// Whether the case ran to completion. Unfinished work is dropped when a phase ends.
     finished: Arc<AtomicBool>,
 }
 
@@ -172,7 +172,7 @@ where
             let node = Node::new(Witness::new(far.runtime().clone(), Journal::default()));
             let lose = Box::pin(async move { world.note(LOSE) });
             case(bench.clone(), Peer { node, lose }).await;
-            // The run itself is checked, and knows more.
+            // The simulator checks its own, more complete trace.
             let _unjudged = bench.finish().await;
             finished.store(true, Ordering::Release);
             Ok(())

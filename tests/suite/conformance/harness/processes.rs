@@ -1,5 +1,4 @@
-//! Processes of a case: children that it controls, supervisors over them, others; and what
-//! became of them.
+//! Helpers that start children, supervisors and plain processes, and inspect their events.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -18,13 +17,13 @@ use super::bench::{Bench, same};
 use super::child_control::Manner;
 use super::journal::{Fact, Mark};
 
-/// How long a player has to come up. Players come up at once unless told otherwise.
+/// Start timeout of a scripted child. By default it starts immediately.
 pub(crate) const START_LIMIT: Duration = Duration::from_secs(10);
 
-/// Longer than anything that is not meant to last.
+/// Longer than any operation that is expected to finish.
 pub(crate) const LONG: Duration = Duration::from_secs(600);
 
-/// How long a stop may take that is not meant to hit a limit.
+/// A stop timeout that is not expected to elapse.
 pub(crate) const STOP_LIMIT: Duration = Duration::from_secs(3000);
 
 /// Keeps a failed child waiting for [`LONG`] before each restart.
@@ -37,8 +36,8 @@ pub(crate) const LONG_BACKOFF: Backoff = Backoff {
 };
 
 impl<R: Runtime> Bench<R> {
-    /// A child that is directed from the control. It acknowledges its start, as the
-    /// children of OTP do, and otherwise has the defaults.
+    /// Returns a scripted child with default settings. It acknowledges its start, as OTP
+    /// children do.
     pub(crate) fn player(&self, name: &'static str, manner: Manner) -> ChildSpec<R> {
         let control = self.control().clone();
         let trap = manner.traps_exits();
@@ -48,7 +47,7 @@ impl<R: Runtime> Bench<R> {
             .trap_exit(trap)
     }
 
-    /// A player that ends at once when it is asked to stop.
+    /// Returns a scripted child that exits immediately on a stop request.
     pub(crate) fn worker(&self, name: &'static str) -> ChildSpec<R> {
         self.player(name, Manner::Plain)
     }
@@ -100,7 +99,7 @@ impl<R: Runtime> Bench<R> {
         started.expect("the node takes processes")
     }
 
-    /// Does something as a process, which must end normally.
+    /// Runs `body` as a process, which must exit normally.
     pub(crate) async fn perform<B, F>(&self, body: B)
     where
         B: FnOnce(Context<R>) -> F,
@@ -129,7 +128,7 @@ impl<R: Runtime> Bench<R> {
             .await
     }
 
-    /// The processes that have not ended, by what was announced.
+    /// Returns the processes that are alive according to the journal.
     pub(crate) fn living(&self) -> BTreeSet<ProcessId> {
         self.since(Mark::default(), |facts| {
             let mut living = BTreeSet::new();
@@ -145,7 +144,7 @@ impl<R: Runtime> Bench<R> {
         })
     }
 
-    /// The ends since `mark`, in order.
+    /// Returns the exits since `mark`, in order.
     pub(crate) fn exits(&self, mark: Mark) -> Vec<(ProcessId, ExitReason)> {
         self.since(mark, |facts| {
             let exits = facts.iter().filter_map(Fact::exited);
@@ -167,7 +166,7 @@ impl<R: Runtime> Bench<R> {
         })
     }
 
-    /// Which supervisors saw the end of a process, and what they saw.
+    /// Returns the supervisors that observed a process's exit, with the reasons they saw.
     pub(crate) fn seen(&self, ended: ProcessId) -> Vec<(ProcessId, ExitReason)> {
         self.since(Mark::default(), |facts| {
             let supervision = facts.iter().filter_map(Fact::supervision);
@@ -188,15 +187,15 @@ impl<R: Runtime> Bench<R> {
     }
 }
 
-/// What became of the children of `supervisor`, in order:
+/// Returns the lifecycle events of the children of `supervisor`, in order:
 ///
-/// - `start a`: it is up;
-/// - `exit a: reason`: it ended after it had been up;
-/// - `fail a: reason`: it ended, or was killed, before it was up;
-/// - `ignore a`: it did not want to run.
+/// - `start a`: it started;
+/// - `exit a: reason`: it exited after starting;
+/// - `fail a: reason`: it exited, or was killed, during startup;
+/// - `ignore a`: it declined to start.
 ///
-/// What a supervisor intends (stopping, a restart, a limit) is left out: cases that
-/// are about it look at the facts themselves.
+/// The supervisor's decisions (stopping, a restart, a limit) are omitted. Cases about those
+/// inspect the events directly.
 pub(crate) fn story(facts: &[Fact], supervisor: ProcessId) -> Vec<String> {
     let mut up = BTreeSet::new();
     let events = facts.iter().filter_map(Fact::supervision);
@@ -253,17 +252,17 @@ fn line(
 }
 
 impl<R: Runtime> Bench<R> {
-    /// Waits until the story of `supervisor` since `mark` is as long as `expected`
-    /// and nothing goes on any more; then both must be the same.
+    /// Waits until the event log of `supervisor` since `mark` is as long as `expected` and
+    /// the node is idle, then asserts that they are equal.
     pub(crate) async fn told(&self, supervisor: ProcessId, mark: Mark, expected: &[&str]) {
         let known = self.since(Mark::default(), |facts| {
             story(&facts[..mark.0], supervisor).len()
         });
-        // Told from the beginning, since the exits of those who came up before the
-        // mark belong to the story.
+        // Build the log from the beginning, to include exits of children that started
+        // before the mark.
         let told = |facts: &[Fact]| story(facts, supervisor).split_off(known);
         let enough = |facts: &[Fact]| (told(facts).len() >= expected.len()).then_some(());
-        // A story that stays too short is shown below.
+        // On timeout, the assertion below shows the incomplete log.
         let _enough: Option<()> = self.wait_for(Mark::default(), enough).await;
         self.quiet().await;
         let lines = self.since(Mark::default(), told);

@@ -1,4 +1,4 @@
-//! A task that tells the journal when it is polled and when it is over.
+//! A task wrapper that reports polls and completion to the journal.
 
 use std::future::Future;
 use std::panic::Location;
@@ -12,8 +12,8 @@ use steadfast_sim::trace::{TaskEvent, TaskId};
 
 use super::journal::Journal;
 
-/// Which tasks there were, and which of them is being polled. Meant for one thread;
-/// on several, only the counts are of use.
+/// Task counters and the task being polled. With several threads, only the counters are
+/// meaningful.
 #[derive(Default)]
 pub(crate) struct Tasks {
     started: AtomicU64,
@@ -28,7 +28,7 @@ impl Tasks {
     }
 }
 
-/// A task under watch.
+/// An instrumented task.
 pub(crate) struct WatchedTask<R: Clock, F> {
     runtime: R,
     journal: Journal,
@@ -78,7 +78,7 @@ impl<R: Clock, F: Future<Output = ()>> WatchedTask<R, F> {
         let tasks = self.journal.tasks();
         tasks.polls.fetch_add(1, Ordering::Relaxed);
         let outer = tasks.polled.swap(self.id.ordinal, Ordering::Relaxed);
-        // The tasks of core contain their panics, so the next line is reached.
+        // Core's tasks catch their panics, so this poll does not unwind.
         let polled = task.as_mut().poll(context);
         tasks.polled.store(outer, Ordering::Relaxed);
         if polled.is_ready() {

@@ -1,4 +1,4 @@
-//! The two worlds that every case runs in.
+//! The two runtimes ("worlds") that every case runs on: tokio and the simulator.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::bench::Bench;
 use super::journal::{Journal, last_lines};
 use super::witness::Witness;
 
-/// Makes the tests of the named cases, one in each world.
+/// Generates a test of each named case on each runtime.
 macro_rules! cases {
     ($($case:ident),+ $(,)?) => {
         mod tokio {
@@ -40,8 +40,8 @@ macro_rules! cases {
 }
 pub(crate) use cases;
 
-/// Makes tests of the named cases on two threads of tokio and in the machine's time,
-/// for those that neither measure time nor wait for silence.
+/// Generates tests that run on two tokio threads in real time, for cases that neither
+/// measure time nor wait for quiescence.
 macro_rules! cases_on_threads {
     ($($case:ident),+ $(,)?) => {
         mod threads {
@@ -56,7 +56,7 @@ macro_rules! cases_on_threads {
 }
 pub(crate) use cases_on_threads;
 
-/// How long a case waits for a fact where time costs nothing.
+/// Timeout for awaiting an event in virtual time.
 pub(super) const PATIENCE: Duration = Duration::from_secs(3600);
 
 /// Runs a case on tokio, on one thread, with time that moves only when nothing can run.
@@ -91,7 +91,7 @@ where
     judge(&records);
 }
 
-/// Holds the standard checks against what happened on tokio.
+/// Runs the standard checkers on a trace recorded on tokio.
 pub(super) fn judge(records: &[Record]) {
     let mut findings = Findings::new();
     for mut checker in standard() {
@@ -109,8 +109,8 @@ pub(super) fn judge(records: &[Record]) {
     );
 }
 
-/// Runs a case on tokio, on two threads, in the machine's time. What must not happen
-/// is looked for only for a moment, so this can miss a fault but not invent one.
+/// Runs a case on two tokio threads in real time. Absence of events is checked only
+/// briefly, so false negatives are possible but false positives are not.
 pub(crate) fn on_threads<C, F>(case: C)
 where
     C: FnOnce(Bench<Witness<TokioRuntime>>) -> F,
@@ -121,8 +121,8 @@ where
         .enable_time()
         .build()
         .expect("two threads can be started");
-    // Facts of different threads may be written down in another order than they
-    // happened in, which the standard checks would complain about.
+    // Events from different threads may be recorded out of order, which the standard
+    // checkers would report.
     let _unjudged = executor.block_on(on_executor(
         Journal::default(),
         case,
@@ -147,7 +147,7 @@ where
     bench.finish().await
 }
 
-/// How many schedules a case is tried under.
+/// Number of schedules per case.
 const SCHEDULES: u64 = 10;
 
 /// Runs a case in simulation under several schedules, with the standard checks on.
@@ -159,7 +159,7 @@ where
     in_simulation_under(SCHEDULES, case);
 }
 
-/// As [`in_simulation`], under so many schedules.
+/// Like [`in_simulation`], with the given number of schedules.
 pub(crate) fn in_simulation_under<C, F>(schedules: u64, case: C)
 where
     C: Fn(Bench<Witness<SimRuntime>>) -> F + Clone + Send + Sync + 'static,
@@ -193,10 +193,11 @@ fn passes_under<S: Scenario>(schedules: u64, scenario: impl Fn() -> S) {
     }
 }
 
-/// A case as a scenario: one node, no faults, and all of the case while it is driven.
+/// A case as a scenario with one node and no faults. The whole case runs in the drive
+/// phase.
 struct Case<C> {
     case: C,
-    /// Whether it was carried out to its end; a phase that is over drops what is left.
+    /// Whether the case ran to completion. Unfinished work is dropped when a phase ends.
     finished: Arc<AtomicBool>,
 }
 
@@ -245,7 +246,7 @@ where
             let runtime = Witness::new(node.runtime().clone(), journal.clone());
             let bench = Bench::new(runtime, journal, PATIENCE);
             case(bench.clone()).await;
-            // The run itself is checked, and knows more.
+            // The simulator checks its own, more complete trace.
             let _unjudged = bench.finish().await;
             finished.store(true, Ordering::Release);
             Ok(())

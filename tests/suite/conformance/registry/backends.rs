@@ -1,4 +1,4 @@
-//! The backends under test, and the tests of each case on each of them in each world.
+//! The backends under test, and macros that run each case on each backend and runtime.
 
 use steadfast::membership::MembershipConfig;
 use steadfast::registry::consistent::ConsistentConfig;
@@ -55,7 +55,7 @@ impl Kind {
     }
 }
 
-/// Makes the tests of the named cases, on every backend in each world.
+/// Generates tests of the named cases for every backend and runtime.
 macro_rules! registry_cases {
     ($($case:ident),+ $(,)?) => {
         $crate::conformance::registry::backends::registry_cases_on! {

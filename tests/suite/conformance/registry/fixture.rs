@@ -1,4 +1,4 @@
-//! What a case about a registry is given.
+//! The fixture of registry cases.
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -57,25 +57,25 @@ impl<R: Runtime> Fixture<R> {
         }
     }
 
-    /// A process that lives until it is cued by this name.
+    /// Starts a scripted process that is controlled by `name`.
     pub(super) fn player(&self, name: &'static str) -> ProcessId {
         let control = self.bench.control().clone();
         let body = |context| control.play(name.into(), Manner::Plain, context);
         self.bench.start(ProcessSpec::new(name), body)
     }
 
-    /// Ends a player and waits until it has ended.
+    /// Makes a scripted process exit and waits for it.
     pub(super) async fn end(&self, name: &'static str, process: ProcessId, reason: ExitReason) {
         self.bench.cue(name, Cue::End(reason));
         self.bench.exit_of(process).await;
     }
 
-    /// Gives a name to a process.
+    /// Registers a name for a process.
     pub(super) async fn give(&self, name: &str, process: ProcessId) {
         self.give_with(name, process, Metadata::new()).await;
     }
 
-    /// Gives a name to a process, with metadata.
+    /// Registers a name with metadata for a process.
     pub(super) async fn give_with(&self, name: &str, process: ProcessId, metadata: Metadata) {
         let wanted = Registration::new(NAMES, name, process).metadata(metadata);
         let given = self.registry.register(wanted).await;
@@ -91,13 +91,13 @@ impl<R: Runtime> Fixture<R> {
         assert!(joined.is_ok(), "{process} into {group}: {joined:?}");
     }
 
-    /// Who holds a name.
+    /// Returns the holder of a name.
     pub(super) fn holder(&self, name: &str) -> Option<ProcessId> {
         let holder = self.registry.whereis(NAMES, name);
         let entry = self.registry.lookup(NAMES, name);
         let entry = entry.expect("the scope is open");
         let holder = holder.expect("the scope is open");
-        // The two ways to ask never disagree.
+        // `lookup` and `whereis` always agree.
         same(&self.bench, &entry.map(|entry| entry.process), &holder);
         holder
     }
@@ -107,7 +107,7 @@ impl<R: Runtime> Fixture<R> {
         self.select(&Query::all())
     }
 
-    /// What a query means in the scope of names.
+    /// Runs a query on the name scope.
     pub(super) fn select(&self, query: &Query) -> Vec<RegistryEntry> {
         let found = self.registry.select(NAMES, query);
         let found = found.expect("the query makes sense");
@@ -122,7 +122,7 @@ impl<R: Runtime> Fixture<R> {
         names.collect()
     }
 
-    /// Complains unless nothing is left of a process.
+    /// Asserts that a process has no entries left.
     pub(super) fn gone(&self, process: ProcessId) {
         let held = self.registry.held_by(process);
         assert!(held.is_empty(), "{process} still holds {held:?}");
@@ -133,13 +133,13 @@ impl<R: Runtime> Fixture<R> {
         self.sound();
     }
 
-    /// Complains unless everything that is stored twice agrees.
+    /// Asserts that the registry's redundant state is consistent.
     pub(super) fn sound(&self) {
         let audit = self.registry.audit();
         assert!(audit.is_empty(), "{audit:?}");
     }
 
-    /// What the registry announced since `mark`.
+    /// Returns the registry events since `mark`.
     pub(super) fn facts(&self, mark: Mark) -> Vec<RegistryEvent> {
         self.bench.since(mark, |facts| {
             let facts = facts.iter().filter_map(|fact| match &fact.event {
@@ -156,7 +156,7 @@ impl<R: Runtime> Fixture<R> {
         })
     }
 
-    /// Lets `count` processes do something at once, and gives what each came to.
+    /// Runs `act` in `count` concurrent processes and returns their results.
     pub(super) async fn race<F, T>(
         &self,
         count: usize,
@@ -191,7 +191,7 @@ impl<R: Runtime> Fixture<R> {
     }
 }
 
-/// Complains unless this was refused because of another holder.
+/// Asserts that a registration was rejected because `by` holds the name.
 pub(super) fn taken<T: std::fmt::Debug>(result: &Result<T, RegistryError>, by: ProcessId) {
     let taken = matches!(
         result,

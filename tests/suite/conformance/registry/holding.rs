@@ -1,4 +1,4 @@
-//! Who holds a name, and what becomes of it when the holder ends.
+//! Name ownership, and release when the holder exits.
 
 use std::sync::{Arc, Mutex};
 use std::task::{Context as TaskContext, Poll, Waker};
@@ -105,7 +105,7 @@ async fn a05_a_dead_holder_never_blocks_a_successor<R: Runtime>(fixture: Fixture
         move |context: Context<R>| async move {
             context.monitor(p);
             while !matches!(context.signal().await, Signal::Down { .. }) {}
-            // At the very first moment at which anyone can know of the end.
+            // Register as soon as the exit is observable.
             let wanted = Registration::new(NAMES, "k", context.id());
             let answer = registry.register(wanted).await;
             *seen.lock().expect("no holder panics") = Some(answer.map(|given| given.fresh));
@@ -226,7 +226,7 @@ impl<R: Runtime> Drop for LastWish<R> {
     }
 }
 
-/// What a future answers at once, if it does.
+/// Polls a future once and returns its output if it is ready.
 fn now<T>(future: impl Future<Output = T>) -> Option<T> {
     let mut future = Box::pin(future);
     match future

@@ -1,4 +1,4 @@
-//! Sending by name, telling a group, and locks of names.
+//! Sending by name, group broadcast and name locks.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The registry: every case on every backend that claims it, in both worlds.
+//! Registry cases, run on every applicable backend, on tokio and in simulation.
 //!
 //! A case is written once, against the facade.
 

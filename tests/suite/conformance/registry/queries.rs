@@ -1,4 +1,4 @@
-//! What queries mean, and that indexes mean the same.
+//! Query semantics, with and without indexes.
 
 use steadfast::process::ExitReason;
 use steadfast::registry::{
@@ -102,7 +102,7 @@ async fn a20_exactly_what_passes_all_tests_is_found<R: Runtime>(fixture: Fixture
 async fn a21_a_count_is_the_length_of_the_list<R: Runtime>(fixture: Fixture<R>) {
     let p = crew(&fixture).await;
     for limit in [1, 7, 40, 100] {
-        // Asking also compares the count with the list.
+        // `select` also compares the count with the list.
         let found = fixture.select(&Query::all().limit(limit));
         same(&fixture.bench, &found.len(), &limit.min(40));
         let found = fixture.select(&Query::all().is("tier", 0).limit(limit));

@@ -1,4 +1,4 @@
-//! Many at once: rows that are registered together, scopes that are cleared.
+//! Bulk operations: batch registration and clearing scopes.
 
 use std::time::Duration;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::conformance::grid::Grid;
 
-/// The cases of the registry on one node (A), as the peers' suites check them.
+/// The single-node registry cases (A).
 const LOCAL: &[&str] = &[
     "a01", "a02", "a04", "a05", "a06", "a07", "a09", "a10", "a11", "a12", "a14", "a15", "a16",
     "a17", "a19", "a20", "a21", "a22", "a24", "a25", "a26", "a27", "a29", "a30", "a31", "a32",

@@ -1,4 +1,4 @@
-//! How metadata change, who may change them, and what the whole registry remembers.
+//! Metadata updates, their permissions, and registry-wide state.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

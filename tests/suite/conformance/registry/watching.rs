@@ -1,4 +1,4 @@
-//! What those who watch are told: a snapshot, then every change once and in order.
+//! Watches deliver a snapshot, then every change once and in order.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ registry_cases! {
     a_snapshot_and_what_follows_have_no_gap_and_nothing_twice,
 }
 
-/// The changes that are waiting, each batch by itself.
+/// Returns the pending changes, by batch.
 fn batches(subscription: &mut RegistrySubscription) -> Vec<Vec<RegistryChange>> {
     let mut batches = Vec::new();
     while let Some(notice) = subscription.try_next() {
@@ -143,7 +143,7 @@ async fn a29_every_change_is_told_in_order_with_name_holder_and_metadata<R: Runt
         })
     );
     assert!(exited, "{last:?}");
-    // A change that changes nothing is none.
+    // A no-op update produces no notification.
     fixture.give_with("b", p, tier(1)).await;
     let update = Update::new(NAMES, "b", MetadataUpdate::Replace(tier(1)));
     assert!(fixture.registry.update(update).await.is_ok());
@@ -251,7 +251,7 @@ async fn a52_waiting_for_a_name_ends_when_it_comes_or_at_the_limit<R: Runtime>(
     fixture: Fixture<R>,
 ) {
     let limit = Duration::from_secs(3);
-    // What the backend does by itself in that time, such as asking after its peers.
+    // Measure the backend's background work in that time, such as polling its peers.
     let polls = fixture.bench.polls();
     fixture.bench.pass(limit).await;
     let idle = fixture.bench.polls() - polls;
