@@ -69,7 +69,7 @@ fn h07_the_sides_of_a_long_split_find_each_other() {
         };
         let cluster = Cluster::new(size)
             .configured(|node| {
-                // Nobody has a seed on the other side of anything, once all have met.
+                // `n1` is the only seed node, and has no seed itself.
                 MembershipConfig::fast("test").seeds((node.0 > 1).then_some(NodeId(1)))
             })
             .fault(CUT, apart, 3 * SECOND, Some(120 * SECOND))

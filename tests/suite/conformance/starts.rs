@@ -1,5 +1,5 @@
-//! Starting children: ignoring, handing something over, failing, ids in use, and
-//! what the calls about one child answer.
+//! Starting children: ignored starts, start info, failures, duplicate IDs, and the results
+//! of per-child calls.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -29,7 +29,7 @@ cases! {
     c54_a_child_that_calls_the_supervisor_that_awaits_it_is_refused_at_once,
 }
 
-/// What the supervisor says of a child.
+/// Returns the status of a child.
 async fn status<R: Runtime>(top: &SupervisorRef<R>, child: &str) -> Option<ChildStatus> {
     match top.which_child(child).await {
         Ok(info) => {
@@ -45,7 +45,7 @@ async fn status<R: Runtime>(top: &SupervisorRef<R>, child: &str) -> Option<Child
     }
 }
 
-/// The number that a child handed over.
+/// Returns the number in a child's start info.
 fn number(started: &StartedChild) -> Option<u64> {
     let info = started.info.as_ref()?;
     info.downcast::<u64>().map(|number| *number)
@@ -105,7 +105,7 @@ async fn c04_a_temporary_child_that_ignores_its_start_loses_its_spec<R: Runtime>
     let refused = top.start_child(temporary("b")).await.err();
     same(&bench, &refused, &Some(StartChildError::Ignored));
     same(&bench, &status(&top, "b").await, &None);
-    // Nothing of them is in the way.
+    // Their IDs can be reused.
     let started = top.start_child(temporary("a")).await.map(|_| ());
     same(&bench, &started, &Ok(()));
 }
@@ -131,7 +131,7 @@ async fn c05_what_a_child_hands_over_reaches_whoever_started_it<R: Runtime>(benc
     let started = top.start_child(bench.worker("a")).await;
     same(&bench, &started.ok().as_ref().and_then(number), &Some(1));
 
-    // An automatic restart works as if nothing was handed over.
+    // The start info does not affect an automatic restart.
     let mark = bench.mark();
     bench.cue("a", Cue::Panic("boom"));
     bench
@@ -259,7 +259,7 @@ async fn c10_a_child_is_stopped_once_and_again_without_complaint<R: Runtime>(ben
     }
     bench.told(top.id(), mark, &["exit a: shutdown"]).await;
 
-    // One that is being restarted stays stopped from here on.
+    // A child that is terminated while restarting stays stopped.
     bench.cue("b", Cue::Panic("boom"));
     bench.quiet().await;
     same(
@@ -293,13 +293,14 @@ async fn c10_a_dynamic_child_is_stopped_even_while_it_is_being_restarted<R: Runt
     let mark = bench.mark();
     bench.cue("a", Cue::Panic("boom"));
     bench.quiet().await;
-    // It is named by the process that it had.
+    // It is identified by its previous process.
     same(&bench, &top.terminate_child(a.process).await, &Ok(()));
     same(&bench, &top.terminate_child(b.process).await, &Ok(()));
     bench.pass(LONG).await;
     let story = ["exit a#1: panic: boom", "exit b#2: shutdown"];
     bench.told(top.id(), mark, &story).await;
-    // Nothing of a dynamic child is left to be stopped again; so does Elixir answer.
+    // A terminated dynamic child is removed, so a second call returns `NotFound`, as in
+    // Elixir.
     let unknown = Err(TerminateChildError::NotFound);
     same(&bench, &top.terminate_child(a.process).await, &unknown);
     same(&bench, &top.terminate_child(b.process).await, &unknown);

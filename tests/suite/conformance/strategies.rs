@@ -1,4 +1,4 @@
-//! Strategies: which siblings a failure takes along, and in which order.
+//! Restart strategies: which siblings restart after a failure, and in which order.
 
 use steadfast::runtime::Runtime;
 use steadfast::supervision::{Strategy, SupervisorSpec};
@@ -68,7 +68,7 @@ async fn c17_a_failed_start_within_a_restart_of_all_starts_the_whole_set_again<R
         "exit a: shutdown",
         "start a",
         "fail b: error: no",
-        // The one that was started again is stopped, and the set starts anew.
+        // The child that already restarted is stopped, and the group starts again.
         "exit a: shutdown",
         "start a",
         "fail b: panic: no!",

@@ -30,7 +30,7 @@ cases! {
 }
 
 const SECOND: Duration = Duration::from_secs(1);
-/// What a step may cost in simulation, where polling is not free.
+/// Tolerance for the simulated time that polling takes.
 const STEP: Duration = Duration::from_millis(1);
 
 /// Works for that many seconds.
@@ -43,7 +43,7 @@ fn options<I>(max_concurrency: usize) -> StreamOptions<I> {
     StreamOptions::new(max_concurrency).timeout(LONG, OnTimeout::Kill)
 }
 
-/// The most tasks that ever existed at once, by what was announced.
+/// Returns the peak number of concurrent tasks according to the journal.
 fn most<R: Runtime>(bench: &Bench<R>, mark: Mark) -> usize {
     bench.since(mark, |facts| {
         let (mut present, mut most) = (0_usize, 0);
@@ -288,7 +288,7 @@ async fn d12_a_late_task_ends_the_stream_and_its_caller_if_told_to<R: Runtime>(b
     bench.quiet().await;
     same(&bench, &tasks.task_count(), &0);
 
-    // A caller that traps exits reads it, and is asked to exit.
+    // A caller that traps exits sees the failure and receives an exit request.
     bench
         .perform(|context| async move {
             context.trap_exit(true);

@@ -1,4 +1,4 @@
-//! Waiting for tasks: deadlines, late answers, stops, and several at once.
+//! Waiting for tasks: timeouts, late results, stops, and waiting for several tasks.
 
 use std::time::Duration;
 
@@ -29,10 +29,10 @@ cases! {
 }
 
 const SECOND: Duration = Duration::from_secs(1);
-/// What a step may cost in simulation, where polling is not free.
+/// Tolerance for the simulated time that polling takes.
 const STEP: Duration = Duration::from_millis(1);
 
-/// A task that answers `number` after that many seconds.
+/// Spawns a task that returns `number` after that many seconds.
 fn after<R: Runtime>(
     tasks: &TaskSupervisorRef<R>,
     caller: &Context<R>,
@@ -62,7 +62,7 @@ async fn d04_a_wait_that_is_over_leaves_nothing_behind<R: Runtime>(bench: Bench<
             let took = watched.now().since(began);
             assert!(took >= 5 * SECOND && took < 5 * SECOND + STEP, "{took:?}");
             watched.quiet().await;
-            // The task was stopped, and nobody hears of it.
+            // The task was stopped silently.
             assert_eq!(watched.exits(mark), [(process, ExitReason::SHUTDOWN)]);
             assert_eq!(tasks.task_count(), 0);
             assert_eq!(context.try_signal(), None);
@@ -78,7 +78,7 @@ async fn d04_a_late_answer_is_discarded<R: Runtime>(bench: Bench<R>) {
     let watched = bench.clone();
     bench
         .perform(|context| async move {
-            // It answers all the same, though it was asked to stop.
+            // This task returns a result despite the stop request.
             let task = tasks.spawn_async(&context, "deaf", |own| async move {
                 own.trap_exit(true);
                 own.runtime().sleep(3 * SECOND).await;
@@ -123,7 +123,7 @@ async fn d05_a_poll_that_finds_nothing_leaves_the_answer_for_later<R: Runtime>(b
             assert_eq!(task.poll_for(SECOND).await, None);
             assert!(context.node().is_alive(process));
             assert_eq!(task.poll_for(LONG).await, Some(Ok(3)));
-            // The answer is given once.
+            // The result can be taken only once.
             let again = task.poll_for(LONG).await;
             let taken = TaskError::AnswerTaken {
                 name: "slow".into(),
@@ -179,7 +179,7 @@ async fn d06_a_stop_gives_the_answer_that_is_there<R: Runtime>(bench: Bench<R>) 
                 watched.quiet().await;
                 assert_eq!(task.shutdown(policy).await, Ok(Some(7)));
             }
-            // One that answers while it is asked to stop is in time, too.
+            // A result returned during the stop is also delivered.
             let task = tasks.spawn_async(&context, "obliging", |own| async move {
                 own.trap_exit(true);
                 own.exit_requested().await;
@@ -208,7 +208,7 @@ async fn d06_a_stop_of_a_task_without_an_answer_gives_none<R: Runtime>(bench: Be
                 let process = task.id();
                 watched.quiet().await;
                 assert_eq!(task.shutdown(policy).await, Ok(None));
-                // It is gone when the stop returns, and the link said nothing.
+                // It is gone when the stop returns, and the link sent no signal.
                 assert!(!context.node().is_alive(process));
                 assert_eq!(watched.exit_of(process).await, reason);
                 assert_eq!(context.try_signal(), None);
@@ -235,7 +235,7 @@ async fn d06_a_stop_of_a_task_that_fails_gives_its_failure<R: Runtime>(bench: Be
                 reason,
             };
             assert_eq!(answer, Err(failed));
-            // Also one that fails only when it is asked to stop.
+            // The same holds for a task that fails during the stop.
             let task = tasks.spawn_async(&context, "rude", |own| async move {
                 own.trap_exit(true);
                 let reason = own.exit_requested().await;
@@ -274,7 +274,7 @@ async fn d06_a_stop_that_takes_too_long_kills<R: Runtime>(bench: Bench<R>) {
             let answer = task.shutdown(ShutdownPolicy::Timeout(3 * SECOND)).await;
             let took = watched.now().since(began);
             assert!(took >= 3 * SECOND && took < 3 * SECOND + STEP, "{took:?}");
-            // As in Elixir, a task that had to be killed has exited with that.
+            // As in Elixir, a task that had to be killed exits with `Killed`.
             let reason = ExitReason::Killed;
             let failed = TaskError::Exited {
                 name,
@@ -287,8 +287,8 @@ async fn d06_a_stop_that_takes_too_long_kills<R: Runtime>(bench: Bench<R>) {
         .await;
 }
 
-/// Tells at compile time whether a type can be cloned: a handle that could be would
-/// have two owners, and two could wait for one answer.
+/// Proves at compile time that a type is not `Clone`. A cloned handle would let two owners
+/// wait for one result.
 trait Single<A> {
     const PROVED: () = ();
 }
@@ -310,7 +310,7 @@ async fn d07_a_task_has_one_owner_who_can_pass_it_on<R: Runtime>(bench: Bench<R>
     });
     bench.quiet().await;
     let task: Task<R, u32> = handles.take_one();
-    // Whoever holds the handle owns the task; to wait uses it up.
+    // The holder of the handle owns the task, and waiting consumes the handle.
     let second = bench.start(ProcessSpec::new("second"), |_| async move {
         given.write(task.wait(LONG).await);
     });
@@ -319,7 +319,7 @@ async fn d07_a_task_has_one_owner_who_can_pass_it_on<R: Runtime>(bench: Bench<R>
     assert!(bench.node().is_alive(first));
 }
 
-/// What came of each of several tasks, in short.
+/// Returns a short description of each task's outcome.
 fn words<R: Runtime>(waited: &[Waited<R, u32>]) -> Vec<String> {
     let words = waited.iter().map(|waited| match waited {
         Waited::Done(Ok(number)) => number.to_string(),
@@ -344,7 +344,7 @@ async fn d09_enough_answers_are_enough<R: Runtime>(bench: Bench<R>) {
             let took = watched.now().since(began);
             assert!(took >= 5 * SECOND && took < 5 * SECOND + STEP, "{took:?}");
             assert_eq!(words(&waited), ["5", "1", "pending", "3", "pending"]);
-            // Those that are left go on, and can be waited for again.
+            // Pending tasks keep running and can be awaited again.
             let left = waited.into_iter().filter_map(|waited| match waited {
                 Waited::Pending(task) => Some(task),
                 Waited::Done(_) | Waited::Ignored | Waited::Killed(_) => None,
@@ -377,7 +377,7 @@ async fn d09_late_tasks_are_kept_ignored_or_killed_as_told<R: Runtime>(bench: Be
                 assert!(took >= 10 * SECOND && took < 10 * SECOND + STEP, "{took:?}");
                 assert_eq!(words(&waited), ["1", word, "2", word]);
                 assert_eq!(tasks.task_count(), left, "{late:?}");
-                // What was ignored runs to its own end, and what is dropped is stopped.
+                // Ignored tasks run to completion; dropped tasks are stopped.
                 drop(waited);
                 watched.pass(LONG).await;
                 assert_eq!(tasks.task_count(), 0);
