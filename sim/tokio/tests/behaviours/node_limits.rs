@@ -4,6 +4,8 @@ use std::future::pending;
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
+use steadfast_sim::trace::StableTrace;
+use steadfast_sim::trace::render::Domain;
 use steadfast_sim::{SimRuntime, test};
 use tokio::process::Command;
 use tokio::runtime::Runtime;
@@ -78,9 +80,13 @@ fn received(kinds: &'static [SignalKind]) -> Vec<i32> {
         assert!(again.is_err(), "one signal was delivered twice");
         io::Result::Ok(())
     };
-    let log = test("signals").host("host", host).event_log(0);
-    let signals = log.lines().filter_map(|line| line.split_once("received "));
-    signals.map(|(_, number)| number.parse().unwrap()).collect()
+    let notes = StableTrace::new().domain(Domain::Run);
+    let log = test("signals")
+        .host("host", host)
+        .stable(notes)
+        .event_log(0);
+    let signals = log.split('"').filter_map(|it| it.strip_prefix("received "));
+    signals.map(|number| number.parse().unwrap()).collect()
 }
 
 #[test]
