@@ -36,6 +36,8 @@ pub struct SystemBuilder {
     pub(super) config: SystemConfig,
     /// Cluster nodes configured without an address.
     nodes: BTreeSet<NodeId>,
+    /// Whether [`store`](Self::store) chose the engine, which then follows the cluster's size.
+    is_store_inferred: bool,
     store: Option<MakeStore>,
     tree: SupervisorSpec,
     children: Vec<ChildSpec>,
@@ -46,6 +48,7 @@ impl SystemBuilder {
         Self {
             config,
             nodes: BTreeSet::new(),
+            is_store_inferred: false,
             store: None,
             tree: SupervisorSpec::new(Strategy::OneForOne).intensity(3, Duration::from_secs(5)),
             children: Vec::new(),
@@ -65,14 +68,14 @@ impl SystemBuilder {
         self.config.peers = peers
             .map(|(id, address)| (NodeId(id), address.into()))
             .collect();
-        self
+        self.infer_store()
     }
 
     /// Sets the IDs of the cluster's nodes, for [`start_on`](Self::start_on), where the
     /// runtime provides the addresses.
     pub fn nodes(mut self, nodes: impl IntoIterator<Item = u32>) -> Self {
         self.nodes = nodes.into_iter().map(NodeId).collect();
-        self
+        self.infer_store()
     }
 
     /// Sets this node's data directory.
@@ -113,22 +116,22 @@ impl SystemBuilder {
     }
 
     /// Adds a store for locks, elections and other coordination. It is replicated across
-    /// the cluster, or in memory for a standalone node.
+    /// the cluster, or in memory for a standalone node, regardless of the order of the
+    /// builder's calls. Raft settings from the configuration are kept.
     pub fn store(mut self) -> Self {
-        let alone = self.config.peers.is_empty() && self.nodes.is_empty();
-        let replicated = matches!(self.config.store, Some(StoreSettings::Raft { .. }));
-        if self.config.start == StartMode::Join {
-            // Keep any existing Raft settings.
-            if !replicated {
-                self.config.store = Some(StoreSettings::raft());
-            }
-            return self;
+        self.is_store_inferred |= !matches!(self.config.store, Some(StoreSettings::Raft { .. }));
+        self.infer_store()
+    }
+
+    fn infer_store(mut self) -> Self {
+        if self.is_store_inferred {
+            let alone = self.config.peers.is_empty() && self.nodes.is_empty();
+            self.config.store = Some(if alone && self.config.start != StartMode::Join {
+                StoreSettings::Memory {}
+            } else {
+                StoreSettings::raft()
+            });
         }
-        self.config.store = Some(if alone {
-            StoreSettings::Memory {}
-        } else {
-            StoreSettings::raft()
-        });
         self
     }
 
@@ -137,6 +140,7 @@ impl SystemBuilder {
     pub fn etcd<E: Into<String>>(mut self, endpoints: impl IntoIterator<Item = E>) -> Self {
         let endpoints = endpoints.into_iter().map(Into::into).collect();
         self.config.store = Some(StoreSettings::Etcd { endpoints });
+        self.is_store_inferred = false;
         self
     }
 

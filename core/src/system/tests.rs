@@ -280,3 +280,30 @@ fn settings_that_do_not_go_together_are_refused_by_name() {
         assert!(error.contains(expected), "{text}: {error}");
     }
 }
+
+#[test]
+fn store_is_replicated_whether_peers_are_set_before_or_after_it() {
+    let peers = [(1, "a:7100"), (2, "b:7100")];
+    for builder in [
+        System::builder().peers(peers).store(),
+        System::builder().store().peers(peers),
+        System::builder().store().nodes([1, 2]),
+        System::builder().store().join(),
+    ] {
+        assert_eq!(builder.config.store, Some(StoreSettings::raft()));
+    }
+}
+
+#[test]
+fn store_keeps_the_raft_settings_of_the_configuration() {
+    let store = Some(StoreSettings::Raft {
+        voters: [NodeId(1)].into(),
+        election: Duration::from_secs(3),
+    });
+    let config = SystemConfig {
+        store: store.clone(),
+        ..SystemConfig::default()
+    };
+    let builder = System::from_config(config).store().nodes([1, 2]);
+    assert_eq!(builder.config.store, store);
+}
