@@ -13,6 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::event::{Event, FailureEvent};
 use crate::label::Label;
+use crate::runtime::audit::FailureEvidence;
 use crate::runtime::{NodeId, RequestError, SendError};
 use crate::types::{ErrorCause, ExitReason, ProcessId};
 pub use crate::types::{FailureId, Settlement, Severity};
@@ -24,6 +25,12 @@ pub(crate) trait FailureBook: Send + Sync {
 
     /// Emits an incident. `known` indicates whether it has already been logged.
     fn report(&self, incident: Event, known: Known);
+
+    /// Emits evidence if the runtime is audited.
+    fn attest(&self, evidence: FailureEvidence);
+
+    /// Returns the process that is being polled on this thread.
+    fn polled(&self) -> Option<ProcessId>;
 }
 
 /// The extent to which an incident has already been logged.
@@ -48,6 +55,17 @@ struct Book {
     peer: Option<NodeId>,
     ended: Option<EndedFlag>,
     book: Arc<dyn FailureBook>,
+}
+
+impl Book {
+    fn report(&self, severity: Severity, known: Known) {
+        let incident = Event::Failure(FailureEvent::Incident {
+            severity,
+            failure: Some(self.id),
+            what: self.what.clone(),
+        });
+        self.book.report(incident, known);
+    }
 }
 
 /// An error of type `E` that must be settled.
@@ -96,6 +114,16 @@ impl<E: Error + 'static> Failure<E> {
         self.settle(Settlement::Escalated);
         ExitReason::error(&self.error)
     }
+
+    /// Settles the failure of the process `from`, whose exit signal has already reached a
+    /// linked process.
+    pub(crate) fn escalate_by_link(mut self, from: ProcessId) {
+        if let Some(open) = &self.open {
+            let failure = open.id;
+            open.book.attest(FailureEvidence::Linked { failure, from });
+        }
+        self.settle(Settlement::Escalated);
+    }
 }
 
 impl<E> Failure<E> {
@@ -119,6 +147,20 @@ impl<E> Failure<E> {
     {
         self.settle(Settlement::Returned);
         self.error.clone()
+    }
+
+    /// Like [`into_error`](Self::into_error), for a caller that reads the error later, or
+    /// never.
+    pub(crate) fn into_unread(mut self) -> Unread<E>
+    where
+        E: Clone,
+    {
+        if let Some(open) = &self.open {
+            open.book.attest(FailureEvidence::InTransit(open.id));
+        }
+        let transit = InTransit(self.settle(Settlement::Returned));
+        let value = self.error.clone();
+        Unread { value, transit }
     }
 
     /// Deprecated alias of [`into_error`](Self::into_error).
@@ -146,22 +188,66 @@ impl<E> Failure<E> {
 
     fn report_as(mut self, severity: Severity, known: impl FnOnce(&Book) -> Known) {
         if let Some(open) = &self.open {
-            let incident = Event::Failure(FailureEvent::Incident {
-                severity,
-                failure: Some(open.id),
-                what: open.what.clone(),
-            });
-            open.book.report(incident, known(open));
+            open.report(severity, known(open));
         }
         self.settle(Settlement::Reported);
     }
 
-    fn settle(&mut self, how: Settlement) {
-        if let Some(open) = self.open.take() {
-            open.book.announce(Event::Failure(FailureEvent::Settled {
-                failure: open.id,
-                how,
-            }));
+    fn settle(&mut self, how: Settlement) -> Option<Box<Book>> {
+        let open = self.open.take()?;
+        open.book.attest(FailureEvidence::Settling {
+            by: open.book.polled(),
+            panicking: std::thread::panicking(),
+        });
+        open.book.announce(Event::Failure(FailureEvent::Settled {
+            failure: open.id,
+            how,
+        }));
+        Some(open)
+    }
+}
+
+/// A value on its way to a caller. If it carries a returned failure and is dropped unread,
+/// the failure is reported as an incident.
+pub(crate) struct Unread<T> {
+    value: T,
+    transit: InTransit,
+}
+
+struct InTransit(Option<Box<Book>>);
+
+impl<T> Unread<T> {
+    /// Wraps a value that carries no failure.
+    pub(crate) const fn new(value: T) -> Self {
+        let transit = InTransit(None);
+        Self { value, transit }
+    }
+
+    pub(crate) fn map<U>(self, change: impl FnOnce(T) -> U) -> Unread<U> {
+        let (value, transit) = (change(self.value), self.transit);
+        Unread { value, transit }
+    }
+
+    /// Separates the value from the duty to pass it to the caller.
+    pub(crate) fn split(self) -> (T, Unread<()>) {
+        let (value, transit) = (self.value, self.transit);
+        (value, Unread { value: (), transit })
+    }
+
+    /// Returns the value. Call this on the caller's behalf, with no `await` before the
+    /// caller has it.
+    pub(crate) fn read(mut self) -> T {
+        if let Some(open) = self.transit.0.take() {
+            open.book.attest(FailureEvidence::Received(open.id));
+        }
+        self.value
+    }
+}
+
+impl Drop for InTransit {
+    fn drop(&mut self) {
+        if let Some(open) = &self.0 {
+            open.report(Severity::Error, Known::New);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A checker for panics that a supervisor's restart would otherwise hide.
+//! Intended panics, and a checker for others, which a supervisor's restart would hide.
 
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::ExitReason;
@@ -12,6 +12,29 @@ const INTENDED: [&str; 2] = ["told to panic", "told not to start"];
 /// Returns a scenario builder with the standard checkers and a check for unintended panics.
 pub(crate) fn builder(name: &'static str, story: &'static str) -> ScenarioBuilder {
     ScenarioBuilder::new(name, story).checker(|| Panics)
+}
+
+/// A value whose destructor panics while it is armed.
+pub(crate) struct PanicOnDrop(bool);
+
+impl PanicOnDrop {
+    pub(crate) const fn armed_if(is_armed: bool) -> Self {
+        Self(is_armed)
+    }
+
+    pub(crate) const fn disarm(&mut self) {
+        self.0 = false;
+    }
+}
+
+impl Drop for PanicOnDrop {
+    fn drop(&mut self) {
+        // A second panic would abort the program.
+        assert!(
+            !self.0 || std::thread::panicking(),
+            "a destructor was told to panic"
+        );
+    }
 }
 
 struct Panics;

@@ -43,13 +43,15 @@ async fn observe(
         Ok(task) => task,
         Err(refused) => return Observation::Failed(format!("not checked: {refused}").into()),
     };
+    let _owner = task.owner("health check");
     let answer = match task.poll_for(check.limit).await {
         Some(answer) => answer,
         // If the node was paused, the check may have finished in time with its result still
         // undelivered.
         None => match timeout(context.runtime(), check.limit, task.kill()).await {
             Ok(Ok(Some(answer))) => Ok(answer),
-            Ok(_) | Err(_) => {
+            Ok(Err(failed)) => Err(failed),
+            Ok(Ok(None)) | Err(_) => {
                 let limit = check.limit;
                 return Observation::Failed(format!("check timed out after {limit:?}").into());
             }

@@ -11,7 +11,7 @@ use super::control::{Control, Start, StartInfo};
 use super::node::{Node, SpawnError};
 use super::reply::ReplySender;
 use super::signal::{MonitorRef, Signal};
-use super::table::Watcher;
+use super::table::{Link, Watcher};
 use crate::event::Event;
 use crate::failure::Failure;
 use crate::label::Label;
@@ -25,7 +25,7 @@ pub struct ProcessSpec {
     pub(super) name: Label,
     pub(super) trap_exit: bool,
     pub(super) system: Option<bool>,
-    pub(super) link: Option<ProcessId>,
+    pub(super) link: Option<Link>,
     pub(super) callers: Option<Arc<[ProcessId]>>,
 }
 
@@ -62,8 +62,8 @@ impl ProcessSpec {
     }
 
     /// Atomically links the process to another at spawn, like OTP's `spawn_link`.
-    pub(crate) const fn link(mut self, other: ProcessId) -> Self {
-        self.link = Some(other);
+    pub(crate) fn link(mut self, link: Link) -> Self {
+        self.link = Some(link);
         self
     }
 

@@ -5,12 +5,14 @@ use std::any::Any;
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::task::{Poll, Waker};
 
 use super::reply::ReplySender;
 use super::signal::{MonitorRef, Signal};
 use crate::failure::EndedFlag;
+use crate::runtime::AnyRuntime;
+use crate::runtime::audit::FailureEvidence;
 use crate::types::ExitReason;
 use crate::types::ProcessId;
 
@@ -63,6 +65,8 @@ pub(crate) struct Control {
     state: Mutex<State>,
     /// Set while the body is dropped externally. See `failure`.
     pub(crate) ended: EndedFlag,
+    /// The runtime and this process, if the runtime is audited.
+    pub(super) audited: OnceLock<Box<(AnyRuntime, ProcessId)>>,
 }
 
 /// Whether a process may continue or must exit.
@@ -84,6 +88,21 @@ impl Control {
                 task: None,
             }),
             ended: Arc::new(AtomicBool::new(false)),
+            audited: OnceLock::new(),
+        }
+    }
+
+    /// Attests that an exit reason has arrived at this process.
+    fn attest(&self, from: Option<ProcessId>, is_child_exit: bool, reason: &ExitReason) {
+        if let Some((runtime, to)) = self.audited.get().map(Box::as_ref)
+            && reason.is_abnormal()
+        {
+            runtime.attest_failure(FailureEvidence::Signalled {
+                to: *to,
+                from,
+                is_child_exit,
+                reason: reason.clone(),
+            });
         }
     }
 
@@ -132,6 +151,7 @@ impl Control {
                 return None;
             }
             state.signals.push_back(signal);
+            self.attest(from, false, reason);
             return state.receiver.take();
         }
         // As in OTP, an exit signal with reason `Normal` is ignored.
@@ -139,10 +159,14 @@ impl Control {
             return None;
         }
         state.exit = Some(reason.clone());
+        self.attest(from, false, reason);
         state.task.take()
     }
 
     pub(super) fn push(&self, signal: Signal) -> Option<Waker> {
+        if let Signal::ChildExited { process, reason } = &signal {
+            self.attest(Some(*process), true, reason);
+        }
         let mut state = self.lock();
         state.signals.push_back(signal);
         state.receiver.take()

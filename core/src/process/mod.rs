@@ -26,4 +26,4 @@ pub use mailbox::{
 };
 pub use node::{Node, SpawnError};
 pub use signal::{MonitorRef, Signal};
-pub(crate) use table::Below;
+pub(crate) use table::{Below, Link};

@@ -21,8 +21,9 @@ use super::reply::{ReplyReceiver, ReplySender, reply};
 use super::table::{Below, Table, Wakers, Watcher};
 use super::task::{Body, ProcessTask};
 use crate::event::{Event, ProcessEvent};
-use crate::failure::{Failure, FailureBook, FailureId, Known};
+use crate::failure::{Failure, FailureBook, FailureId, Known, Severity};
 use crate::label::Label;
+use crate::runtime::audit::FailureEvidence;
 use crate::runtime::{
     AnyRuntime, BoxFuture, Identity, NodeId, Observer, Runtime, Spawner, timeout,
 };
@@ -79,6 +80,15 @@ pub enum SpawnError {
         /// A description of the problem.
         problem: &'static str,
     },
+}
+
+/// The failure of a process whose parent could no longer handle it.
+#[derive(Debug, thiserror::Error)]
+#[error("{process} ({path}) failed while its parent was exiting: {reason}")]
+struct UnhandledExit {
+    process: ProcessId,
+    path: Label,
+    reason: ExitReason,
 }
 
 impl<R: Runtime> Node<R> {
@@ -319,9 +329,9 @@ impl<R: Runtime> Node<R> {
         self.with_table(|table, wakers| table.exit(process, from, reason, false, wakers));
     }
 
-    /// Unlinks two processes. Returns `true` if they were linked.
-    pub(crate) fn unlink(&self, process: ProcessId, other: ProcessId) -> bool {
-        self.lock().unlink(process, other)
+    /// Unlinks two processes.
+    pub(crate) fn unlink(&self, process: ProcessId, other: ProcessId) {
+        self.lock().unlink(process, other);
     }
 
     /// Removes the signal queued at `process` for the normal exit of the linked process
@@ -438,6 +448,17 @@ impl<R: Runtime> Node<R> {
             table.publish(process, reason, wakers)
         });
         is_seen |= published.is_seen;
+        if let (Some(path), ExitReason::Error(_) | ExitReason::Panic(_), true) =
+            (&published.path, reason, published.is_parent_ending)
+        {
+            let (path, reason) = (path.clone(), reason.clone());
+            let unhandled = UnhandledExit {
+                process,
+                path,
+                reason,
+            };
+            self.failure(unhandled).report(Severity::Error);
+        }
         for watcher in published.outside {
             // The watcher may have stopped waiting.
             is_seen |= watcher.send(reason.clone()).is_ok();
@@ -518,10 +539,12 @@ impl Node {
             let inherited = inherited.is_some_and(|parent| parent.system);
             let system = spec.system.unwrap_or(inherited);
             table.insert(process, parent, path.clone(), system, control.clone());
-            if let Some(other) = spec.link {
-                // Fails only if the other process has exited, which its handles account
-                // for.
-                table.link(process, other);
+            if let Some(link) = spec.link {
+                table.link_at_spawn(process, link);
+            }
+            if self.0.runtime.is_audited() {
+                let audited = || Box::new((self.0.runtime.clone(), process));
+                control.audited.get_or_init(audited);
             }
             // Emit under the lock, so that the process is not observable before its event.
             self.announce_if_heard(|| {
@@ -575,6 +598,14 @@ impl FailureBook for Node {
             Known::Logged => {}
         }
         runtime.observe(&incident);
+    }
+
+    fn attest(&self, evidence: FailureEvidence) {
+        self.0.runtime.attest_failure(evidence);
+    }
+
+    fn polled(&self) -> Option<ProcessId> {
+        current(self.table_address())
     }
 }
 

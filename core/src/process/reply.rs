@@ -5,9 +5,11 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
+use crate::failure::Unread;
+
 enum State<T> {
     Waiting(Option<Waker>),
-    Sent(T),
+    Sent(Unread<T>),
     Over,
 }
 
@@ -40,7 +42,12 @@ impl<T> ReplySender<T> {
     }
 
     /// Sends the value, or returns it if the receiver has stopped waiting.
-    pub(crate) fn send(mut self, value: T) -> Result<(), T> {
+    pub(crate) fn send(self, value: T) -> Result<(), T> {
+        self.send_unread(Unread::new(value)).map_err(Unread::read)
+    }
+
+    /// Like [`send`](Self::send), for a value that may carry a failure.
+    pub(crate) fn send_unread(mut self, value: Unread<T>) -> Result<(), Unread<T>> {
         match self.0.take() {
             Some(shared) => conclude(&shared, Some(value)),
             None => Err(value),
@@ -48,7 +55,7 @@ impl<T> ReplySender<T> {
     }
 }
 
-fn conclude<T>(shared: &Shared<T>, value: Option<T>) -> Result<(), T> {
+fn conclude<T>(shared: &Shared<T>, value: Option<Unread<T>>) -> Result<(), Unread<T>> {
     let waker = {
         let mut state = shared.lock();
         match (&mut *state, value) {
@@ -82,7 +89,7 @@ impl<T> ReplyReceiver<T> {
         let mut state = self.0.lock();
         if matches!(&*state, State::Sent(_)) {
             match std::mem::replace(&mut *state, State::Over) {
-                State::Sent(value) => return Some(value),
+                State::Sent(value) => return Some(value.read()),
                 State::Waiting(_) | State::Over => {}
             }
         }
@@ -93,7 +100,7 @@ impl<T> ReplyReceiver<T> {
     /// here or returned to its sender, and never lost.
     pub(crate) fn close(&mut self) -> Option<T> {
         match std::mem::replace(&mut *self.0.lock(), State::Over) {
-            State::Sent(value) => Some(value),
+            State::Sent(value) => Some(value.read()),
             State::Waiting(_) | State::Over => None,
         }
     }
@@ -114,7 +121,7 @@ impl<T> Future for ReplyReceiver<T> {
                 Poll::Pending
             }
             State::Sent(_) | State::Over => match std::mem::replace(&mut *state, State::Over) {
-                State::Sent(value) => Poll::Ready(Some(value)),
+                State::Sent(value) => Poll::Ready(Some(value.read())),
                 State::Waiting(_) | State::Over => Poll::Ready(None),
             },
         }

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Waker;
 
 use super::control::Control;
@@ -25,6 +26,26 @@ pub(super) enum Watcher {
     Stop(ReplySender<ExitReason>),
 }
 
+/// A link that is made when a process is spawned.
+#[derive(Debug, Clone)]
+pub(crate) struct Link {
+    other: ProcessId,
+    signalled: Arc<AtomicBool>,
+}
+
+impl Link {
+    pub(crate) fn to(other: ProcessId) -> Self {
+        let signalled = Arc::default();
+        Self { other, signalled }
+    }
+
+    /// Returns `true` if the exit signal of the spawned process has reached the other
+    /// process while that could still act on it.
+    pub(crate) fn has_signalled(&self) -> bool {
+        self.signalled.load(Ordering::Acquire)
+    }
+}
+
 /// The work for an exit that is deferred until the lock is released.
 #[derive(Default)]
 pub(super) struct Published {
@@ -36,6 +57,8 @@ pub(super) struct Published {
     pub(super) stopping: Vec<ReplySender<ExitReason>>,
     /// Whether any process was notified.
     pub(super) is_seen: bool,
+    /// Whether the exit is abnormal, and the parent can no longer act on it.
+    pub(super) is_parent_ending: bool,
 }
 
 pub(super) struct Entry {
@@ -46,11 +69,19 @@ pub(super) struct Entry {
     pub(super) control: Arc<Control>,
     pub(super) children: BTreeSet<ProcessId>,
     links: BTreeSet<ProcessId>,
+    spawn_link: Option<Link>,
     watchers: BTreeMap<MonitorRef, Watcher>,
     watching: BTreeMap<MonitorRef, ProcessId>,
     exiting: bool,
     childless: Option<Waker>,
     task: Option<TaskHandle>,
+}
+
+impl Entry {
+    /// Returns `true` if the body will not be polled again.
+    fn is_ending(&self) -> bool {
+        self.exiting || self.control.is_ending()
+    }
 }
 
 /// The position of a process under one of its ancestors.
@@ -121,6 +152,7 @@ impl Table {
             control,
             children: BTreeSet::new(),
             links: BTreeSet::new(),
+            spawn_link: None,
             watchers: BTreeMap::new(),
             watching: BTreeMap::new(),
             exiting: false,
@@ -194,16 +226,22 @@ impl Table {
         true
     }
 
-    /// Unlinks two processes and returns whether they were linked. Returns `false` if one
-    /// has exited, in which case the link has already signalled the other.
-    pub(super) fn unlink(&mut self, process: ProcessId, other: ProcessId) -> bool {
-        let mut tied = false;
+    /// Links a new process, unless the other one has exited.
+    pub(super) fn link_at_spawn(&mut self, process: ProcessId, link: Link) {
+        if self.link(process, link.other)
+            && let Some(entry) = self.entries.get_mut(&process)
+        {
+            entry.spawn_link = Some(link);
+        }
+    }
+
+    /// Unlinks two processes.
+    pub(super) fn unlink(&mut self, process: ProcessId, other: ProcessId) {
         for (from, to) in [(process, other), (other, process)] {
             if let Some(entry) = self.entries.get_mut(&from) {
-                tied |= entry.links.remove(&to);
+                entry.links.remove(&to);
             }
         }
-        tied
     }
 
     /// Adds a watcher to `target`, or returns the watcher if `target` has exited.
@@ -314,6 +352,11 @@ impl Table {
             if let Some(other) = self.entries.get_mut(&partner) {
                 other.links.remove(&process);
                 published.is_seen = true;
+                if let Some(link) = &entry.spawn_link
+                    && link.other == partner
+                {
+                    link.signalled.store(!other.is_ending(), Ordering::Release);
+                }
             }
             self.exit(partner, Some(process), reason, true, wakers);
         }
@@ -341,6 +384,7 @@ impl Table {
             .and_then(|parent| self.entries.get_mut(&parent))
         {
             parent.children.remove(&process);
+            published.is_parent_ending = reason.is_abnormal() && parent.is_ending();
             let signal = Signal::ChildExited {
                 process,
                 reason: reason.clone(),

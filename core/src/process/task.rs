@@ -12,7 +12,9 @@ use super::control::{Control, Verdict};
 use super::current::Polled;
 use super::node::Node;
 use super::panic_place;
+use crate::failure::FailureBook as _;
 use crate::runtime::BoxFuture;
+use crate::runtime::audit::FailureEvidence;
 use crate::types::ExitReason;
 use crate::types::ProcessId;
 
@@ -73,6 +75,7 @@ impl ProcessTask {
 
     /// Drops an unfinished body. A panic in a destructor replaces the exit reason.
     fn drop_body(&mut self, reason: ExitReason) -> ExitReason {
+        self.node.attest(FailureEvidence::Interrupted(self.process));
         self.control.ended.store(true, Ordering::Release);
         let body = self.body.take();
         match std::panic::catch_unwind(AssertUnwindSafe(|| drop(body))) {
@@ -98,6 +101,7 @@ impl Future for ProcessTask {
                 Poll::Pending => return Poll::Pending,
                 Poll::Ready(reason) => {
                     this.reason = Some(reason);
+                    this.node.attest(FailureEvidence::BodyEnded(this.process));
                     this.node.begin_exit(this.process, context.waker())
                 }
             }

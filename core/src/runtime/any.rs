@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use super::audit::Evidence;
 use super::{
     BindError, Clock, Entropy, EntropyStream, FileName, Identity, Inbox, Incarnation, Network,
     NodeId, Observer, Port, Runtime, SendError, Spawner, Storage, StorageError, TaskHandle,
@@ -58,6 +59,8 @@ trait DynRuntime: Send + Sync {
     fn observe(&self, event: &Event);
     fn is_observed(&self) -> bool;
     fn unseen_panic(&self, process: ProcessId, path: &str, text: &str);
+    fn is_audited(&self) -> bool;
+    fn audit(&self, evidence: &Evidence);
     fn spawn(
         &self,
         name: Label,
@@ -116,6 +119,14 @@ impl<R: Runtime> DynRuntime for R {
 
     fn unseen_panic(&self, process: ProcessId, path: &str, text: &str) {
         Observer::unseen_panic(self, process, path, text);
+    }
+
+    fn is_audited(&self) -> bool {
+        Observer::is_audited(self)
+    }
+
+    fn audit(&self, evidence: &Evidence) {
+        Observer::audit(self, evidence);
     }
 
     fn spawn(
@@ -218,6 +229,14 @@ impl Observer for AnyRuntime {
 
     fn unseen_panic(&self, process: ProcessId, path: &str, text: &str) {
         self.0.unseen_panic(process, path, text);
+    }
+
+    fn is_audited(&self) -> bool {
+        self.0.is_audited()
+    }
+
+    fn audit(&self, evidence: &Evidence) {
+        self.0.audit(evidence);
     }
 }
 

@@ -1,5 +1,6 @@
 //! A runtime's node identity and event observer.
 
+use super::audit::Evidence;
 use crate::event::Event;
 use crate::types::ProcessId;
 pub use crate::types::{Incarnation, NodeId};
@@ -34,4 +35,15 @@ pub trait Observer {
     /// waiter. `path` is the process's path. Its [exit
     /// event](crate::event::ProcessEvent::Exited) has already been emitted.
     fn unseen_panic(&self, _process: ProcessId, _path: &str, _text: &str) {}
+
+    /// Returns `true` if [`audit`](Self::audit) consumes evidence. Must be constant. A
+    /// runtime that wraps another forwards both methods or neither.
+    #[doc(hidden)]
+    fn is_audited(&self) -> bool {
+        false
+    }
+
+    /// Receives evidence for the simulator's checkers, in order with the events.
+    #[doc(hidden)]
+    fn audit(&self, _evidence: &Evidence) {}
 }

@@ -24,10 +24,13 @@
 //! | the checksummed, versioned format of small files | `file_format.rs` |
 //! | request-response messaging with timeouts | `request/` |
 //! | the type-erased [`AnyRuntime`] | `any.rs` |
+//! | the evidence that the simulator audits | `audit.rs` |
 //! | the paths of a node's TLS files | `tls_files.rs` |
 //! | the production runtime (feature `tokio`) | [`tokio`] |
 
 mod any;
+#[doc(hidden)]
+pub mod audit;
 mod clock;
 pub mod contract;
 mod entropy;

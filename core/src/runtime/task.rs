@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::fmt;
 use std::future::Future;
-use std::panic::AssertUnwindSafe;
+use std::panic::{AssertUnwindSafe, RefUnwindSafe, UnwindSafe};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -81,9 +81,22 @@ impl Link {
 
 /// A handle to a task. Dropping it aborts the task.
 #[must_use = "dropping the handle aborts the task"]
-pub struct TaskHandle(Link);
+pub struct TaskHandle(
+    Link,
+    Option<Box<dyn Send + Sync + RefUnwindSafe + UnwindSafe>>,
+);
 
 impl TaskHandle {
+    /// Stores a value that is dropped with the handle, for an adapter that audits handles.
+    #[doc(hidden)]
+    pub fn with_marker(
+        mut self,
+        marker: impl Send + Sync + RefUnwindSafe + UnwindSafe + 'static,
+    ) -> Self {
+        self.1 = Some(Box::new(marker));
+        self
+    }
+
     /// Aborts the task at its next suspension point. Its destructors run before the outcome
     /// is reported. Idempotent, and has no effect on a finished task.
     pub fn abort(&self) {
@@ -178,7 +191,7 @@ where
         known: None,
         link: link.clone(),
     };
-    (wrapped, TaskHandle(link))
+    (wrapped, TaskHandle(link, None))
 }
 
 struct SupervisedTask<F: ?Sized> {

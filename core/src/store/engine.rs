@@ -12,6 +12,7 @@ use super::limits::Limits;
 use super::read::{Read, Reading};
 use super::transaction::{Transacted, Transaction};
 use super::watch::{Watch, WatchFrom};
+use crate::runtime::AnyRuntime;
 
 /// The future returned by an engine operation.
 pub type Pending<'a, T, E> = Pin<Box<dyn Future<Output = Result<T, E>> + Send + 'a>>;
@@ -81,4 +82,11 @@ pub trait Engine: Send + Sync + fmt::Debug {
 
     /// Compacts the history before a revision. The revision itself can still be read and watched.
     fn compact(&self, revision: Revision, limit: Duration) -> Pending<'_, (), CompactError>;
+
+    /// Returns the engine's runtime if it is audited, and the identity of the data if it is
+    /// known. Engines of one kind have the same identity exactly if they share their data.
+    #[doc(hidden)]
+    fn audited(&self) -> Option<(&AnyRuntime, Option<u128>)> {
+        None
+    }
 }

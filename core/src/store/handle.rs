@@ -18,6 +18,8 @@ use super::range::KeyRange;
 use super::read::{Read, Reading};
 use super::transaction::{Done, Operation, Transacted, Transaction};
 use super::watch::{Watch, WatchFrom};
+use crate::runtime::Observer as _;
+use crate::runtime::audit::{CoordinationEvidence, Evidence};
 use crate::telemetry::spans;
 
 /// A key-value store with etcd's operations: linearizable reads and transactions, leases and
@@ -75,6 +77,30 @@ impl Store {
         self.engine.limits()
     }
 
+    /// Returns the identity of the store's data, if it is audited and known.
+    pub(crate) fn audited_id(&self) -> Option<u128> {
+        self.engine.audited()?.1
+    }
+
+    /// Attests the deletions of a transaction without comparisons, which may take a lock
+    /// from its holder.
+    fn attest_deletions(&self, transaction: &Transaction) {
+        let Some((runtime, _)) = self.engine.audited() else {
+            return;
+        };
+        for operation in &transaction.success {
+            if let (Operation::Delete(range), []) = (operation, &*transaction.compares) {
+                let start = range.start().as_bytes().to_vec();
+                let end = match range.single() {
+                    Some(key) => Some([key.as_bytes(), &[0]].concat()),
+                    None => range.end().map(|end| end.as_bytes().to_vec()),
+                };
+                let deleting = CoordinationEvidence::Deleting { start, end };
+                runtime.audit(&Evidence::Coordination(deleting));
+            }
+        }
+    }
+
     /// Instruments a request with a tracing span.
     fn traced<T>(&self, operation: &'static str, request: T) -> Instrumented<T> {
         request.instrument(spans::store(operation, self.engine.kind()))
@@ -110,6 +136,7 @@ impl Store {
     /// or the outcome is unknown.
     pub async fn transact(&self, transaction: Transaction) -> Result<Transacted, TransactError> {
         check::transaction(self.limits(), &transaction)?;
+        self.attest_deletions(&transaction);
         self.traced("transact", self.engine.transact(transaction, self.limit))
             .await
     }
@@ -200,6 +227,11 @@ impl Store {
     /// Returns [`LeaseError`] if the lease does not exist, the store is unavailable, or the
     /// outcome is unknown.
     pub async fn revoke(&self, lease: LeaseId) -> Result<Revoked, LeaseError> {
+        if let Some((runtime, _)) = self.engine.audited() {
+            runtime.audit(&Evidence::Coordination(CoordinationEvidence::Revoking(
+                lease,
+            )));
+        }
         self.traced("revoke", self.engine.revoke(lease, self.limit))
             .await
     }

@@ -246,7 +246,12 @@ impl<F: Clone> ChildLifecycle<F> {
                 cause: StopCause::StartTimedOut,
                 ..
             } => {
-                let reason = ExitReason::failed("the start was not acknowledged in time");
+                let late = "the start was not acknowledged in time";
+                let reason = if decision::stopped_badly(&reason, true) {
+                    ExitReason::failed(format!("{late}, and the child then failed: {reason}"))
+                } else {
+                    ExitReason::failed(late)
+                };
                 End::Start(self.start_failed(key, reason, fx))
             }
             State::Stopping {

@@ -11,7 +11,7 @@ use super::error::{
 };
 use super::group_call::{GroupCall, GroupRequest};
 use super::machine::Reply;
-use super::pool::PoolCall;
+use super::pool::{ChildName, PoolCall};
 use super::request::{CAPACITY, Refused, RequestSender};
 use super::supervisor_spec::{SupervisorFlags, SupervisorSpec};
 use crate::label::Label;
@@ -214,11 +214,11 @@ impl Client<PoolCall<Factory>> {
 
     pub(super) fn terminate_child(
         &self,
-        process: ProcessId,
+        child: ChildName,
     ) -> Answered<'_, Result<(), TerminateChildError>> {
         let caller = self.node.caller_below(self.process);
         self.ask(|reply| PoolCall::Terminate {
-            process,
+            child,
             caller: caller.map(|below| below.child),
             reply,
         })

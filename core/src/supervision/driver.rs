@@ -15,10 +15,11 @@ use super::machine::{Effect, Handling, Input, Machine, Moment, Spawn};
 use super::nested_ref::NestedRef;
 use super::request::RequestReceiver;
 use crate::event::{Event, SupervisionEvent};
-use crate::failure::Severity;
+use crate::failure::{Severity, Unread};
 use crate::label::Label;
 use crate::process::reply::reply;
 use crate::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal, SpawnError, StartInfo};
+use crate::runtime::audit::FailureEvidence;
 use crate::runtime::{BoxFuture, Clock, Entropy, Timestamp};
 
 /// The slot through which a supervisor passes a start error to its caller.
@@ -41,6 +42,8 @@ pub(super) struct Driver<M: Machine<Factory>> {
     ready: Option<StartInfo>,
     error: Option<StartErrorSlot>,
     listener: Option<Arc<dyn Listener>>,
+    /// The failure that the next reply returns to its caller.
+    returned: Option<Unread<()>>,
     ended: Option<ExitReason>,
 }
 
@@ -63,6 +66,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
             ready: Some(ready),
             error,
             listener: None,
+            returned: None,
             ended: None,
         }
     }
@@ -75,6 +79,8 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
 
     /// Runs the state machine to completion and returns the exit reason.
     pub(super) async fn run(mut self) -> ExitReason {
+        let supervises = FailureEvidence::Supervises(self.context.id());
+        self.context.runtime().attest_failure(supervises);
         self.feed(Input::Begin);
         loop {
             for _ in 0..TURNS {
@@ -223,7 +229,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
             Effect::Notify { to, from, reason } => {
                 self.context.node().peer_ended(from, to, &reason);
             }
-            Effect::Answer(answer) => answer.give(),
+            Effect::Answer(answer) => answer.give(&mut self.returned),
             Effect::GiveUp(why) => self.requests.give_up(why),
             Effect::Ready => {
                 if let Some(ready) = self.ready.take() {
@@ -266,7 +272,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
         Ok(process)
     }
 
-    fn settle(&self, failure: ChildFailed, fate: Handling) {
+    fn settle(&mut self, failure: ChildFailed, fate: Handling) {
         let is_logged = failure.is_logged();
         let Err(failure) = self.context.track_failure::<Infallible, _>(Err(failure));
         match fate {
@@ -274,8 +280,8 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
                 failure.report_logged(Severity::Warning);
             }
             Handling::Report(severity) => failure.report(severity),
-            // The response or the exit reason carries the same information.
-            Handling::ReturnToCaller => drop(failure.into_error()),
+            Handling::ReturnToCaller => self.returned = Some(failure.into_unread().map(drop)),
+            // The exit reason carries the same information.
             Handling::Escalate => drop(failure.escalate()),
         }
     }

@@ -9,7 +9,7 @@ use super::child_spec::{ChildSpec, Factory};
 use super::client::Client;
 use super::dynamic_spec::DynamicSupervisorFlags;
 use super::error::{CallError, ReconfigureError, StartChildError, StopError, TerminateChildError};
-use super::pool::PoolCall;
+use super::pool::{ChildName, PoolCall};
 use super::validation;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
@@ -79,14 +79,33 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
 
     /// Stops a child according to its shutdown policy and removes its spec.
     ///
-    /// A restarting child is identified by its previous process. A child that stops itself
-    /// receives [`CallError::WouldDeadlock`] immediately, and is still stopped.
+    /// A restarting child is identified by its previous process, or by the one that
+    /// [`start_child`](Self::start_child) returned. A child that runs again has a new
+    /// process; [`terminate_child_by_id`](Self::terminate_child_by_id) does not depend on
+    /// it. A child that stops itself receives [`CallError::WouldDeadlock`] immediately, and
+    /// is still stopped.
     ///
     /// # Errors
     ///
     /// See [`TerminateChildError`].
     pub async fn terminate_child(&self, process: ProcessId) -> Result<(), TerminateChildError> {
-        self.client.terminate_child(process).await?
+        let child = ChildName::Process(process);
+        self.client.terminate_child(child).await?
+    }
+
+    /// Like [`terminate_child`](Self::terminate_child), for the child that is listed with
+    /// this [`id`](ChildInfo::id). The id stays the same across restarts and is never reused
+    /// by this supervisor.
+    ///
+    /// # Errors
+    ///
+    /// See [`TerminateChildError`].
+    pub async fn terminate_child_by_id(
+        &self,
+        id: impl Into<Label>,
+    ) -> Result<(), TerminateChildError> {
+        let child = ChildName::Id(id.into());
+        self.client.terminate_child(child).await?
     }
 
     /// Returns the children, newest first.

@@ -471,6 +471,7 @@ impl<F: Clone> Group<F> {
         let Some(operation) = self.operation.take() else {
             return;
         };
+        let has_failed = matches!(result, Err(Some(_)));
         let answer = match operation.purpose {
             Purpose::StartChild(reply) => Answer::new(
                 reply,
@@ -494,7 +495,7 @@ impl<F: Clone> Group<F> {
                 return;
             }
         };
-        fx.push(Effect::Answer(answer));
+        fx.push(Effect::Answer(answer.carries_failure(has_failed)));
     }
 
     fn start_failed(

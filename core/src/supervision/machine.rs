@@ -9,7 +9,7 @@ use super::error::{ChildFailed, StartError};
 use super::stop_step::StopStep;
 use super::table::ChildKey;
 use crate::event::SupervisionEvent;
-use crate::failure::Severity;
+use crate::failure::{Severity, Unread};
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, SpawnError, Start, StartInfo};
 use crate::runtime::Timestamp;
@@ -77,23 +77,39 @@ pub(super) struct Spawn<F> {
 pub(super) enum Handling {
     /// Reported as an incident.
     Report(Severity),
-    /// Returned to the caller that requested the start.
+    /// Returned to the caller that requested the start, by the next [`Answer`] that
+    /// [carries a failure](Answer::carries_failure).
     ReturnToCaller,
     /// Escalated as the supervisor's exit reason.
     Escalate,
 }
 
 /// A reply to a call, ready to be sent.
-pub(super) struct Answer(Box<dyn FnOnce() + Send>);
+pub(super) struct Answer {
+    send: Box<dyn FnOnce(Unread<()>) + Send>,
+    carries_failure: bool,
+}
 
 impl Answer {
     pub(super) fn new<T: Send + 'static>(reply: Reply<T>, value: T) -> Self {
         // The caller may have stopped waiting.
-        Self(Box::new(move || drop(reply.send(value))))
+        let send = move |unread: Unread<()>| drop(reply.send_unread(unread.map(|()| value)));
+        Self {
+            send: Box::new(send),
+            carries_failure: false,
+        }
     }
 
-    pub(super) fn give(self) {
-        (self.0)();
+    /// Sets whether the reply is the error of a failed start.
+    pub(super) const fn carries_failure(mut self, carries_failure: bool) -> Self {
+        self.carries_failure = carries_failure;
+        self
+    }
+
+    /// Sends the reply, with the `returned` failure if the reply carries it.
+    pub(super) fn give(self, returned: &mut Option<Unread<()>>) {
+        let unread = returned.take_if(|_| self.carries_failure);
+        (self.send)(unread.unwrap_or(Unread::new(())));
     }
 }
 

@@ -20,6 +20,7 @@ use super::table::{ChildKey, State};
 use super::validation;
 use crate::event::SupervisionEvent;
 use crate::failure::Severity;
+use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, StartInfo};
 use crate::runtime::Timestamp;
 use crate::types::{AutoShutdown, Strategy};
@@ -27,11 +28,18 @@ use crate::types::{AutoShutdown, Strategy};
 type StartReply = Reply<Result<StartedChild, StartChildError>>;
 type TerminateReply = Reply<Result<(), TerminateChildError>>;
 
+/// The way a caller identifies a child.
+pub(super) enum ChildName {
+    Process(ProcessId),
+    /// The id under which the child is listed.
+    Id(Label),
+}
+
 /// A call and its reply channel.
 pub(super) enum PoolCall<F> {
     Start(Box<ChildPolicy>, F, StartReply),
     Terminate {
-        process: ProcessId,
+        child: ChildName,
         /// The child that made the call, directly or through a descendant.
         caller: Option<ProcessId>,
         reply: TerminateReply,
@@ -73,11 +81,11 @@ impl<F: Clone> Pool<F> {
                 }
             }
             PoolCall::Terminate {
-                process,
+                child,
                 caller,
                 reply,
             } => {
-                if let Some((reply, result)) = self.terminate(process, caller, reply, moment, fx) {
+                if let Some((reply, result)) = self.terminate(&child, caller, reply, moment, fx) {
                     fx.push(Effect::Answer(Answer::new(reply, result)));
                 }
             }
@@ -129,7 +137,7 @@ impl<F: Clone> Pool<F> {
     /// Stops a child. Returns `None` if the reply is deferred until the child exits.
     fn terminate(
         &mut self,
-        process: ProcessId,
+        child: &ChildName,
         caller: Option<ProcessId>,
         reply: TerminateReply,
         moment: &Moment<'_>,
@@ -138,7 +146,10 @@ impl<F: Clone> Pool<F> {
         if self.stopping.is_some() {
             return Some((reply, Err(CallError::Stopping.into())));
         }
-        let found = self.lifecycle.children.of_process(process);
+        let found = match child {
+            ChildName::Process(process) => self.lifecycle.children.of_process(*process),
+            ChildName::Id(id) => self.lifecycle.children.labelled(id),
+        };
         let found = found.and_then(|key| Some((key, self.lifecycle.children.state(key)?)));
         let result = match found {
             None => Err(TerminateChildError::NotFound),
@@ -246,6 +257,7 @@ impl<F: Clone> Pool<F> {
         fx: &mut Vec<Effect<F>>,
     ) {
         let reply = self.starting.remove(&key);
+        let has_failed = matches!(outcome, StartOutcome::Failed(_));
         let answer = match outcome {
             StartOutcome::Started { process, info } => Ok(StartedChild { process, info }),
             StartOutcome::Ignored => {
@@ -270,7 +282,8 @@ impl<F: Clone> Pool<F> {
             }
         };
         if let Some(reply) = reply {
-            fx.push(Effect::Answer(Answer::new(reply, answer)));
+            let answer = Answer::new(reply, answer).carries_failure(has_failed);
+            fx.push(Effect::Answer(answer));
         }
     }
 

@@ -13,6 +13,7 @@ use crate::event::{Event, SupervisionEvent};
 use crate::label::Label;
 use crate::process::reply::reply;
 use crate::process::{Context, ExitReason, Node, ProcessId, ProcessSpec, Start, StartInfo};
+use crate::runtime::audit::Owner;
 use crate::runtime::{BoxFuture, Runtime};
 
 /// The entry point for starting top-level static supervisors.
@@ -148,7 +149,9 @@ where
         node,
         process: Some(process),
     };
+    let mut owner = Owner::new(node.runtime(), process, "start");
     let start = receiver.await;
+    owner.release();
     guard.process = None;
     match start {
         Some(Start::Ready(Some(info))) => Ok(info),

@@ -64,7 +64,7 @@ impl State {
         }
     }
 
-    /// Returns `true` if the child can still be looked up by its previous process.
+    /// Returns `true` if the child can still be looked up by its first and previous processes.
     const fn answers_to_last(&self) -> bool {
         match self {
             Self::Spawning | Self::Starting { .. } | Self::Ended { .. } | Self::Restarting => true,
@@ -107,6 +107,7 @@ pub(super) struct Child<F> {
     /// The child may have been stopped for the restart of one of them, which must start it
     /// again.
     former_dependencies: BTreeSet<Label>,
+    first: Option<ProcessId>,
     last: Option<ProcessId>,
     state: State,
     deadline: Option<Timestamp>,
@@ -153,9 +154,10 @@ impl<F> Child<F> {
         }
     }
 
-    fn names(&self) -> [Option<ProcessId>; 2] {
-        let last = self.last.filter(|_| self.state.answers_to_last());
-        [self.state.process(), last]
+    fn names(&self) -> [Option<ProcessId>; 3] {
+        let [first, last] =
+            [self.first, self.last].map(|name| name.filter(|_| self.state.answers_to_last()));
+        [self.state.process(), first, last]
     }
 }
 
@@ -213,6 +215,7 @@ impl<F> Children<F> {
             info: None,
             gave_up: None,
             former_dependencies: BTreeSet::new(),
+            first: None,
             last: None,
             state: State::Stopped,
             deadline: None,
@@ -282,7 +285,7 @@ impl<F> Children<F> {
         self.labels.get(label).copied()
     }
 
-    /// Looks up a child by its process, or by its previous process during a restart.
+    /// Looks up a child by its process, or by its first or previous one during a restart.
     pub(super) fn of_process(&self, process: ProcessId) -> Option<ChildKey> {
         self.processes.get(&process).copied()
     }
@@ -316,6 +319,7 @@ impl<F> Children<F> {
             self.limits.remove(&(deadline, key));
         }
         if let State::Running { process, .. } = &state {
+            child.first.get_or_insert(*process);
             child.last = Some(*process);
         }
         if let Some(deadline) = deadline {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use steadfast::coordination::{Coordinator, Session, SessionOptions};
-use steadfast_sim::check::{Fencing, LockHolders, RequestLifecycle};
+use steadfast_sim::check::{LockHolders, RequestLifecycle};
 use steadfast_sim::fault::Episode;
 use steadfast_sim::{Plan, Scenario, SimRuntime};
 
@@ -18,7 +18,8 @@ pub(crate) fn scenario(
 ) -> Arc<dyn Scenario> {
     let body = move |context, name, coordinator| client.run(context, name, coordinator);
     let works = move |coordinator| all_can_be_had(coordinator, client);
-    let scenario = coordination::scenario(name, story, faults, body, works).checker(Fencing::new);
+    let scenario = coordination::scenario(name, story, faults, body, works);
+    // Unlike its standard version, `LockHolders` keeps checking under small clock drift.
     if client.strict && client.implementation == LockImpl::Library {
         let scenario = scenario.checker(LockHolders::new);
         scenario.checker(RequestLifecycle::new).build()

@@ -11,6 +11,7 @@ pub(crate) mod locks;
 mod membership;
 mod node_crash;
 mod outages;
+mod ownership;
 mod processes;
 pub(crate) mod registry_cluster;
 mod registry_consistent;
@@ -69,6 +70,7 @@ pub fn catalogue() -> Vec<Arc<dyn Scenario>> {
         shutdown::scenario(),
         supervisors::scenario(),
         tasks::scenario(),
+        ownership::scenario(),
         boot::scenario(),
         node_crash::scenario(),
         membership::scenario(),

@@ -9,7 +9,6 @@ use steadfast::process::Node;
 use steadfast::runtime::Clock as _;
 use steadfast::store::Store;
 use steadfast::supervision::ChildSpec;
-use steadfast_sim::check::Fencing;
 use steadfast_sim::check::linearizability::{Linearizable, Register};
 use steadfast_sim::{Plan, Scenario, SimRuntime, TestError};
 
@@ -39,7 +38,6 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
     .drive(safety_ends)
     .settle(|world| async move { Fixture::settles(&world, takes_writes).await })
     .checker(|| Linearizable::new(HISTORY, Register))
-    .checker(Fencing::new)
     .build()
 }
 

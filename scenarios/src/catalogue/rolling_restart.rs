@@ -10,7 +10,7 @@ use steadfast::runtime::NodeId;
 use steadfast::store::RaftStore;
 use steadfast::supervision::ChildSpec;
 use steadfast_sim::check::linearizability::{Linearizable, Register};
-use steadfast_sim::check::{Fencing, Leaderships, LockHolders, Observers, RequestLifecycle};
+use steadfast_sim::check::{Leaderships, LockHolders, Observers, RequestLifecycle};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::{Operation, Plan, Scenario, SimRuntime, TestError, World};
 
@@ -136,7 +136,6 @@ pub(crate) fn scenario(
         .settle(|world| async move { Fixture::settles(&world, all_is_well).await })
         .checker(|| Service::new(GAP))
         .checker(|| Linearizable::new(HISTORY, Register))
-        .checker(Fencing::new)
         .checker(LockHolders::new)
         .checker(Leaderships::new)
         .checker(Observers::new)

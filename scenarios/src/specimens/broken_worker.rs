@@ -21,6 +21,8 @@ pub(super) enum WorkerBug {
     SpawnsOrphan,
     /// Discards send errors.
     SwallowsSendError,
+    /// Escalates send errors, but discards the resulting exit reason.
+    DiscardsEscalation,
     /// Waits for a message without a timeout.
     WaitsForEver,
     /// The node's boot code assumes state that is missing after a crash.
@@ -51,6 +53,16 @@ async fn swallow_errors(context: Context<SimRuntime>, nodes: u32) -> ExitReason 
         let peer = NodeId(1 + draw.below(u64::from(nodes)) as u32);
         // The bug: every error is dropped without being handled.
         drop(context.send(peer, CHATTER, b"anyone there?".to_vec()));
+    }
+}
+
+/// Sends to a peer that may be down, and exits normally even if that fails.
+async fn discard_escalation(context: Context<SimRuntime>, nodes: u32) {
+    context.sleep(Duration::from_millis(100)).await;
+    let peer = NodeId(context.runtime().node().0 % nodes + 1);
+    if let Err(failure) = context.send(peer, CHATTER, Vec::new()) {
+        // The bug: no process ever receives the reason.
+        drop(failure.escalate());
     }
 }
 
@@ -96,6 +108,9 @@ async fn boot(node: Node<SimRuntime>, nodes: u32, bug: WorkerBug) -> Result<(), 
         WorkerBug::SpawnsOrphan => ChildSpec::worker("worker", spawn_orphans),
         WorkerBug::SwallowsSendError => {
             ChildSpec::worker("worker", move |context| swallow_errors(context, nodes))
+        }
+        WorkerBug::DiscardsEscalation => {
+            ChildSpec::worker("worker", move |context| discard_escalation(context, nodes))
         }
         WorkerBug::WaitsForEver => {
             ChildSpec::worker("worker", move |context| wait_for_ever(context, nodes))

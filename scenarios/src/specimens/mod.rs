@@ -93,6 +93,15 @@ fn broken_workers() -> Vec<Specimen> {
             CaughtBy::Checker("books"),
         ),
         worker(
+            "discarded_escalation",
+            "a worker escalates a send error but exits normally, so no process receives it",
+            WorkerBug::DiscardsEscalation,
+            CaughtBy::Invariant {
+                checker: "books",
+                invariant: "an_escalated_failure_is_received",
+            },
+        ),
+        worker(
             "wait_without_limit",
             "workers wait for a message without a timeout and hang when it is lost",
             WorkerBug::WaitsForEver,

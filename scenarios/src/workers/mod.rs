@@ -18,6 +18,8 @@ use steadfast::supervision::{
 };
 use steadfast_sim::{SimRuntime, TestError};
 
+use crate::panics::PanicOnDrop;
+
 /// A command for a worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Command {
@@ -99,7 +101,8 @@ pub(crate) async fn start_top(
 pub(crate) struct StopBehavior {
     /// Time that the worker takes to exit.
     pub(crate) delay: Duration,
-    /// Whether the worker exits with an error instead of the requested reason.
+    /// Whether the worker fails instead of exiting with the requested reason: with an error
+    /// or a panic after the delay, or with a panic in a destructor if it is killed first.
     pub(crate) fails: bool,
 }
 
@@ -140,7 +143,11 @@ pub(crate) async fn obey(
             Next::Message(Command::StopItself) => stop_itself(context, &own).await,
             Next::Message(Command::Block(time)) => context.runtime().sleep(time).await,
             Next::Signal(Signal::Exit { reason, .. }) => {
+                let mut destructor = PanicOnDrop::armed_if(stop.fails);
                 context.runtime().sleep(stop.delay).await;
+                destructor.disarm();
+                let panics = stop.fails && context.id().local.is_multiple_of(2);
+                assert!(!panics, "told to panic while stopping");
                 return if stop.fails {
                     ExitReason::failed("injected failure during shutdown")
                 } else {

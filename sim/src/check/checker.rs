@@ -1,5 +1,7 @@
 //! The checker trait.
 
+use steadfast::runtime::audit::Evidence;
+
 use crate::outcome::Violation;
 use crate::trace::Record;
 
@@ -20,6 +22,11 @@ pub trait Checker: Send {
 
     /// Processes one record.
     fn observe(&mut self, record: &Record, findings: &mut Findings);
+
+    /// Processes evidence from the library, in order with the records. Evidence is not part
+    /// of the trace, and exists only in simulation.
+    #[doc(hidden)]
+    fn audit(&mut self, _time: u64, _evidence: &Evidence) {}
 
     /// Called when the run has ended.
     fn finish(&mut self, _findings: &mut Findings) {}

@@ -6,12 +6,14 @@ use std::time::Duration;
 use steadfast::Label;
 use steadfast::event::{BootEvent, Event, FailureEvent, ProcessEvent};
 use steadfast::process::ProcessId;
+use steadfast::runtime::audit::{Evidence, WorkEvidence};
 use steadfast::runtime::{Incarnation, NodeId};
 
 use super::checker::{Checker, Findings};
 use super::clock_tolerance::ClockTolerance;
 use super::deadlines::Deadlines;
 use super::node_contents::{NodeContents, Process, Task};
+use super::owners::Owners;
 use crate::trace::subject::subject;
 use crate::trace::{NodeEvent, Record, TaskEvent, TaskId, TraceEvent};
 
@@ -22,12 +24,16 @@ use crate::trace::{NodeEvent, Record, TaskEvent, TaskId, TraceEvent};
 /// that does not run a process belongs to the task that spawned it. A process's task is the
 /// next one spawned under the process's path.
 ///
+/// In simulation, a raw task also belongs to its handle, and a process to the task handle,
+/// wait, stream, health check, start call or session handle that it runs for.
+///
 /// | invariant | violated when |
 /// |---|---|
 /// | `born_under_the_living` | a process starts under a parent that is not alive |
 /// | `no_child_outlives_its_parent` | a process exits while one of its children is alive |
 /// | `a_process_has_its_task` | the task of a process ends before the process exits |
 /// | `no_task_outlives_its_owner` | a raw task outlives its owner by more than the grace period |
+/// | `no_process_outlives_its_owner` | a process has not begun to stop within the grace period after such an owner was dropped |
 /// | `nothing_is_seen_after_the_end` | an incarnation emits an event after it crashed or stopped |
 /// | `nothing_lives_after_a_stop` | a process or a raw task is alive when its node has stopped |
 /// | `every_task_is_the_runtimes` | a node has tasks that were not spawned through the runtime |
@@ -38,6 +44,7 @@ use crate::trace::{NodeEvent, Record, TaskEvent, TaskId, TraceEvent};
 pub struct Orphans {
     nodes: BTreeMap<NodeId, NodeContents>,
     grace: Deadlines<TaskId>,
+    owners: Owners,
     clocks: ClockTolerance,
 }
 
@@ -48,6 +55,7 @@ impl Orphans {
         Self {
             nodes: BTreeMap::new(),
             grace: Deadlines::new(),
+            owners: Owners::new(),
             clocks: ClockTolerance::new(),
         }
     }
@@ -228,7 +236,7 @@ impl Orphans {
 
     fn grant_grace(&mut self, task: TaskId, time: u64) {
         if let Some(entry) = self.node_contents(task.node).tasks.get_mut(&task.ordinal) {
-            entry.since = Some(time);
+            entry.since.get_or_insert(time);
             let until = self.clocks.latest(task.node, time, time, Duration::ZERO);
             self.grace.set(until, task);
         }
@@ -306,6 +314,8 @@ impl Checker for Orphans {
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        self.owners.expire(record.time, &self.clocks, findings);
+        self.owners.observe(record);
         match &record.event {
             TraceEvent::Net(_) | TraceEvent::Disk(_) => return,
             TraceEvent::Core(event) => self.core(record, event, findings),
@@ -319,6 +329,30 @@ impl Checker for Orphans {
             TraceEvent::Run(_) | TraceEvent::Fault(_) => self.clocks.observe(record),
         }
         self.expire(record.time, findings);
+    }
+
+    fn audit(&mut self, time: u64, evidence: &Evidence) {
+        let Evidence::Work(evidence) = evidence else {
+            return;
+        };
+        match *evidence {
+            WorkEvidence::OwnerDropped { process, owner } => {
+                self.owners.owner_dropped(time, process, owner);
+            }
+            WorkEvidence::Stopping(process) => self.owners.stopping(process),
+            WorkEvidence::TaskHandleDropped {
+                node,
+                incarnation,
+                ordinal,
+            } => {
+                let task = TaskId {
+                    node,
+                    incarnation,
+                    ordinal,
+                };
+                self.grant_grace(task, time);
+            }
+        }
     }
 }
 

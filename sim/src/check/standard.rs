@@ -3,6 +3,9 @@
 use super::books::ErrorAccounting;
 use super::checker::Checker;
 use super::child_order::ChildOrder;
+use super::coordination::{
+    Barriers, DoubleBarriers, Fencing, Leaderships, LockHolders, PerNamespace,
+};
 use super::exits::Exits;
 use super::liveness::Liveness;
 use super::membership::Membership;
@@ -14,6 +17,10 @@ use super::restart::RestartBudget;
 use super::shutdown::Shutdown;
 
 /// Returns the checkers for Steadfast's guarantees, in a fixed order.
+///
+/// Locks, elections and barriers are checked per store and key prefix, until a fault or a
+/// revocation allows a holder to notice its loss late. Add [`LockHolders`] and its siblings
+/// to a scenario to check them unconditionally.
 #[must_use]
 pub fn standard() -> Vec<Box<dyn Checker>> {
     vec![
@@ -35,5 +42,10 @@ pub fn standard() -> Vec<Box<dyn Checker>> {
         Box::new(Membership::new()),
         Box::new(RaftTerms::new()),
         Box::new(RaftLogs::new()),
+        Box::new(PerNamespace::new(LockHolders::new)),
+        Box::new(PerNamespace::new(Leaderships::new)),
+        Box::new(PerNamespace::new(Barriers::new)),
+        Box::new(PerNamespace::new(DoubleBarriers::for_any_workload)),
+        Box::new(Fencing::of_granted_names()),
     ]
 }

@@ -1,6 +1,7 @@
 //! The events of a run, the checkers' findings, and the outcome.
 
 use steadfast::runtime::NodeId;
+use steadfast::runtime::audit::Evidence;
 
 use crate::check::{Checker, Findings};
 use crate::outcome::{Outcome, Violation};
@@ -60,6 +61,15 @@ impl Journal {
             }
         }
         self.close_if_full()
+    }
+
+    /// Passes evidence to the checkers. It is not recorded, so it changes no trace or digest.
+    pub(crate) fn audit(&mut self, time: u64, evidence: &Evidence) {
+        if !self.closed {
+            for checker in &mut self.checkers {
+                checker.audit(time, evidence);
+            }
+        }
     }
 
     /// Records a network event, like [`record`](Self::record).

@@ -9,6 +9,7 @@ use madsim::runtime::NodeHandle;
 use steadfast::Label;
 use steadfast::event::Event;
 use steadfast::process::ProcessId;
+use steadfast::runtime::audit::Evidence;
 use steadfast::runtime::{Entropy, EntropyStream, Identity, Incarnation, NodeId, Observer};
 
 use super::current::current;
@@ -211,6 +212,19 @@ impl Observer for SimRuntime {
             let whose =
                 format!("{process} ({path}), a process that is neither supervised nor awaited");
             self.0.shared.lock().end(unseen_panic(text, &whose));
+        }
+    }
+
+    fn is_audited(&self) -> bool {
+        // The checkers of a real run are in another operating-system process.
+        self.0.shared.real().is_none()
+    }
+
+    fn audit(&self, evidence: &Evidence) {
+        if self.0.is_alive() {
+            let shared = &self.0.shared;
+            let now = shared.now();
+            shared.lock().journal.audit(now, evidence);
         }
     }
 }

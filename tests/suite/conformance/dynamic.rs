@@ -20,6 +20,7 @@ cases! {
     c35_what_a_temporary_child_was_started_with_is_not_kept,
     c37_no_more_children_than_the_maximum_alive_or_restarting,
     c39_a_dynamic_child_that_ignores_its_restart_is_dropped,
+    dynamic_child_can_be_stopped_in_every_backoff,
 }
 
 async fn c34_the_counts_of_children_add_up<R: Runtime>(bench: Bench<R>) {
@@ -187,4 +188,32 @@ async fn c39_a_dynamic_child_that_ignores_its_restart_is_dropped<R: Runtime>(ben
     let children = top.which_children().await.expect("it answers");
     same(&bench, &children.len(), &1);
     assert!(children[0].id != removed && children[0].status == ChildStatus::Running);
+}
+
+async fn dynamic_child_can_be_stopped_in_every_backoff<R: Runtime>(bench: Bench<R>) {
+    let spec = DynamicSupervisorSpec::new()
+        .intensity(100, LONG)
+        .backoff(LONG_BACKOFF);
+    let top = bench.supervise_dynamic(spec).await;
+    for (backoffs, by_id) in [(1, false), (2, false), (3, false), (2, true)] {
+        let started = top.start_child(bench.worker("a")).await.expect("it starts");
+        for backoff in 0..backoffs {
+            if backoff > 0 {
+                bench.pass(LONG + Duration::from_secs(1)).await;
+            }
+            bench.cue("a", Cue::Panic("boom"));
+            bench.quiet().await;
+        }
+        let listed = top.which_children().await.expect("it responds").remove(0);
+        same(&bench, &listed.status, &ChildStatus::Restarting);
+        same(&bench, &listed.starts, &backoffs);
+        let stopped = if by_id {
+            top.terminate_child_by_id(listed.id).await
+        } else {
+            top.terminate_child(started.process).await
+        };
+        same(&bench, &stopped, &Ok(()));
+        bench.pass(LONG * 2).await;
+        same(&bench, &top.which_children().await, &Ok(Vec::new()));
+    }
 }

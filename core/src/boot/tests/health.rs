@@ -191,3 +191,27 @@ fn a_killed_boot_is_seen_as_stopped() {
         assert_eq!(boot.status().overall(), HealthStatus::Unhealthy);
     });
 }
+
+#[test]
+fn panic_of_a_check_that_is_killed_for_its_timeout_is_the_detail() {
+    struct PanicOnDrop;
+
+    impl Drop for PanicOnDrop {
+        fn drop(&mut self) {
+            panic!("told to");
+        }
+    }
+
+    story(|node| async move {
+        let check = HealthCheck::new(seconds(1), |_context, _process| async {
+            let _destructor = PanicOnDrop;
+            std::future::pending::<Result<Health, ExitReason>>().await
+        });
+        let web = ServiceControl::default().service("web", "base", &[]);
+        let spec = BootSpec::new(["base"]).service(web.health(check.limit(millis(100))));
+        let boot = Boot::start(&node, "shop", spec).await.unwrap();
+        node.runtime().sleep(seconds(20)).await;
+        let detail = boot.service("web").unwrap().detail;
+        assert_eq!(detail, "check failed: panic: told to");
+    });
+}

@@ -13,6 +13,7 @@ use crate::coordination::error::SessionError;
 use crate::coordination::patience::Patience;
 use crate::event::SessionEvent;
 use crate::process::{Context, ExitReason, Signal};
+use crate::runtime::audit::{Evidence, WorkEvidence};
 use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, Timestamp, timeout};
 use crate::store::{KeepAlive, LeaseError, Operation, TransactError, Transaction, Unknown, Value};
 use crate::types::SessionEnd;
@@ -63,10 +64,12 @@ pub(in crate::coordination) async fn run(
     };
     coordinator.sessions.add(&session);
     let end_on_drop = EndOnDrop(session.clone());
-    put(&outcome, Ok(Session::new(session.clone())));
+    put(&outcome, Ok(Session::new(session.clone(), context.id())));
     drop(outcome);
     context.ready();
     let ended = renew(&context, &session, keep_alive).await;
+    let stopping = || Evidence::Work(WorkEvidence::Stopping(context.id()));
+    context.runtime().attest(stopping);
     session.end(ended.end);
     if ended.end == SessionEnd::Closed {
         let removed = revoke(&context, &session, &ended).await;

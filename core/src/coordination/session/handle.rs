@@ -6,16 +6,20 @@ use std::sync::Arc;
 
 use super::state::{CloseRequest, SessionState};
 use crate::coordination::error::CloseError;
+use crate::runtime::audit::Owner;
 use crate::runtime::{AnyRuntime, Runtime, Timestamp};
 use crate::store::{LeaseId, Store};
-use crate::types::SessionEnd;
+use crate::types::{ProcessId, SessionEnd};
 
 /// Closes the session when the last handle is dropped.
-struct CloseOnDrop(Arc<SessionState>);
+struct CloseOnDrop {
+    state: Arc<SessionState>,
+    _owner: Owner,
+}
 
 impl Drop for CloseOnDrop {
     fn drop(&mut self) {
-        self.0.close_request.set(CloseRequest::Close);
+        self.state.close_request.set(CloseRequest::Close);
     }
 }
 
@@ -52,14 +56,22 @@ impl<R: Runtime> Clone for Session<R> {
 }
 
 impl Session {
-    pub(super) fn new(state: Arc<SessionState>) -> Self {
-        Self(Arc::new(CloseOnDrop(state)), PhantomData)
+    /// Creates the first handle of a session that `process` renews.
+    pub(super) fn new(state: Arc<SessionState>, process: ProcessId) -> Self {
+        let owner = Owner::new(state.runtime(), process, "session handle");
+        Self(
+            Arc::new(CloseOnDrop {
+                state,
+                _owner: owner,
+            }),
+            PhantomData,
+        )
     }
 }
 
 impl<R: Runtime> Session<R> {
     pub(in crate::coordination) fn state(&self) -> &Arc<SessionState> {
-        &self.0.0
+        &self.0.state
     }
 
     /// Returns the same session with the runtime type erased.

@@ -21,6 +21,7 @@ use crate::coordination::withdrawal::Withdrawals;
 use crate::event::{CoordinationEvent, SessionEvent};
 use crate::failure::Severity;
 use crate::label::Label;
+use crate::runtime::audit::{CoordinationEvidence, Evidence, Namespace};
 use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, Timestamp};
 use crate::store::{
     Compare, Key, KeyRange, LeaseEnd, LeaseError, LeaseHandle, LeaseId, LeaseState, Operand,
@@ -43,6 +44,8 @@ type SharedValues = BTreeMap<(&'static str, Label), Weak<dyn Any + Send + Sync>>
 /// One session.
 pub(in crate::coordination) struct SessionState {
     coordinator: Arc<CoordinatorState>,
+    /// The identity of the store that granted the lease, if the runtime is audited.
+    store_id: Option<u128>,
     lease: LeaseHandle,
     delay: Duration,
     /// The key whose revision every request of the session compares. Rewriting it makes all
@@ -69,6 +72,7 @@ impl SessionState {
         fence_revision: Revision,
     ) -> Self {
         Self {
+            store_id: coordinator.store.audited_id(),
             coordinator,
             lease,
             delay,
@@ -365,13 +369,24 @@ impl SessionState {
     }
 
     pub(in crate::coordination) fn announce(&self, event: SessionEvent) {
-        self.coordinator.announce(CoordinationEvent::Session(event));
+        self.announce_in_namespace(CoordinationEvent::Session(event));
     }
 
     pub(in crate::coordination) fn announce_all(&self, events: Vec<CoordinationEvent>) {
         for event in events {
-            self.coordinator.announce(event);
+            self.announce_in_namespace(event);
         }
+    }
+
+    fn announce_in_namespace(&self, event: CoordinationEvent) {
+        self.runtime().attest(|| {
+            Evidence::Coordination(CoordinationEvidence::Namespace(Namespace {
+                kind: self.store().kind(),
+                store: self.store_id,
+                root: self.coordinator.root.clone(),
+            }))
+        });
+        self.coordinator.announce(event);
     }
 
     /// Reports an error of the store as an incident.

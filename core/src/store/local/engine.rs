@@ -1,12 +1,13 @@
 //! The in-memory engine: the state machine behind a lock.
 
 use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use super::store::LocalOptions;
-use crate::runtime::{AnyRuntime, Clock, Timestamp};
+use crate::runtime::{AnyRuntime, Clock, Observer as _, Timestamp};
 use crate::store::engine::{Engine, Pending};
 use crate::store::entry::Revision;
 use crate::store::error::{
@@ -47,6 +48,8 @@ pub(super) enum Duty {
 
 /// The engine.
 pub(super) struct LocalEngine {
+    /// Distinguishes the stores of one program. Only ever compared.
+    id: u64,
     clock: AnyRuntime,
     options: LocalOptions,
     pub(super) service: Service,
@@ -55,8 +58,10 @@ pub(super) struct LocalEngine {
 
 impl LocalEngine {
     pub(super) fn new(clock: AnyRuntime, options: LocalOptions) -> Self {
+        static CREATED: AtomicU64 = AtomicU64::new(0);
         let machine = Machine::new(options.limits.clone());
         Self {
+            id: CREATED.fetch_add(1, Ordering::Relaxed),
             clock,
             options,
             service: Service::default(),
@@ -200,6 +205,11 @@ impl LocalEngine {
 }
 
 impl Engine for LocalEngine {
+    fn audited(&self) -> Option<(&AnyRuntime, Option<u128>)> {
+        let id = Some(self.id.into());
+        self.clock.is_audited().then_some((&self.clock, id))
+    }
+
     fn kind(&self) -> &'static str {
         "local"
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::engine::{Failed, RaftEngine};
 use super::rpc::{Request, Response, RpcError};
 use super::state::Shared;
-use crate::runtime::Clock;
+use crate::runtime::{AnyRuntime, Clock, Observer as _};
 use crate::store::engine::{Engine, Pending};
 use crate::store::entry::Revision;
 use crate::store::error::{
@@ -82,6 +82,14 @@ impl RaftEngine {
 }
 
 impl Engine for RaftEngine {
+    fn audited(&self) -> Option<(&AnyRuntime, Option<u128>)> {
+        self.runtime.is_audited().then(|| {
+            let running = self.running().ok();
+            let cluster = running.and_then(|running| running.identity.get().cluster());
+            (&self.runtime, cluster.map(|cluster| cluster.0))
+        })
+    }
+
     fn kind(&self) -> &'static str {
         "raft"
     }

@@ -13,6 +13,7 @@ use crate::event::SupervisionEvent;
 use crate::failure::{Failure, Severity};
 use crate::process::{Context, ExitReason, ProcessId, Signal};
 use crate::runtime::Clock;
+use crate::runtime::audit::FailureEvidence;
 use crate::supervision::ShutdownPolicy;
 use crate::supervision::stop_step::StopStep;
 
@@ -35,6 +36,8 @@ impl Drop for CloseOnDrop {
 
 /// Runs a task supervisor until it receives an exit signal.
 pub(super) async fn run(context: Context, closing: CloseOnDrop) -> ExitReason {
+    let supervises = FailureEvidence::Supervises(context.id());
+    context.runtime().attest_failure(supervises);
     let driver = Driver {
         context: &context,
         shared: &closing.0,
@@ -153,12 +156,7 @@ impl Driver<'_> {
             child,
             expected,
             failed,
-            payload:
-                TaskRecord {
-                    name,
-                    linked,
-                    answer,
-                },
+            payload: TaskRecord { name, link, answer },
         } = ended;
         let supervisor = self.context.id();
         shared.announce(SupervisionEvent::ChildExited {
@@ -184,18 +182,22 @@ impl Driver<'_> {
                 let told = AssertUnwindSafe(|| answer(End::Exited { reason, failure }));
                 std::panic::catch_unwind(told).unwrap_or_else(|payload| {
                     let text = crate::runtime::panic_text(&*payload);
-                    Some(self.failure(TaskError::Exited {
+                    let panicked = self.failure(TaskError::Exited {
                         name,
                         process,
                         reason: ExitReason::Panic(text.into()),
-                    }))
+                    });
+                    // No link carries this panic, because the task has already exited.
+                    panicked.report(Severity::Error);
+                    None
                 })
             }
             None => failure,
         };
         match left {
-            // The caller receives the reason through the link.
-            Some(failure) if linked => drop(failure.escalate()),
+            Some(failure) if link.is_some_and(|link| link.has_signalled()) => {
+                failure.escalate_by_link(process);
+            }
             Some(failure) => failure.report(Severity::Error),
             None => {}
         }

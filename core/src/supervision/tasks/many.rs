@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::error::TaskError;
 use super::task::Task;
+use crate::failure::Unread;
 use crate::runtime::{AnyRuntime, Runtime, timeout};
 use crate::supervision::ShutdownPolicy;
 
@@ -91,7 +92,7 @@ impl<R: Runtime, T: fmt::Debug> fmt::Debug for Waited<R, T> {
 ///
 /// # Cancel safety
 ///
-/// Dropping the future drops the tasks: they are stopped.
+/// Dropping the future drops the tasks: they are stopped, and failures are reported.
 pub async fn wait_many<R: Runtime, T>(
     tasks: Vec<Task<R, T>>,
     options: WaitMany,
@@ -101,35 +102,38 @@ pub async fn wait_many<R: Runtime, T>(
     };
     let enough = options.count.min(tasks.len());
     let mut waited: Vec<_> = tasks.into_iter().map(Waited::Pending).collect();
-    let mut done = 0;
+    let mut unread = Vec::new();
     let answers = std::future::poll_fn(|context| {
         for place in &mut waited {
-            if done == enough {
+            if unread.len() == enough {
                 break;
             }
             if let Waited::Pending(task) = place
                 && let Poll::Ready(answer) = task.poll_answer(context)
             {
+                let (answer, duty) = answer.split();
                 *place = Waited::Done(answer);
-                done += 1;
+                unread.push(duty);
             }
         }
-        if done == enough {
+        if unread.len() == enough {
             Poll::Ready(())
         } else {
             Poll::Pending
         }
     });
-    if timeout(&runtime, options.limit, answers).await.is_ok() {
-        return waited;
+    if timeout(&runtime, options.limit, answers).await.is_err() {
+        waited = settle_late(waited, options, &mut unread).await;
     }
-    settle_late(waited, options).await
+    unread.into_iter().for_each(Unread::read);
+    waited
 }
 
 /// Handles the tasks that have not finished in time.
 async fn settle_late<R: Runtime, T>(
     mut waited: Vec<Waited<R, T>>,
     options: WaitMany,
+    unread: &mut Vec<Unread<()>>,
 ) -> Vec<Waited<R, T>> {
     if options.late == LateTasks::Kill {
         // Kill all tasks before waiting for any of them.
@@ -146,9 +150,11 @@ async fn settle_late<R: Runtime, T>(
                 task.ignore();
                 Waited::Ignored
             }
-            (Waited::Pending(task), LateTasks::Kill) => {
+            (Waited::Pending(mut task), LateTasks::Kill) => {
                 let timed_out = task.timed_out(options.limit).into_error();
-                match task.kill().await {
+                let (stopped, duty) = task.stopped().await.split();
+                unread.push(duty);
+                match stopped {
                     Ok(None) => Waited::Killed(timed_out),
                     Ok(Some(value)) => Waited::Done(Ok(value)),
                     Err(failed) => Waited::Done(Err(failed)),

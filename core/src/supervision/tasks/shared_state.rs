@@ -13,7 +13,7 @@ use super::task_table::{Added, Entry, TaskTable};
 use crate::event::{Event, SupervisionEvent};
 use crate::failure::Failure;
 use crate::label::Label;
-use crate::process::{Context, ExitReason, Node, ProcessId, ProcessSpec};
+use crate::process::{Context, ExitReason, Link, Node, ProcessId, ProcessSpec};
 use crate::runtime::{AnyRuntime, BoxFuture, Clock, Timestamp};
 use crate::supervision::{Restart, ShutdownPolicy};
 
@@ -37,7 +37,7 @@ pub(super) type Body = Box<dyn FnOnce(Context) -> BoxFuture<'static, ExitReason>
 /// The data needed to handle a task's exit.
 pub(super) struct TaskRecord {
     pub(super) name: Label,
-    pub(super) linked: bool,
+    pub(super) link: Option<Link>,
     pub(super) answer: Option<Answer>,
 }
 
@@ -87,19 +87,19 @@ impl SharedState {
         self.supervisor
     }
 
-    /// Starts a task on behalf of `callers`, nearest first, and links it to `link`.
+    /// Starts a task on behalf of `callers`, nearest first, with an optional link.
     pub(super) fn spawn(
         &self,
         callers: Arc<[ProcessId]>,
         spec: TaskSpec,
-        link: Option<ProcessId>,
+        link: Option<Link>,
         answer: Option<Answer>,
         body: Body,
     ) -> Result<ProcessId, StartTaskError> {
         let child = self.with_table(|table| table.reserve(&spec.name))?;
         let mut process = ProcessSpec::new(child.clone()).callers(callers);
-        if let Some(caller) = link {
-            process = process.link(caller);
+        if let Some(link) = &link {
+            process = process.link(link.clone());
         }
         let spawned = self.node.spawn(Some(self.supervisor), process, None, body);
         let process = match spawned {
@@ -113,7 +113,7 @@ impl SharedState {
         let shutdown = spec.shutdown.unwrap_or(self.shutdown);
         let record = TaskRecord {
             name: spec.name,
-            linked: link.is_some(),
+            link,
             answer,
         };
         self.add(process, child, shutdown, record);
@@ -143,19 +143,6 @@ impl SharedState {
             _ => state.driver = Some(waker.clone()),
         }
         Poll::Pending
-    }
-
-    /// Unlinks a task from its caller. Returns `true` if the task had already exited, in
-    /// which case the caller received an exit signal.
-    pub(super) fn unlink(&self, process: ProcessId, caller: ProcessId) -> bool {
-        // Under the lock, since the driver treats the failure of a linked task differently.
-        self.with_table(|table| {
-            let tied = self.node.unlink(process, caller);
-            if let Some(record) = table.payload_mut(process) {
-                record.linked = !tied;
-            }
-            !tied
-        })
     }
 
     /// Creates a failure that `holder` must settle.

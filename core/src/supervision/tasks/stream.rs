@@ -12,7 +12,9 @@ use super::error::{StreamOptionsError, TaskError};
 use super::handle::TaskSupervisorRef;
 use super::options::{OnTimeout, StreamOptions, TaskSpec};
 use super::task::Task;
+use crate::failure::Unread;
 use crate::process::Context;
+use crate::runtime::audit::Owner;
 use crate::runtime::{Runtime, Timestamp};
 use crate::supervision::ShutdownPolicy;
 
@@ -43,11 +45,12 @@ type Item<I, T> = Result<T, StreamError<I>>;
 struct Place<R: Runtime, I, T> {
     input: Option<I>,
     state: State<R, T>,
+    _owner: Option<Owner>,
 }
 
 enum State<R: Runtime, T> {
     Running { task: Task<R, T>, limit: Limit },
-    Done(Result<T, TaskError>),
+    Done(Unread<Result<T, TaskError>>),
 }
 
 /// The timeout state of a running task.
@@ -62,7 +65,7 @@ enum Limit {
 ///
 /// Tasks start only while [`next`](Self::next) is awaited, but keep running between calls.
 /// At most `max_concurrency` exist at any time, including those being killed. Dropping the
-/// stream stops its tasks.
+/// stream stops its tasks, and reports the failures that it has not yielded as incidents.
 #[must_use = "a stream does nothing unless `next` is awaited"]
 pub struct TaskStream<'a, R: Runtime, Inputs: Iterator, W, T> {
     tasks: TaskSupervisorRef<R>,
@@ -163,14 +166,19 @@ where
             .shared()
             .and_then(|shared| Task::start(shared, self.caller, spec, self.linked, body));
         let deadline = self.caller.runtime().now() + self.options.timeout;
+        let owner = started.as_ref().ok().map(|task| task.owner("stream"));
         let state = match started {
             Ok(task) => State::Running {
                 task,
                 limit: Limit::At(deadline),
             },
-            Err(refused) => State::Done(Err(refused.into())),
+            Err(refused) => State::Done(Unread::new(Err(refused.into()))),
         };
-        Place { input: kept, state }
+        Place {
+            input: kept,
+            state,
+            _owner: owner,
+        }
     }
 
     /// Takes the next result.
@@ -181,9 +189,11 @@ where
         } else {
             done.position(|done| done)
         }?;
-        let Place { input, state } = self.places.remove(turn)?;
+        let Place { input, state, .. } = self.places.remove(turn)?;
         match state {
-            State::Done(answer) => Some(answer.map_err(|error| StreamError { error, input })),
+            State::Done(answer) => {
+                Some(answer.read().map_err(|error| StreamError { error, input }))
+            }
             State::Running { .. } => None,
         }
     }
@@ -279,9 +289,9 @@ impl<R: Runtime, I, T> Place<R, I, T> {
         let answer = match limit {
             Limit::At(_) => task.poll_answer(context),
             // A late value is discarded; a failure is returned.
-            Limit::Passed(timed_out) => task
-                .poll_stopped(context)
-                .map(|stopped| stopped.and_then(|_late| Err(timed_out.clone()))),
+            Limit::Passed(timed_out) => task.poll_stopped(context).map(|unread| {
+                unread.map(|stopped| stopped.and_then(|_late| Err(timed_out.clone())))
+            }),
         };
         match answer {
             Poll::Ready(answer) => {

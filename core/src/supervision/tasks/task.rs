@@ -11,10 +11,11 @@ use std::time::Duration;
 use super::error::{StartTaskError, TaskError};
 use super::options::TaskSpec;
 use super::shared_state::{Answer, End, Request, SharedState, callers};
-use crate::failure::{Failure, Severity};
+use crate::failure::{Failure, Severity, Unread};
 use crate::label::Label;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
-use crate::process::{Context, ExitReason, ProcessId};
+use crate::process::{Context, ExitReason, Link, ProcessId};
+use crate::runtime::audit::{FailureEvidence, Owner};
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime, timeout};
 use crate::supervision::ShutdownPolicy;
 
@@ -38,12 +39,15 @@ pub struct Task<R: Runtime = AnyRuntime, T = ()> {
     name: Label,
     process: ProcessId,
     caller: ProcessId,
+    link: Option<Link>,
+    // Whether the handle has yet to remove the link.
     linked: bool,
     // Whether the caller may have received the task's exit signal through the link.
     notified: bool,
     answer: ReplyReceiver<Conclusion<T>>,
     // Whether the task is unaffected by dropping the handle.
     released: bool,
+    owner: Owner,
     runtime: PhantomData<fn() -> R>,
 }
 
@@ -65,23 +69,29 @@ impl<R: Runtime, T: Send + 'static> Task<R, T> {
         let told = answer_with(value.clone(), sender);
         let body = move |context: Context| -> BoxFuture<'static, ExitReason> {
             Box::pin(async move {
+                let (node, process) = (context.node().clone(), context.id());
                 let given = work(context.cast()).await;
+                let returned = FailureEvidence::ValueReturned(process);
+                node.runtime().attest_failure(returned);
                 *value.lock().unwrap_or_else(PoisonError::into_inner) = Some(given);
                 ExitReason::Normal
             })
         };
         let callers = callers(caller.id(), caller.callers());
-        let link = linked.then_some(caller.id());
-        let process = shared.spawn(callers, spec, link, Some(told), Box::new(body))?;
+        let link = linked.then(|| Link::to(caller.id()));
+        let process = shared.spawn(callers, spec, link.clone(), Some(told), Box::new(body))?;
+        let owner = Owner::new(shared.node().runtime(), process, "handle");
         Ok(Self {
             shared,
             name,
             process,
             caller: caller.id(),
+            link,
             linked,
             notified: linked,
             answer,
             released: false,
+            owner,
             runtime: PhantomData,
         })
     }
@@ -110,6 +120,7 @@ impl<R: Runtime, T> Task<R, T> {
     ///
     /// Dropping the future drops the handle: the task is shut down.
     pub async fn wait(mut self, limit: Duration) -> Result<T, TaskError> {
+        let _owner = self.owner("wait");
         match self.poll_for(limit).await {
             Some(answer) => answer,
             None => Err(self.timed_out(limit).into_error()),
@@ -129,7 +140,7 @@ impl<R: Runtime, T> Task<R, T> {
     /// This method is cancel safe: dropping the future does not lose the value.
     pub async fn poll_for(&mut self, limit: Duration) -> Option<Result<T, TaskError>> {
         let shared = self.shared.clone();
-        let answered = std::future::poll_fn(|context| self.poll_answer(context));
+        let answered = std::future::poll_fn(|context| self.poll_answer(context).map(Unread::read));
         timeout(shared.node().runtime(), limit, answered).await.ok()
     }
 
@@ -146,11 +157,10 @@ impl<R: Runtime, T> Task<R, T> {
     ///
     /// Dropping the future loses the value; the task is still stopped.
     pub async fn shutdown(mut self, policy: ShutdownPolicy) -> Result<Option<T>, TaskError> {
-        if self.released {
-            return Err(self.answer_taken());
+        if !self.released {
+            self.begin_stop(policy);
         }
-        self.begin_stop(policy);
-        std::future::poll_fn(|context| self.poll_stopped(context)).await
+        self.stopped().await.read()
     }
 
     /// Kills the task immediately. Equivalent to [`shutdown`](Self::shutdown) with
@@ -173,6 +183,20 @@ impl<R: Runtime, T> Task<R, T> {
     pub fn ignore(mut self) {
         self.withdraw();
         self.released = true;
+        self.owner.release();
+    }
+
+    /// Returns a marker for a further owner of the task.
+    pub(crate) fn owner(&self, kind: &'static str) -> Owner {
+        Owner::new(self.runtime(), self.process, kind)
+    }
+
+    /// Waits for the result of a task that this handle is stopping.
+    pub(super) async fn stopped(&mut self) -> Unread<Result<Option<T>, TaskError>> {
+        if self.released {
+            return Unread::new(Err(self.answer_taken()));
+        }
+        std::future::poll_fn(|context| self.poll_stopped(context)).await
     }
 
     pub(super) fn runtime(&self) -> &AnyRuntime {
@@ -189,18 +213,18 @@ impl<R: Runtime, T> Task<R, T> {
     pub(super) fn poll_answer(
         &mut self,
         context: &mut PollContext<'_>,
-    ) -> Poll<Result<T, TaskError>> {
+    ) -> Poll<Unread<Result<T, TaskError>>> {
         if self.released {
-            return Poll::Ready(Err(self.answer_taken()));
+            return Poll::Ready(Unread::new(Err(self.answer_taken())));
         }
         Pin::new(&mut self.answer).poll(context).map(|conclusion| {
             self.conclude();
-            match conclusion {
+            Unread::new(match conclusion {
                 Some(Conclusion::Value(value)) => Ok(value),
-                Some(Conclusion::Failed(failure)) => Err(failure.into_error()),
+                Some(Conclusion::Failed(failure)) => return self.returned(failure).map(Err),
                 Some(Conclusion::Ended(reason)) => Err(self.exited(reason)),
                 Some(Conclusion::SupervisorEnded) | None => Err(self.supervisor_ended()),
-            }
+            })
         })
     }
 
@@ -209,15 +233,29 @@ impl<R: Runtime, T> Task<R, T> {
     pub(super) fn poll_stopped(
         &mut self,
         context: &mut PollContext<'_>,
-    ) -> Poll<Result<Option<T>, TaskError>> {
+    ) -> Poll<Unread<Result<Option<T>, TaskError>>> {
         Pin::new(&mut self.answer).poll(context).map(|conclusion| {
             self.conclude();
-            match conclusion {
+            Unread::new(match conclusion {
                 Some(Conclusion::Value(value)) => Ok(Some(value)),
-                Some(Conclusion::Failed(failure)) => Err(failure.into_error()),
+                Some(Conclusion::Failed(failure)) => return self.returned(failure).map(Err),
                 Some(Conclusion::Ended(_) | Conclusion::SupervisorEnded) | None => Ok(None),
-            }
+            })
         })
+    }
+
+    /// Returns the task's failure to the caller. It is not lost if the caller has also
+    /// received it through the link.
+    fn returned(&self, failure: Failure<TaskError>) -> Unread<TaskError> {
+        if self.has_signalled() {
+            Unread::new(failure.into_error())
+        } else {
+            failure.into_unread()
+        }
+    }
+
+    fn has_signalled(&self) -> bool {
+        self.link.as_ref().is_some_and(Link::has_signalled)
     }
 
     /// Creates the failure for a task that timed out.
@@ -270,18 +308,21 @@ impl<R: Runtime, T> Task<R, T> {
         }
     }
 
-    /// Unlinks the task from its caller. Returns `true` if the link has already signalled
-    /// the caller.
-    fn unlink(&mut self) -> bool {
-        std::mem::take(&mut self.linked) && self.shared.unlink(self.process, self.caller)
+    /// Unlinks the task from its caller.
+    fn unlink(&mut self) {
+        if std::mem::take(&mut self.linked) {
+            self.shared.node().unlink(self.process, self.caller);
+        }
     }
 
     /// Discards the result. Returns `true` if the task has exited.
     fn withdraw(&mut self) -> bool {
-        let told = self.unlink();
+        self.unlink();
         self.forget_normal_end();
         match self.answer.close() {
-            Some(Conclusion::Failed(failure)) if told => drop(failure.escalate()),
+            Some(Conclusion::Failed(failure)) if self.has_signalled() => {
+                failure.escalate_by_link(self.process);
+            }
             Some(Conclusion::Failed(failure)) => failure.report(Severity::Error),
             Some(Conclusion::Value(_) | Conclusion::Ended(_) | Conclusion::SupervisorEnded) => {}
             None => return false,

@@ -162,12 +162,6 @@ impl<P> TaskTable<P> {
         }
     }
 
-    /// Returns the task's payload, if the task is in the table.
-    pub(super) fn payload_mut(&mut self, process: ProcessId) -> Option<&mut P> {
-        let entry = self.entries.get_mut(&process)?;
-        Some(&mut entry.payload)
-    }
-
     /// Stops a task with `policy`, or with its own. Returns `None` if the task has exited
     /// or is already stopping. A later stop can only shorten the deadline of an earlier
     /// one.

@@ -78,6 +78,8 @@ pub struct DoubleBarriers {
     vanished: BTreeMap<LeaseId, u64>,
     /// The time of the latest record.
     now: u64,
+    /// Whether the workload is unknown, so that only attendance can be checked.
+    is_lenient: bool,
 }
 
 impl DoubleBarriers {
@@ -89,6 +91,16 @@ impl DoubleBarriers {
             sessions: BTreeMap::new(),
             vanished: BTreeMap::new(),
             now: 0,
+            is_lenient: false,
+        }
+    }
+
+    /// Creates a checker that needs no [`Leaving`] notes, and assumes nothing about session
+    /// TTLs, partitions or dropped calls.
+    pub(in crate::check) fn for_any_workload() -> Self {
+        Self {
+            is_lenient: true,
+            ..Self::new()
         }
     }
 
@@ -104,7 +116,13 @@ impl DoubleBarriers {
             && generations.len() >= GENERATIONS_MAX
             && let Some((oldest, over)) = generations.pop_first()
         {
-            judge(barrier, oldest, &over, &self.vanished, findings);
+            judge(
+                (barrier, oldest),
+                &over,
+                &self.vanished,
+                self.is_lenient,
+                findings,
+            );
         }
         generations.entry(generation).or_default()
     }
@@ -155,8 +173,12 @@ impl DoubleBarriers {
         session: LeaseId,
         findings: &mut Findings,
     ) {
+        let is_lenient = self.is_lenient;
         let known = self.generation(barrier, generation, findings);
         known.members.insert(session, Standing::Gone);
+        if is_lenient {
+            return;
+        }
         let counted = known.members.values();
         let counted = counted.filter(|standing| **standing != Standing::GaveUp);
         // If the count exceeds the expected number, some participant has withdrawn without
@@ -174,6 +196,9 @@ impl DoubleBarriers {
 
     /// Handles a participant that receives a result or withdraws.
     fn answered(&mut self, barrier: &str, session: LeaseId, findings: &mut Findings) {
+        if self.is_lenient {
+            return;
+        }
         let now = self.now;
         for (standing, reset) in self.of_session(barrier, session) {
             told((barrier, session), *standing, reset, now, findings);
@@ -300,10 +325,10 @@ fn told(
 
 /// Checks that a passed generation can have reached the expected count.
 fn judge(
-    barrier: &Label,
-    name: Revision,
+    (barrier, name): (&Label, Revision),
     generation: &Generation,
     vanished: &BTreeMap<LeaseId, u64>,
+    is_lenient: bool,
     findings: &mut Findings,
 ) {
     let Some(passed) = generation.last_passed else {
@@ -311,11 +336,12 @@ fn judge(
     };
     let oldest = passed.saturating_sub(GONE_BY.as_nanos() as u64);
     let counted = generation.members.iter();
-    let counted = counted.filter(|(_, standing)| **standing != Standing::GaveUp);
+    let counted = counted.filter(|(_, standing)| is_lenient || **standing != Standing::GaveUp);
     let counted = counted.count() as u64;
     let silent = vanished.iter();
-    let silent = silent
-        .filter(|(session, heard)| **heard >= oldest && !generation.members.contains_key(session));
+    let silent = silent.filter(|(session, heard)| {
+        (is_lenient || **heard >= oldest) && !generation.members.contains_key(session)
+    });
     let silent = silent.count() as u64;
     if counted + silent < generation.expected {
         let expected = generation.expected;
@@ -359,7 +385,16 @@ impl Checker for DoubleBarriers {
     fn finish(&mut self, findings: &mut Findings) {
         for (barrier, generations) in &self.barriers {
             for (name, generation) in generations {
-                judge(barrier, *name, generation, &self.vanished, findings);
+                judge(
+                    (barrier, *name),
+                    generation,
+                    &self.vanished,
+                    self.is_lenient,
+                    findings,
+                );
+                if self.is_lenient {
+                    continue;
+                }
                 for (session, standing) in &generation.members {
                     let who = (barrier.as_str(), *session);
                     told(who, *standing, generation.reset, self.now, findings);

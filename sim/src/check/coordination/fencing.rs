@@ -1,10 +1,14 @@
 //! Checks that a guarded resource rejects stale fencing tokens.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+
+use steadfast::Label;
+use steadfast::event::{CoordinationEvent, ElectionEvent, LockEvent};
 
 use super::super::checker::{Checker, Findings};
 use super::super::note;
+use super::step::Step;
 use crate::trace::Record;
 
 /// An access to a guarded resource, noted by a workload: `used NAME with TOKEN`.
@@ -44,6 +48,8 @@ impl<'a> Use<'a> {
 #[derive(Debug, Default)]
 pub struct Fencing {
     highest: BTreeMap<String, u64>,
+    /// The names that have been granted, if only those are checked.
+    granted: Option<BTreeSet<Label>>,
 }
 
 impl Fencing {
@@ -52,6 +58,16 @@ impl Fencing {
     pub const fn new() -> Self {
         Self {
             highest: BTreeMap::new(),
+            granted: None,
+        }
+    }
+
+    /// Creates a checker for resources that are named after a lock or an election, so that
+    /// an unrelated note is not taken for a [`Use`].
+    pub(in crate::check) const fn of_granted_names() -> Self {
+        Self {
+            highest: BTreeMap::new(),
+            granted: Some(BTreeSet::new()),
         }
     }
 }
@@ -66,7 +82,21 @@ impl Checker for Fencing {
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        let Some(used) = note::text(record).and_then(Use::of) else {
+        if let Some(Step::Fact(
+            _,
+            CoordinationEvent::Lock(LockEvent::Granted { lock: name, .. })
+            | CoordinationEvent::Election(ElectionEvent::Elected { election: name, .. }),
+        )) = Step::of(record)
+            && let Some(granted) = &mut self.granted
+        {
+            granted.insert(name.clone());
+        }
+        let is_checked = |used: &Use<'_>| {
+            self.granted
+                .as_ref()
+                .is_none_or(|it| it.contains(used.name))
+        };
+        let Some(used) = note::text(record).and_then(Use::of).filter(is_checked) else {
             return;
         };
         let highest = self.highest.entry(used.name.to_owned()).or_default();

@@ -1,6 +1,6 @@
 //! Checks that an election has one leader at a time and that terms increase.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use steadfast::Label;
 use steadfast::coordination::FencingToken;
@@ -25,6 +25,8 @@ struct Election {
     leader: Option<Lead>,
     /// The highest term so far.
     term: Option<FencingToken>,
+    /// Sessions whose leadership was resumed by another, and that have yet to emit its end.
+    succeeded: BTreeSet<LeaseId>,
 }
 
 /// Checks that leaderships do not overlap. Assumes that no node is paused and that clock
@@ -71,6 +73,10 @@ impl Leaderships {
         let who = format!("{session} on {node} leads {name} with {term}");
         // Within a node, leadership moves between sessions atomically.
         let passed = |other: &Lead| resumed && other.term == term && other.node == node;
+        let predecessor = election.leader.filter(passed).map(|other| other.session);
+        election
+            .succeeded
+            .extend(predecessor.filter(|it| *it != session));
         if let Some(other) = election.leader.filter(|other| !passed(other)) {
             let Lead {
                 node,
@@ -101,7 +107,9 @@ impl Leaderships {
     fn ended(&mut self, name: &Label, session: LeaseId, how: &str, findings: &mut Findings) {
         let election = self.elections.entry(name.clone()).or_default();
         if election.leader.is_none_or(|lead| lead.session != session) {
-            if how == "lost" && self.late.came(&(name.clone(), session)) {
+            if election.succeeded.remove(&session)
+                || how == "lost" && self.late.came(&(name.clone(), session))
+            {
                 return;
             }
             let detail = format!("{session} {how} {name}, which it does not lead");

@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use steadfast::coordination::{FencingToken, LockKind, LossCause, SessionEnd};
 use steadfast::event::{CoordinationEvent, ElectionEvent, Event, LockEvent, SessionEvent};
+use steadfast::runtime::audit::{CoordinationEvidence, Evidence, Namespace};
 use steadfast::store::{LeaseId, Revision};
 
 use super::history::History;
-use crate::check::{Leaderships, LockHolders, Observers, REAL_TIME};
+use crate::check::{Leaderships, LockHolders, Observers, REAL_TIME, standard};
+use crate::fault::{Fault, Target};
 
 const fn token(token: u64) -> FencingToken {
     FencingToken(Revision(token))
@@ -185,7 +187,13 @@ fn a_crash_ends_what_a_node_held_and_led() {
 #[test]
 fn leaders_that_follow_each_other_are_right() {
     let history = History::new().elected(1, 5).resumed_lead(2, 5);
-    assert_eq!(leads(history.resigned(2, 5).elected(3, 6)), NONE);
+    assert_eq!(leads(history.clone().resigned(2, 5).elected(3, 6)), NONE);
+    // The former session emits its own end afterwards, once.
+    assert_eq!(leads(history.clone().resigned(1, 5)), NONE);
+    assert_eq!(
+        leads(history.resigned(1, 5).resigned(1, 5)),
+        ["only_a_leader_ends"]
+    );
 }
 
 #[test]
@@ -212,4 +220,91 @@ fn observers_that_go_back_or_differ_are_found() {
     assert_eq!(sights(differ), ["observers_agree"]);
     let early = History::new().sees(1, Some(5), 4);
     assert_eq!(sights(early), ["a_term_comes_from_its_state"]);
+}
+
+impl History {
+    fn shows(self, evidence: CoordinationEvidence) -> Self {
+        self.attested(Evidence::Coordination(evidence))
+    }
+
+    fn within(self, store: Option<u128>, root: &str) -> Self {
+        let (kind, root) = ("raft", root.into());
+        self.shows(CoordinationEvidence::Namespace(Namespace {
+            kind,
+            store,
+            root,
+        }))
+    }
+
+    /// A new session acquires the mutex, with its own number as the token.
+    fn acquires(self, store: Option<u128>, root: &str, session: u64) -> Self {
+        let opened = SessionEvent::Opened {
+            session: LeaseId(session),
+            process: self.process(1),
+            coordinator: "locks".into(),
+            ttl: Duration::from_secs(1),
+        };
+        self.within(store, root)
+            .core(Event::Coordination(CoordinationEvent::Session(opened)))
+            .within(store, root)
+            .granted(LockKind::Mutex, session, session)
+    }
+}
+
+fn by_standard(history: &History) -> Vec<String> {
+    let checkers = standard().into_iter();
+    checkers
+        .flat_map(|mut checker| history.clone().broken(&mut *checker))
+        .collect()
+}
+
+#[test]
+fn standard_checkers_find_two_holders_two_leaders_and_a_stale_token() {
+    for store in [Some(1), None] {
+        let first = History::new().acquires(store, "app", 1);
+        let second = first.on(2, 1).acquires(store, "app", 2);
+        assert_eq!(by_standard(&second), ["holders_fit"]);
+    }
+    let unaudited = History::new().elected(1, 1).on(2, 1).elected(2, 2);
+    assert_eq!(by_standard(&unaudited), ["one_leads"]);
+    let notes = |history: History| history.note("used a with 2").note("used a with 1");
+    assert!(by_standard(&notes(History::new())).is_empty());
+    let stale = notes(History::new().acquires(Some(1), "app", 1));
+    assert_eq!(by_standard(&stale), ["the_past_is_refused"]);
+}
+
+#[test]
+fn standard_checkers_keep_stores_and_prefixes_apart() {
+    let held = |store| History::new().acquires(store, "app", 1).on(2, 1);
+    for history in [
+        held(Some(1)).acquires(Some(2), "app", 2),
+        held(Some(1)).acquires(Some(1), "other", 2),
+        // A repeated session ID shows that there are two unidentified stores.
+        held(None).acquires(None, "app", 2).acquires(None, "app", 1),
+    ] {
+        assert!(by_standard(&history).is_empty());
+    }
+}
+
+#[test]
+fn standard_checkers_allow_two_holders_only_if_one_may_notice_its_loss_late() {
+    let held = || History::new().acquires(Some(1), "app", 1).on(2, 1);
+    let second = |history: History| by_standard(&history.acquires(Some(1), "app", 2));
+    let revoked = |lease| held().shows(CoordinationEvidence::Revoking(LeaseId(lease)));
+    let deleted = |key: &str| {
+        let (start, end) = (key.into(), Some(format!("{key}0").into()));
+        held().shows(CoordinationEvidence::Deleting { start, end })
+    };
+    let drift = Fault::ClockDrift { rate_ppm: -500_000 };
+    for excused in [
+        held().paused(1),
+        held().fired(0, drift, Target::All),
+        revoked(1),
+        deleted("app/mutex"),
+    ] {
+        assert!(second(excused).is_empty());
+    }
+    for unexcused in [revoked(9), deleted("data/key")] {
+        assert_eq!(second(unexcused), ["holders_fit"]);
+    }
 }

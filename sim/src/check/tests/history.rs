@@ -9,6 +9,7 @@ use std::time::Duration;
 use steadfast::event::{Event, FailureEvent, ProcessEvent};
 use steadfast::failure::{FailureId, Settlement, Severity};
 use steadfast::process::{ExitReason, ProcessId};
+use steadfast::runtime::audit::Evidence;
 use steadfast::runtime::{Incarnation, NodeId};
 use steadfast::supervision::{Restart, ShutdownPolicy, Strategy};
 
@@ -27,6 +28,8 @@ pub(crate) const GENTLE: ShutdownPolicy = ShutdownPolicy::Timeout(Duration::from
 #[derive(Clone)]
 pub(crate) struct History {
     records: Vec<Record>,
+    /// Each piece of evidence, with the index of the record that follows it and its time.
+    evidence: Vec<(u64, u64, Evidence)>,
     time: u64,
     node: NodeId,
     incarnation: Incarnation,
@@ -37,6 +40,7 @@ impl History {
     pub(crate) const fn new() -> Self {
         Self {
             records: Vec::new(),
+            evidence: Vec::new(),
             time: 0,
             node: NodeId(1),
             incarnation: Incarnation(1),
@@ -85,6 +89,12 @@ impl History {
         self
     }
 
+    pub(super) fn attested(mut self, evidence: Evidence) -> Self {
+        self.evidence
+            .push((self.records.len() as u64, self.time, evidence));
+        self
+    }
+
     pub(crate) fn into_records(self) -> Vec<Record> {
         self.records
     }
@@ -93,6 +103,9 @@ impl History {
     pub(crate) fn violations(self, checker: &mut dyn Checker) -> Vec<Violation> {
         let mut findings = Findings::new();
         for record in &self.records {
+            for (_, time, evidence) in self.evidence.iter().filter(|it| it.0 == record.index) {
+                checker.audit(*time, evidence);
+            }
             findings.about(checker.name(), Some(record));
             checker.observe(record, &mut findings);
         }
@@ -276,7 +289,7 @@ impl History {
 
     // Failures.
 
-    const fn failure(&self, ordinal: u64) -> FailureId {
+    pub(super) const fn failure(&self, ordinal: u64) -> FailureId {
         FailureId {
             node: self.node,
             incarnation: self.incarnation,

@@ -18,6 +18,7 @@ mod notes;
 mod orphans;
 mod pending_restarts;
 mod raft;
+mod receipts;
 mod registry;
 mod restart_budget;
 mod shutdown;

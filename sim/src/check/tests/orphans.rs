@@ -1,9 +1,11 @@
 //! Claims about the checker of orphans.
 
 use steadfast::process::ExitReason;
+use steadfast::runtime::audit::{Evidence, WorkEvidence};
+use steadfast::runtime::{Incarnation, NodeId};
 use steadfast::supervision::Strategy;
 
-use super::history::History;
+use super::history::{GENTLE, History};
 use crate::check::Orphans;
 use crate::fault::{Fault, Target};
 
@@ -196,4 +198,33 @@ fn tasks_behind_the_runtimes_back_are_caught() {
     let history = History::new().started();
     assert!(broken(history.clone().foreign(0)).is_empty());
     assert_eq!(broken(history.foreign(2)), ["every_task_is_the_runtimes"]);
+}
+
+#[test]
+fn process_must_begin_to_stop_when_its_owner_is_dropped() {
+    let tree = History::tree(Strategy::OneForOne, &["a"]);
+    let (process, owner) = (tree.process(2), "handle");
+    let dropped = tree.attested(Evidence::Work(WorkEvidence::OwnerDropped {
+        process,
+        owner,
+    }));
+    let later = |history: History| broken(history.after(60).note("later"));
+    assert_eq!(later(dropped.clone()), ["no_process_outlives_its_owner"]);
+    assert!(later(dropped.clone().child_stopping(1, "a", 2, GENTLE)).is_empty());
+    assert!(later(dropped.clone().exited(2, NORMAL)).is_empty());
+    assert!(later(dropped.clone().paused(1)).is_empty());
+    assert!(later(dropped.crashed()).is_empty());
+}
+
+#[test]
+fn raw_task_must_end_when_its_handle_is_dropped() {
+    let spawned = History::tree(Strategy::OneForOne, &[]).task_spawned(2, 1, "raw");
+    let dropped = spawned.attested(Evidence::Work(WorkEvidence::TaskHandleDropped {
+        node: NodeId(1),
+        incarnation: Incarnation(1),
+        ordinal: 2,
+    }));
+    let later = |history: History| broken(history.after(60).note("later"));
+    assert_eq!(later(dropped.clone()), ["no_task_outlives_its_owner"]);
+    assert!(later(dropped.task_ended(2)).is_empty());
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use steadfast::Label;
 use steadfast::event::Event;
+use steadfast::runtime::audit::Evidence;
 use steadfast::runtime::{
     BindError, Clock, Entropy, EntropyStream, FileName, Identity, Inbox, Incarnation, Network,
     NodeId, Observer, Port, Runtime, SendError, Spawner, Storage, StorageError, TaskHandle,
@@ -32,6 +33,14 @@ impl<R: Runtime> Observer for Witness<R> {
     fn observe(&self, event: &Event) {
         self.journal.write(self.runtime.now(), event.clone());
         self.runtime.observe(event);
+    }
+
+    fn is_audited(&self) -> bool {
+        self.runtime.is_audited()
+    }
+
+    fn audit(&self, evidence: &Evidence) {
+        self.runtime.audit(evidence);
     }
 }
 

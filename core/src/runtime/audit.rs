@@ -1,0 +1,153 @@
+//! Evidence with which the simulator audits this crate's guarantees. Not a stable API.
+//!
+//! An event states what a component decided. Evidence states what happened at the other
+//! end: a handle was dropped, a signal was queued, an error was read. It is emitted apart
+//! from the code that it vouches for, so that one bug does not remove both. It is not part
+//! of a trace, and is built only if the runtime [is audited](super::Observer::is_audited).
+
+use super::any::AnyRuntime;
+use super::identity::Observer as _;
+use crate::label::Label;
+use crate::types::{ExitReason, FailureId, Incarnation, LeaseId, NodeId, ProcessId};
+
+/// One piece of evidence, grouped by the guarantee that it serves.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Evidence {
+    /// Evidence for "no orphans".
+    Work(WorkEvidence),
+    /// Evidence for "no swallowed errors".
+    Failure(FailureEvidence),
+    /// Evidence for the preconditions of mutual exclusion.
+    Coordination(CoordinationEvidence),
+}
+
+/// Evidence about the owners of processes and tasks.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum WorkEvidence {
+    /// An owner of a process was dropped.
+    OwnerDropped {
+        /// The process.
+        process: ProcessId,
+        /// The kind of owner, such as `handle`.
+        owner: &'static str,
+    },
+    /// A process that no supervisor has stopped has begun to stop.
+    Stopping(ProcessId),
+    /// The handle of a raw task was dropped.
+    TaskHandleDropped {
+        /// The task's node.
+        node: NodeId,
+        /// The incarnation of that node.
+        incarnation: Incarnation,
+        /// The task's number within the incarnation.
+        ordinal: u64,
+    },
+}
+
+/// Evidence about the receivers of failures.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum FailureEvidence {
+    /// The next event settles a failure.
+    Settling {
+        /// The process that is being polled, if any.
+        by: Option<ProcessId>,
+        /// Whether the thread is unwinding.
+        panicking: bool,
+    },
+    /// The failure is about to be escalated, because a link has carried it.
+    Linked {
+        /// The failure.
+        failure: FailureId,
+        /// The process whose exit signal carried it.
+        from: ProcessId,
+    },
+    /// The failure is about to be returned to a caller that reads it later.
+    InTransit(FailureId),
+    /// A caller has read the error of this failure.
+    Received(FailureId),
+    /// An abnormal exit reason was queued at a process, or will terminate it.
+    Signalled {
+        /// The receiver.
+        to: ProcessId,
+        /// The sender, if it is a process.
+        from: Option<ProcessId>,
+        /// Whether the signal is the exit of a child.
+        is_child_exit: bool,
+        /// The reason.
+        reason: ExitReason,
+    },
+    /// The process is one of this crate's supervisors.
+    Supervises(ProcessId),
+    /// The body of the process is about to be dropped before it has returned.
+    Interrupted(ProcessId),
+    /// The body of the process is gone, so it reads no more signals.
+    BodyEnded(ProcessId),
+    /// A task has returned a value to its handle. The value may contain an exit reason.
+    ValueReturned(ProcessId),
+}
+
+/// Evidence about the stores behind coordination events.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CoordinationEvidence {
+    /// The next event belongs to this namespace.
+    Namespace(Namespace),
+    /// A client is about to revoke a lease.
+    Revoking(LeaseId),
+    /// A client is about to delete keys unconditionally.
+    Deleting {
+        /// The first key.
+        start: Vec<u8>,
+        /// The key after the last one, or `None` if the range is open.
+        end: Option<Vec<u8>>,
+    },
+}
+
+/// The scope in which a name denotes one lock, election or barrier.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Namespace {
+    /// The kind of the store's engine.
+    pub kind: &'static str,
+    /// The identity of the store's data, if the engine knows it.
+    pub store: Option<u128>,
+    /// The coordinator's key prefix.
+    pub root: Label,
+}
+
+impl AnyRuntime {
+    /// Builds and emits evidence if the runtime is audited.
+    pub(crate) fn attest(&self, evidence: impl FnOnce() -> Evidence) {
+        if self.is_audited() {
+            self.audit(&evidence());
+        }
+    }
+
+    /// Like [`attest`](Self::attest), for evidence that costs nothing to build.
+    pub(crate) fn attest_failure(&self, evidence: FailureEvidence) {
+        self.attest(|| Evidence::Failure(evidence));
+    }
+}
+
+/// A marker inside the owner of a process, which attests that the owner was dropped. It
+/// does not stop the process.
+pub(crate) struct Owner(Option<Box<(AnyRuntime, Evidence)>>);
+
+impl Owner {
+    pub(crate) fn new(runtime: &AnyRuntime, process: ProcessId, owner: &'static str) -> Self {
+        let dropped = Evidence::Work(WorkEvidence::OwnerDropped { process, owner });
+        let is_audited = runtime.is_audited();
+        Self(is_audited.then(|| Box::new((runtime.clone(), dropped))))
+    }
+
+    /// Gives up the ownership, so that the process may outlive this marker.
+    pub(crate) fn release(&mut self) {
+        self.0 = None;
+    }
+}
+
+impl Drop for Owner {
+    fn drop(&mut self) {
+        if let Some((runtime, dropped)) = self.0.as_deref() {
+            runtime.audit(dropped);
+        }
+    }
+}
