@@ -12,6 +12,7 @@ mod event_queue;
 mod file_content;
 mod file_tree;
 mod files;
+mod handle_marker;
 mod journal;
 mod libc_clocks;
 mod links;

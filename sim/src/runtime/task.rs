@@ -81,7 +81,7 @@ where
     let owner = instance.polled.load(Ordering::Relaxed);
     let ordinal = announce(instance, (owner != 0).then_some(owner), name, place, false);
     run(instance, ordinal, task, handle.end_is_seen());
-    handle
+    super::handle_marker::audited(handle, instance, ordinal)
 }
 
 /// Spawns a task with no owner. `is_seen` returns whether its result has been observed.
