@@ -352,8 +352,7 @@ pub enum WatchError {
     /// [`Reading`](super::Reading).
     #[error(
         "revision {requested} is compacted: the oldest that can be watched is {compacted}; read \
-         the \
-         range again, and watch from there"
+         the range again, and watch from there"
     )]
     Compacted {
         /// The next revision of the watch.

@@ -78,9 +78,8 @@ fn decide(
 enum Notice {
     #[error(
         "{node} bootstrapped a new store without {}, which did not respond. If they have data of \
-         an \
-         earlier store, it is not used. To use it, stop the other nodes and remove the files \
-         of the new store there",
+         an earlier store, it is not used. To use it, stop the other nodes and remove the files of \
+         the new store there",
         names(.without)
     )]
     Founded {

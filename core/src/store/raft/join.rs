@@ -58,8 +58,7 @@ impl Joining {
 pub(super) enum JoinProblem {
     #[error(
         "{node} has no data and is waiting for a cluster to join: {}. Start a node that has \
-         data. If \
-         there is no cluster yet, call `bootstrap` once, on one node",
+         data. If there is no cluster yet, call `bootstrap` once, on one node",
         absent(.silent, .empty)
     )]
     NoCluster {
@@ -80,8 +79,7 @@ pub(super) enum JoinProblem {
     },
     #[error(
         "{node} was removed from cluster {cluster}: it can read and write, but its watches have \
-         failed. \
-         Stop it. To let it join again, start it on an empty directory"
+         failed. Stop it. To let it join again, start it on an empty directory"
     )]
     Removed { node: NodeId, cluster: ClusterId },
 }

@@ -125,8 +125,7 @@ pub(super) async fn change(
         let (voters, absent) = (list(&named(voters)), list(&named(absent)));
         let reason = format!(
             "{absent} of the new voters {voters} do not respond, and without a quorum the store \
-             could \
-             not write: start them first"
+             could not write: start them first"
         );
         return Err(ChangeMembersError::Refused { reason });
     }

@@ -29,8 +29,7 @@ pub enum FoundError {
     /// The node already has data of a cluster. The data was not modified.
     #[error(
         "the directory has data of cluster {cluster}: start the node on it, or bootstrap a new \
-         cluster on \
-         an empty directory"
+         cluster on an empty directory"
     )]
     Exists {
         /// The ID of the existing cluster.

@@ -35,8 +35,7 @@ pub(super) enum PeerMismatch {
     },
     #[error(
         "{node} runs an older release whose clusters have no identity, so it does not exchange \
-         data \
-         with this node: upgrade it to the same release"
+         data with this node: upgrade it to the same release"
     )]
     OtherRelease { node: NodeId },
 }

@@ -100,8 +100,7 @@ impl Content {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the log is damaged from byte {at} to {again}: restore the file, or remove all files of the \
-     store \
-     at this node, which then gets a snapshot from the others"
+     store at this node, which then gets a snapshot from the others"
 )]
 pub(super) struct Damaged {
     at: usize,

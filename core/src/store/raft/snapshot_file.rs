@@ -15,8 +15,7 @@ pub(super) enum SnapshotFileError {
     /// Synced data was lost.
     #[error(
         "the snapshot {file} is damaged: restore it, or remove all files of the store at this \
-         node, \
-         which then gets a snapshot from the others"
+         node, which then gets a snapshot from the others"
     )]
     Damaged {
         /// The file.

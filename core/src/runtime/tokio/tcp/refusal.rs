@@ -24,8 +24,7 @@ pub(super) enum Refusal {
     OtherProtocol(&'static str),
     #[error(
         "the connecting node speaks versions {0} to {1} of the protocol, the listening one {min} \
-         to {max}: \
-         upgrade the older one, through an intermediate release if \
+         to {max}: upgrade the older one, through an intermediate release if \
          necessary", min = VERSIONS.0, max = VERSIONS.1
     )]
     OtherVersion(u16, u16),
