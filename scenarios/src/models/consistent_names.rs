@@ -129,7 +129,7 @@ impl Model<'_> {
         expect_announced(
             self.world,
             1,
-            "reported the store of registry does not answer",
+            "reported the store of registry is unavailable",
         );
         expect_eq!(
             "health",
@@ -177,7 +177,7 @@ impl Model<'_> {
         expect_announced(
             self.world,
             1,
-            "reported the session of registry has ended (Lapsed), and 1 names",
+            "reported the session of registry has ended (Lapsed); 1 names",
         );
         self.site.expect_names("")?;
         self.heal().await?;
