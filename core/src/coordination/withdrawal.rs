@@ -236,7 +236,7 @@ async fn delete(session: &SessionState, withdrawal: &Withdrawal) -> bool {
                 Err(error) => {
                     patience
                         .pause(session, "removing a queue entry", error)
-                        .await
+                        .await;
                 }
             }
         }

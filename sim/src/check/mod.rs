@@ -31,15 +31,13 @@ mod supervisors;
 mod tests;
 
 pub use books::ErrorAccounting;
-pub use boots::{
-    BootNote, BootStateNote, Boots, ServiceNote, ServiceRules, ServiceStateNote, StatusNote,
-};
+pub use boots::Boots;
 pub use checker::{Checker, Findings};
 pub use child_failures::ChildFailures;
 pub use child_order::ChildOrder;
 pub use coordination::{
     Barriers, CounterBounds, CounterFacts, Decisions, DoubleBarriers, Fencing, Leaderships,
-    Leaving, LockHolders, Observers, ProposalAnswer, RequestAnswer, RequestLifecycle, Use,
+    LockHolders, Observers, RequestLifecycle, Use,
 };
 pub use exits::Exits;
 pub use liveness::Liveness;
@@ -49,16 +47,28 @@ pub use orphans::Orphans;
 pub use raft::{RaftLogs, RaftTerms};
 pub(crate) use real_time::REAL_TIME;
 pub use registry::{
-    Agreement, Answers, Asked, Conflicts, Exclusive, Handover, Heard, Holders, NoDeadHolders,
-    Reading, Refusals, Reports, Row, Watchers,
+    Agreement, Answers, Conflicts, Exclusive, Handover, Holders, NoDeadHolders, Refusals, Reports,
+    Watchers,
 };
 pub use restart::RestartBudget;
 pub use shutdown::Shutdown;
-pub use signals::{SignalNote, Signals, ToldSignal};
+pub use signals::Signals;
 pub use standard::standard;
+pub use supervisors::{Significance, Supervisors};
+
+// The notes that the built-in scenarios write for these checkers.
+#[doc(hidden)]
+pub use boots::{BootNote, BootStateNote, ServiceNote, ServiceRules, ServiceStateNote, StatusNote};
+#[doc(hidden)]
+pub use coordination::{Leaving, ProposalAnswer, RequestAnswer};
+#[doc(hidden)]
+pub use registry::{Asked, Heard, Reading, Row};
+#[doc(hidden)]
+pub use signals::{SignalNote, ToldSignal};
+#[doc(hidden)]
 pub use supervisors::{
-    BackoffRules, ChildRules, LimitRules, Significance, SupervisorAnswer, SupervisorCall,
-    SupervisorNote, SupervisorRefusal, SupervisorRules, Supervisors,
+    BackoffRules, ChildRules, LimitRules, SupervisorAnswer, SupervisorCall, SupervisorNote,
+    SupervisorRefusal, SupervisorRules,
 };
 
 /// Renamed to [`ErrorAccounting`].

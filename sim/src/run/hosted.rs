@@ -44,7 +44,7 @@ impl Future for Boot {
             Ok(Poll::Ready(Ok(()))) => {}
             // A stopping node rejects new processes, so errors are expected.
             Ok(Poll::Ready(Err(_))) if state.is_stopping => {}
-            Ok(Poll::Ready(Err(text))) => boot_failed(&mut state, now, instance, text),
+            Ok(Poll::Ready(Err(text))) => boot_failed(&mut state, now, instance, &text),
             Err(caught) => state.journal.end(caught.into()),
         }
         state.node_mut(instance.node).booting = false;

@@ -194,12 +194,12 @@ fn record_exit(state: &mut State, now: u64, node: NodeId, name: &str, error: Opt
 /// Handles a boot error. It fails the run unless a fault blocked the node, which can make
 /// any timeout expire. In that case the program exits and is restarted, as a service
 /// manager would do.
-pub(crate) fn boot_failed(state: &mut State, now: u64, instance: &NodeInstance, error: String) {
+pub(crate) fn boot_failed(state: &mut State, now: u64, instance: &NodeInstance, error: &str) {
     let node = instance.node;
     let program = &mut state.node_mut(node).program;
     if program.was_blocked {
         program.restart_at = Some(now);
-        record_exit(state, now, node, "the boot", Some(&error));
+        record_exit(state, now, node, "the boot", Some(error));
     } else {
         let detail = format!("{node}.{}: {error}", instance.incarnation);
         state

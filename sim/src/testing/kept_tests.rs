@@ -50,7 +50,7 @@ fn shrunk_capsule() -> String {
     let test = test("kept").nodes(1).seeds(0..1).shrink(millis(60_000));
     let test = test.faults(move |_| vec![crash.clone()]);
     capsule_of(&failure(|| {
-        test.run(|world| loses_its_value(world, millis(5)))
+        test.run(|world| loses_its_value(world, millis(5)));
     }))
 }
 

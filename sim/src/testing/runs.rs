@@ -53,7 +53,7 @@ impl Runs {
     }
 
     pub(super) fn perform(&self, separation: Separation) -> Result<Ended, String> {
-        let seeds = self.seeds.iter().flat_map(|seeds| seeds.range());
+        let seeds = self.seeds.iter().flat_map(Seeds::range);
         crate::runtime::check_std_clocks(seeds.map(|seed| self.scenario.plan(seed)))?;
         let watchdog = Watchdog::new(self.limit).with(separation);
         let mut summary = Summary::new(self.scenario.name(), separation);

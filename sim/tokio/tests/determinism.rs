@@ -147,7 +147,8 @@ fn payloads_of_clients_and_within_a_host_are_compared() {
             send_process_id("127.0.0.1:1").await
         })
     };
-    let cases: [(fn(Test) -> Test, &str); 2] = [
+    type Setup = fn(Test) -> Test;
+    let cases: [(Setup, &str); 2] = [
         (from_client, "workload sent 12 bytes to n1:7000"),
         (within_host, "n2 sent 12 bytes to n2:1"),
     ];

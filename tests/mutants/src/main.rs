@@ -29,36 +29,35 @@ use reasons::Reasons;
 /// Interval between progress reports, in seconds.
 const PROGRESS_SECONDS: u64 = 30;
 
-/// Plants errors in the library and says which of them the scenarios of the
-/// simulator find.
+/// Plants bugs in the library and reports which ones the scenarios catch.
 ///
-/// All of them are compiled into one copy of the library; a variable switches them on.
-/// Those that make no difference are listed with their reason in tests/mutants/equivalent.toml,
-/// those that the scenarios miss in survivors.toml.
+/// All mutants are compiled into one copy of the library and enabled at run time.
+/// Equivalent mutants are listed with a reason in tests/mutants/equivalent.toml, and
+/// missed ones in survivors.toml.
 #[derive(Parser)]
 struct Arguments {
     /// Only these domains, such as supervision or store/raft.
     domains: Vec<String>,
-    /// How many mutants of each domain are run; which ones depends on --draw.
+    /// Number of mutants per domain; --draw selects the sample.
     #[arg(long, default_value_t = 25)]
     each: usize,
-    /// Another number draws other mutants; can be repeated.
+    /// The random sample to use; can be repeated.
     #[arg(long, default_value = "0")]
     draw: Vec<usize>,
-    /// How many seeds of each scenario a mutant may survive.
+    /// Number of seeds per scenario.
     #[arg(long, default_value_t = 300)]
     seeds: u64,
-    /// For how many seconds a mutant is run, 0 for as long as its seeds take. Mutants are run
+    /// Timeout per mutant in seconds, or 0 for none. Mutants run
     /// together, so their times add up.
     #[arg(long, default_value_t = 0)]
     seconds: u64,
-    /// How many runs go on at a time.
+    /// Number of parallel runs.
     #[arg(long, default_value_t = 2)]
     jobs: usize,
     /// Run only scenarios whose name begins with this, such as registry; can be repeated.
     #[arg(long)]
     scenario: Vec<String>,
-    /// Build nothing: the library is what it was the last time.
+    /// Reuse the previous build.
     #[arg(long)]
     built: bool,
     /// Only mutants whose line in the result begins with this, such as
@@ -68,7 +67,7 @@ struct Arguments {
     /// List the mutants that no scenario reaches, and run none.
     #[arg(long)]
     unreached: bool,
-    /// Where the copy of the repository is made and built.
+    /// The directory in which the repository is copied and built.
     #[arg(long, default_value = "target/mutants")]
     folder: PathBuf,
 }

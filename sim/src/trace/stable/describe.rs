@@ -8,7 +8,7 @@ use std::fmt;
 use std::time::Duration;
 
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Map, Value};
 use steadfast::Label;
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::failure::FailureId;
@@ -168,7 +168,7 @@ impl<'a> Describer<'a> {
         }
         let mut details = Vec::new();
         for (name, value) in &fields {
-            let is_empty = value.is_null() || value.as_object().is_some_and(|it| it.is_empty());
+            let is_empty = value.is_null() || value.as_object().is_some_and(Map::is_empty);
             let repeats_title = family == "Process" && name == "path";
             if is_empty || repeats_title || UNSTABLE.contains(&(family.as_str(), name.as_str())) {
                 continue;
