@@ -1,7 +1,7 @@
 //! A distributed lock on an existing etcd cluster. Run two instances to see one wait for
 //! the other.
 //!
-//! `cargo run --features etcd --example etcd_lock -- http://127.0.0.1:2379`
+//! `cargo run -p steadfast --features etcd --example etcd_lock -- http://127.0.0.1:2379`
 
 #![allow(clippy::print_stdout, reason = "examples print what happens")]
 

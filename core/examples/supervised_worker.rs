@@ -1,6 +1,6 @@
 //! A worker that fails periodically and is restarted. Ctrl-C shuts it down gracefully.
 //!
-//! `cargo run --example supervised_worker`
+//! `cargo run -p steadfast --example supervised_worker`
 
 #![allow(clippy::print_stdout, reason = "examples print what happens")]
 

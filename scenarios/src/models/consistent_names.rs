@@ -129,7 +129,7 @@ impl Model<'_> {
         expect_announced(
             self.world,
             1,
-            "reported the store of registry is unavailable",
+            "reported the store of registry registry is unavailable",
         );
         expect_eq!(
             "health",

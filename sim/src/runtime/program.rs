@@ -161,7 +161,8 @@ fn program_ended(
     answer: Result<(), String>,
     fails: bool,
 ) {
-    record_exit(state, now, node, name, answer.as_ref().err());
+    let error = answer.as_ref().err().map(String::as_str);
+    record_exit(state, now, node, name, error);
     if let Err(error) = answer
         && !state.is_stopping
         && restart_or_fail(state, now, node, &error)
@@ -180,7 +181,7 @@ pub(crate) fn program_failed(state: &mut State, now: u64, node: NodeId, error: S
 }
 
 /// Records that a program has exited, and schedules the end of its incarnation.
-fn record_exit(state: &mut State, now: u64, node: NodeId, name: &str, error: Option<&String>) {
+fn record_exit(state: &mut State, now: u64, node: NodeId, name: &str, error: Option<&str>) {
     let text = match error {
         None => format!("{name} has ended"),
         Some(error) => format!("{name} has ended with an error: {error}"),
