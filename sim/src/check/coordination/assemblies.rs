@@ -149,8 +149,10 @@ impl DoubleBarriers {
         now: u64,
         findings: &mut Findings,
     ) {
-        // A barrier without arrivals is not a double barrier.
-        if !self.barriers.contains_key(barrier) {
+        // A barrier without arrivals is not a double barrier. An unknown workload may use one
+        // name for both kinds, so there the same holds for each generation.
+        let generations = self.barriers.get(barrier);
+        if !generations.is_some_and(|all| !self.is_lenient || all.contains_key(&generation)) {
             return;
         }
         let known = self.generation(barrier, generation, findings);
