@@ -49,7 +49,14 @@ pub(super) fn shrink(
         .map_err(|error| CommandError::internal("cannot execute a run", &error))?;
     let PlannedRun { plan, run } = &shrunk.planned;
     let capsule = Capsule::new(current_build()?, plan.clone(), run).with_model(target.model());
-    let origin = CapsuleOrigin::new(scenario, failed.plan.clone(), &shrunk.planned, watchdog);
+    // A capsule that is shrunk again keeps the plan that first failed.
+    let original = match target {
+        Target::Capsule { .. } => Capsule::read_original_plan(Path::new(&arguments.target))
+            .map_err(|error| CommandError::usage(error.to_string(), error.remedy()))?,
+        Target::Seed { .. } | Target::Plan { .. } | Target::TraceFile => None,
+    };
+    let original = original.unwrap_or_else(|| failed.plan.clone());
+    let origin = CapsuleOrigin::new(scenario, original, &shrunk.planned, watchdog);
     let capsule = folder.write_shrunk(&capsule, &origin);
     let capsule = capsule.map_err(|error| unwritable(&error))?;
     tell(&shrunk, &capsule, output)?;

@@ -153,6 +153,19 @@ impl Capsule {
         Ok(Some(plan))
     }
 
+    /// Reads the plan that a capsule was shrunk from. Returns `None` if the file has no
+    /// [origin](CapsuleOrigin).
+    ///
+    /// # Errors
+    ///
+    /// Returns the first problem found; see [`CapsuleError`].
+    pub fn read_original_plan(path: &Path) -> Result<Option<Plan>, CapsuleError> {
+        let value = parse(path, &read_bounded(path)?)?;
+        check_format(path, &value)?;
+        let file: CapsuleFile = decode(path, &value)?;
+        Ok(file.origin.map(|origin| origin.plan))
+    }
+
     /// Serializes the capsule. Equal capsules produce the same text.
     ///
     /// # Panics
