@@ -64,7 +64,10 @@ fn unsupported_real_run_is_rejected_before_it_starts() {
             "run --world real store_members",
             "its driver queries all nodes",
         ),
-        ("run --world real journal --nodes 3", "no other number"),
+        (
+            "run --world real journal --nodes 3",
+            "a fixed number of nodes",
+        ),
         ("run --world real locks --nodes 10", "1..=9"),
         ("run --world real locks --nodes 2", "needs 3 to 9 nodes"),
         ("run --world real locks --guided", "--guided"),

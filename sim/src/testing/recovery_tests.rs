@@ -100,7 +100,7 @@ fn node_whose_disk_is_wiped_while_it_is_down_may_restart_without_its_vote() {
 }
 
 #[test]
-#[should_panic(expected = "names no host or node")]
 fn allowed_failure_of_an_unknown_host_is_rejected() {
-    test("typo").allow_failure("sever").run_programs();
+    let text = failure(|| test("typo").allow_failure("sever").run_programs());
+    assert!(text.contains("names no host or node"), "{text}");
 }
