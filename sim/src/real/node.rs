@@ -42,7 +42,7 @@ const ALIVE: Duration = Duration::from_millis(50);
 /// The capacity of the command queue.
 const ORDERS_MAX: usize = 64;
 
-/// Runs one node of a plan, following the commands that the [controller](super::play) sends
+/// Runs one node of a plan, following the commands that the controller sends
 /// on standard input, until the controller exits. `find` looks up a scenario by name.
 ///
 /// # Errors

@@ -16,7 +16,7 @@ use steadfast::runtime::NodeId;
 static HAS_OWN_NAMESPACE: AtomicBool = AtomicBool::new(false);
 
 /// Moves this process, and the children that it starts afterwards, into a new network
-/// namespace. There, [`play`](super::play) injects faults at the packet level: a cut link
+/// namespace. There, `play` injects faults at the packet level: a cut link
 /// drops all packets, so that its TCP connections stall, and links can drop a fraction of
 /// their packets.
 ///
