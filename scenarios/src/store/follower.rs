@@ -43,11 +43,13 @@ pub(crate) async fn follow(context: Context<SimRuntime>, store: Store) {
 /// | invariant | violated when |
 /// |---|---|
 /// | `every_change` | a watch reports a change that is not the next version of its key |
-/// | `told` | no watch reports any change |
+/// | `told` | no watch reports any change, although a client operation succeeded |
 #[derive(Default)]
 pub(crate) struct Followers {
     /// The last reported version, by watch and register.
     versions: BTreeMap<String, u64>,
+    /// Whether any client operation succeeded. Faults can prevent all of them.
+    was_available: bool,
 }
 
 impl Followers {
@@ -69,6 +71,7 @@ impl Checker for Followers {
         let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
             return;
         };
+        self.was_available |= text.contains(r#""type":"ok""#);
         let Some((of, version)) = text
             .strip_prefix(FOLLOWED)
             .and_then(|noted| noted.trim_start().rsplit_once(' '))
@@ -87,7 +90,7 @@ impl Checker for Followers {
     }
 
     fn finish(&mut self, findings: &mut Findings) {
-        if self.versions.is_empty() {
+        if self.was_available && self.versions.is_empty() {
             findings.violated("told", "no follower received any change");
         }
     }

@@ -161,6 +161,9 @@ impl DoubleBarriers {
             Some(standing) => *standing = Standing::Inside,
             None => findings.violated("whoever_passes_was_counted", who.as_str()),
         }
+        if let Some(detail) = known.left_behind.remove(&session) {
+            findings.violated("nobody_leaves_before_all_do", detail);
+        }
         known.passed += 1;
         known.last_passed = Some(now);
         if known.passed > known.expected {
@@ -186,13 +189,16 @@ impl DoubleBarriers {
         // If the count exceeds the expected number, some participant has withdrawn without
         // confirmation yet, possibly one that appears to be waiting.
         let certain = counted.count() as u64 <= known.expected;
-        let inside = known.members.iter();
-        let mut inside = inside.filter(|(_, standing)| {
-            standing.blocks() && (certain || **standing != Standing::Waiting)
-        });
-        if let Some((other, standing)) = inside.next() {
+        for (other, standing) in known.members.iter().filter(|(_, it)| it.blocks()) {
             let detail = format!("{session} left {barrier} {generation}, {other} {standing}");
-            findings.violated("nobody_leaves_before_all_do", detail);
+            if *standing == Standing::Inside {
+                return findings.violated("nobody_leaves_before_all_do", detail);
+            }
+            // The waiter may have been replaced, with neither change confirmed yet. Only its
+            // pass shows that it was still there.
+            if certain {
+                known.left_behind.entry(*other).or_insert(detail);
+            }
         }
     }
 
@@ -287,7 +293,11 @@ impl DoubleBarriers {
                 self.sessions.insert(*session, node);
             }
             SessionEvent::Ended { session, .. } => {
-                self.sessions.remove(session);
+                // A crash can still come before a waiter is notified of the session's end.
+                let mut generations = self.barriers.values().flat_map(BTreeMap::values);
+                if !generations.any(|it| it.members.get(session) == Some(&Standing::Waiting)) {
+                    self.sessions.remove(session);
+                }
             }
             SessionEvent::Removed { .. } => {}
         }

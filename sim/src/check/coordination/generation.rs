@@ -82,6 +82,9 @@ pub(super) struct Generation {
     /// Number of participants that have passed, and the time of the last pass.
     pub(super) passed: u64,
     pub(super) last_passed: Option<u64>,
+    /// The participants that appeared to be waiting when another left, each with the
+    /// violation to report if it passes.
+    pub(super) left_behind: BTreeMap<LeaseId, String>,
     /// The time of the reset, if any.
     pub(super) reset: Option<u64>,
 }

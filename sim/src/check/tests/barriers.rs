@@ -168,6 +168,14 @@ fn g04_who_gave_up_and_has_not_been_told_so_keeps_nobody_inside() {
 }
 
 #[test]
+fn leaving_before_a_waiter_is_a_violation_once_the_waiter_passes() {
+    let left = History::new().all_come().enters(1);
+    let left = left.says_it_leaves(1).leaves(1);
+    assert_eq!(assemblies(left.clone()), NONE);
+    assert_eq!(assemblies(left.enters(2)), ["nobody_leaves_before_all_do"]);
+}
+
+#[test]
 fn g09_whoever_was_not_counted_or_is_one_too_many_is_found() {
     let stranger = History::new().all_come().enters(1).enters(4);
     assert_eq!(assemblies(stranger), ["whoever_passes_was_counted"]);
