@@ -31,10 +31,9 @@ pub(super) fn bound_at<T>(
     to: SocketAddr,
 ) -> Option<Bound> {
     let address = match to.ip().to_canonical() {
-        address if model == SimulationModel::V1 => address,
         // As a destination, a wildcard means the loopback address.
-        ANY_V4 => Ipv4Addr::LOCALHOST.into(),
-        ANY_V6 => Ipv6Addr::LOCALHOST.into(),
+        ANY_V4 if model != SimulationModel::V1 => Ipv4Addr::LOCALHOST.into(),
+        ANY_V6 if model != SimulationModel::V1 => Ipv6Addr::LOCALHOST.into(),
         address @ (IpAddr::V4(_) | IpAddr::V6(_)) => address,
     };
     let candidates = [address, ANY_V4, ANY_V6].map(|bound| (to.port(), bound));
