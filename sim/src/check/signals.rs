@@ -219,6 +219,9 @@ struct Process {
     /// The reason with which it must exit, and since when.
     exit: Option<(ExitReason, u64)>,
     killed: Option<u64>,
+    /// Whether its exit reason may have been fixed when it was killed, because it was
+    /// already waiting for its children.
+    may_outlast_kill: bool,
 }
 
 impl Signals {
@@ -297,7 +300,9 @@ impl Signals {
                 reason,
             } => self.exit(record, process, (from, &reason, false)),
             SignalNote::Killed { process } => {
+                let has_children = self.processes.values().any(|it| it.parent == Some(process));
                 if let Some(process) = self.processes.get_mut(&process) {
+                    process.may_outlast_kill |= has_children && process.exit.is_some();
                     process.killed.get_or_insert(record.time);
                 }
             }
@@ -452,6 +457,9 @@ impl Signals {
             });
             let expected = match (&gone.returned, gone.killed, &gone.exit) {
                 (Some(returned), ..) => Some(returned),
+                (None, Some(_), Some((exit, _))) if gone.may_outlast_kill && exit == reason => {
+                    Some(exit)
+                }
                 (None, Some(_), _) => Some(&ExitReason::Killed),
                 (None, None, Some((exit, _))) => Some(exit),
                 (None, None, None) => None,
