@@ -1,6 +1,7 @@
 //! The process that runs the health check of one service.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::health::{Health, HealthCheck, Observation};
 use super::shared_state::SharedState;
@@ -20,28 +21,39 @@ pub(super) async fn run(
 ) {
     loop {
         let process = shared.with_table(|table| table.process(&name));
-        if let Some(process) = process {
-            let observation = observe(&context, &runs, &name, &check, process).await;
+        if let Some(process) = process
+            && let Some(observation) = observe(&context, &runs, &name, &check, process).await
+        {
             shared.record(&context, &name, process, observation);
         }
         context.runtime().sleep(check.interval).await;
     }
 }
 
-/// Runs the check once.
+/// Runs the check once. Returns `None` if the timeout passed before the check began, as it
+/// can while the node is paused: that is no evidence about the service.
 async fn observe(
     context: &Context,
     runs: &TaskSupervisorRef,
     name: &Label,
     check: &HealthCheck,
     process: ProcessId,
-) -> Observation {
+) -> Option<Observation> {
     let body = check.body.clone();
     let spec = TaskSpec::new(name).shutdown(ShutdownPolicy::Brutal);
-    let started = runs.spawn_async_nolink(context, spec, move |own| body(own, process));
+    let began = Arc::new(AtomicBool::new(false));
+    let begin = Arc::clone(&began);
+    let started = runs.spawn_async_nolink(context, spec, move |own| async move {
+        begin.store(true, Ordering::Release);
+        body(own, process).await
+    });
     let mut task = match started {
         Ok(task) => task,
-        Err(refused) => return Observation::Failed(format!("not checked: {refused}").into()),
+        Err(refused) => {
+            return Some(Observation::Failed(
+                format!("not checked: {refused}").into(),
+            ));
+        }
     };
     let _owner = task.owner("health check");
     let answer = match task.poll_for(check.limit).await {
@@ -52,12 +64,13 @@ async fn observe(
             Ok(Ok(Some(answer))) => Ok(answer),
             Ok(Err(failed)) => Err(failed),
             Ok(Ok(None)) | Err(_) => {
-                let limit = check.limit;
-                return Observation::Failed(format!("check timed out after {limit:?}").into());
+                let reason = format!("check timed out after {:?}", check.limit);
+                let began = began.load(Ordering::Acquire);
+                return began.then(|| Observation::Failed(reason.into()));
             }
         },
     };
-    match answer {
+    Some(match answer {
         Ok(Ok(Health::Good)) => Observation::Good,
         Ok(Ok(Health::Degraded(how))) => Observation::Degraded(how),
         Ok(Err(reason)) => Observation::Failed(format!("check failed: {reason}").into()),
@@ -70,5 +83,5 @@ async fn observe(
             | TaskError::AnswerTaken { .. }
             | TaskError::NotStarted(_)),
         ) => Observation::Failed(format!("not checked: {error}").into()),
-    }
+    })
 }

@@ -36,7 +36,8 @@ pub(super) struct Thresholds {
 /// A periodic health check of one service.
 ///
 /// Each run is a task with a timeout. A run that panics or times out counts as a failure,
-/// and the next run follows after the interval.
+/// and the next run follows after the interval. A run that could not begin before its
+/// timeout, because the node was paused, is not counted.
 #[derive(Clone)]
 pub struct HealthCheck<R: Runtime = AnyRuntime> {
     pub(super) interval: Duration,
