@@ -17,9 +17,6 @@ use crate::cli::{CommandError, Format, Interruption, Output, RunArguments, Subje
 use crate::exit_code::ExitCode;
 use crate::specimens::CaughtBy;
 
-/// Number of searches per specimen. Odd, so that the median is well defined.
-const HUNTS: u64 = 9;
-
 /// Distance between the starting seeds of searches.
 const STRIDE: u64 = 1_000_000;
 
@@ -73,7 +70,7 @@ pub(super) fn run_specimens(
         hunted.push(Hunted::new(scenario.name(), expected));
     }
     let seeds = seeds_or(arguments, SEEDS_DEFAULT);
-    let hunts = hunts(scenarios.len(), seeds);
+    let hunts = hunts(scenarios.len(), arguments.searches, seeds);
     let interruption = Interruption::awaited()?;
     let bar = progress(hunts.len() as u64);
     let mut begun = hunts.iter();
@@ -131,9 +128,9 @@ pub(super) fn run_specimens(
 }
 
 /// Returns the searches for the given number of specimens.
-fn hunts(specimens: usize, seeds: Seeds) -> Vec<Hunt> {
+fn hunts(specimens: usize, searches: u64, seeds: Seeds) -> Vec<Hunt> {
     let hunts = (0..specimens).flat_map(|scenario| {
-        (0..HUNTS).map(move |hunt| Hunt {
+        (0..searches).map(move |hunt| Hunt {
             scenario,
             first: (hunt * STRIDE).saturating_add(seeds.range().start),
             seeds_max: seeds.count(),
@@ -257,7 +254,8 @@ fn write(
         return output.line("no search was completed");
     }
     output.line(format!(
-        "Each specimen has a known bug, and is searched from {HUNTS} different starting seeds."
+        "Each specimen has a known bug, and is searched from {}.",
+        counted(arguments.searches, "starting seed")
     ))?;
     output.line("MEDIAN and MAX are the number of seeds that a search needed to catch the bug.")?;
     let specimens = counted(hunted.len() as u64, "specimen");

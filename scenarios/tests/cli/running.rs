@@ -169,6 +169,8 @@ fn a_specimen_is_caught_or_the_command_fails() {
         assert_eq!(specimen["caught"], specimen["hunts"], "{specimen}");
         assert!(specimen["median"].as_u64().unwrap() >= 1, "{specimen}");
     }
+    let once = steadfast.json("run --specimens unsupervised_spawn --searches 1 --format json");
+    assert_eq!(once[0]["hunts"], 1, "{once}");
     let said = steadfast.say("run --specimens unsupervised_spawn");
     assert_eq!(said.code, 0, "{said:?}");
     // One seed is not enough for this one, from every first seed.

@@ -59,6 +59,10 @@ pub(crate) struct RunArguments {
     /// until it is caught.
     #[arg(help_heading = RUNS, long)]
     pub(crate) specimens: bool,
+    /// With --specimens: the number of searches for each specimen, each from another
+    /// starting seed.
+    #[arg(help_heading = RUNS, long, value_name = "N", default_value_t = 9, value_parser = clap::value_parser!(u64).range(1..=1_000), requires = "specimens")]
+    pub(crate) searches: u64,
     /// With --specimens: also search with uniform plans (no swarm testing) and with
     /// coverage-guided plans, and compare the number of runs that each strategy needs.
     #[arg(help_heading = RUNS, long, requires = "specimens")]
