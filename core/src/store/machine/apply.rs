@@ -52,6 +52,12 @@ impl Machine {
         self.keys.revision()
     }
 
+    /// Returns the total size of the live keys and values, which [`Limits::bytes_max`] limits.
+    #[must_use]
+    pub const fn bytes(&self) -> usize {
+        self.keys.live_bytes()
+    }
+
     /// Returns the oldest revision that can be read and watched, or [`Revision::NONE`] if
     /// nothing has been compacted.
     #[must_use]

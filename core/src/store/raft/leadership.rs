@@ -17,6 +17,8 @@ struct Known {
     replaces: Option<(Vote, Timestamp)>,
     /// The highest vote received from a leader.
     observed: Option<Vote>,
+    /// The time of the last message from that leader.
+    heard: Option<Timestamp>,
     /// The leader known to openraft when a hint was received, and the hinted leader.
     hint: Option<(Option<u32>, u32)>,
 }
@@ -81,11 +83,16 @@ impl Leadership {
     }
 
     /// Records a message from the leader with this vote.
-    pub(super) fn observe(&self, vote: Vote) {
+    pub(super) fn observe(&self, vote: Vote, now: Timestamp) {
         let mut known = self.lock();
-        if known.observed.is_none_or(|observed| vote > observed) {
-            known.observed = Some(vote);
+        if known.observed.is_none_or(|observed| vote >= observed) {
+            (known.observed, known.heard) = (Some(vote), Some(now));
         }
+    }
+
+    /// Returns the time of the last message from the latest leader.
+    pub(super) fn last_heard(&self) -> Option<Timestamp> {
+        self.lock().heard
     }
 
     /// Returns the highest vote received from a leader. openraft reports a vote only after

@@ -94,6 +94,18 @@ impl Running {
         self.silent.load(Ordering::Acquire)
     }
 
+    /// Returns `true` if this node is a leader to which a quorum responds, or follows a leader
+    /// that is sending.
+    pub(super) fn has_quorum(&self) -> bool {
+        let limit = self.timeouts.election * 2;
+        if self.leader() != Some(self.id()) {
+            let (heard, now) = (self.leadership.last_heard(), self.node.runtime().now());
+            return heard.is_some_and(|heard| now.since(heard) < limit);
+        }
+        let acknowledged = self.raft.data_metrics().borrow().millis_since_quorum_ack;
+        acknowledged.is_some_and(|millis| Duration::from_millis(millis) < limit)
+    }
+
     /// Returns `true` if too many entries are uncommitted to append more. Without this
     /// limit, the log of a leader without a quorum would grow indefinitely.
     pub(super) fn is_backlogged(&self) -> bool {
@@ -209,7 +221,7 @@ impl Running {
         let raft = &self.raft;
         Some(match request {
             Request::Append(rpc) => {
-                self.leadership.observe(rpc.vote);
+                self.leadership.observe(rpc.vote, self.node.runtime().now());
                 Response::Append(raft.append_entries(rpc).await.ok()?)
             }
             Request::Vote(rpc, replaced) => {
@@ -220,7 +232,7 @@ impl Running {
             }
             Request::TimeoutNow(leader) => transfer::timeout_now(self, leader).await?,
             Request::Snapshot(rpc) => {
-                self.leadership.observe(rpc.vote);
+                self.leadership.observe(rpc.vote, self.node.runtime().now());
                 Response::Snapshot(match raft.install_snapshot(rpc).await {
                     Ok(answer) => Ok(answer),
                     Err(RaftError::APIError(error)) => Err(error.try_into().ok()?),

@@ -10,6 +10,7 @@ use super::cluster::{Affiliation, ClusterId};
 use super::consensus::Metrics;
 use super::driver;
 use super::engine::{DynRaftEngine, RaftEngine};
+use super::join;
 use super::members::{self, ChangeMembersError};
 use super::options::RaftOptions;
 use super::transfer::{self, TransferError};
@@ -61,6 +62,16 @@ pub struct RaftStatus {
     /// The cluster ID, which is the same on all members. `None` until the cluster has
     /// committed its first entry, or while this node has no data.
     pub cluster: Option<ClusterId>,
+    /// On the leader, whether a quorum has responded within two election timeouts. Elsewhere,
+    /// whether this node has received a message from the leader in that time.
+    pub has_quorum: bool,
+    /// The total size of the live keys and values, in bytes.
+    pub bytes: usize,
+    /// The quota for `bytes`; see [`Limits::bytes_max`](crate::store::Limits::bytes_max).
+    pub bytes_max: usize,
+    /// The reason why this node does not take full part in its cluster: it is waiting for a
+    /// snapshot, is repairing damaged files, was removed, or has stopped serving.
+    pub problem: Option<String>,
 }
 
 impl<R: Runtime> RaftStore<R> {
@@ -267,6 +278,12 @@ fn restartable(runtime: AnyRuntime, options: RaftOptions) -> (Arc<dyn DynRaftEng
 fn status(engine: &RaftEngine) -> Option<RaftStatus> {
     let running = engine.running().ok()?;
     let (term, leader) = running.term_and_leader();
+    let has_quorum = running.has_quorum();
+    let problem = join::problem(&running).map(|problem| problem.to_string());
+    let (bytes, bytes_max) = {
+        let state = running.shared.lock();
+        (state.machine.bytes(), state.machine.limits().bytes_max)
+    };
     let metrics = running.raft.metrics();
     let metrics = metrics.borrow();
     let members = metrics.membership_config.membership();
@@ -288,6 +305,10 @@ fn status(engine: &RaftEngine) -> Option<RaftStatus> {
                 None
             }
         },
+        has_quorum,
+        bytes,
+        bytes_max,
+        problem,
     })
 }
 
