@@ -100,10 +100,15 @@ macro_rules! bytes {
             }
         }
 
-        /// Formats printable ASCII as text and escapes other bytes.
+        /// Formats valid UTF-8 unchanged, including control characters. In any other byte
+        /// string, everything but printable ASCII is escaped. For logs, use `{:?}`, which
+        /// always escapes.
         impl fmt::Display for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                self.0.escape_ascii().fmt(f)
+                match str::from_utf8(&self.0) {
+                    Ok(text) => f.pad(text),
+                    Err(_) => self.0.escape_ascii().fmt(f),
+                }
             }
         }
 
@@ -125,4 +130,23 @@ bytes! {
     /// The value of a key: a possibly empty byte string. Must not be longer than
     /// [`Limits::value_len_max`](super::Limits::value_len_max).
     Value
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn valid_utf8_is_displayed_unchanged() {
+        for text in ["", "Zoë", "it's", r#"{"a":1}"#, r"C:\dir", "a\nb\0"] {
+            assert_eq!(Value::from(text).to_string(), text);
+            assert_eq!(Key::from(text).to_string(), text);
+        }
+    }
+
+    #[test]
+    fn binary_data_and_debug_output_are_escaped() {
+        assert_eq!(Value::from(&b"a\n\xff"[..]).to_string(), r"a\n\xff");
+        assert_eq!(format!("{:?}", Key::from("ë\n")), r#""\xc3\xab\n""#);
+    }
 }
