@@ -4,7 +4,8 @@
 //! identifies its kind, and `node` and `incarnation` its source. The other fields are those
 //! of the [`Event`](crate::event::Event), flattened and with the same names. Ids, names and
 //! reasons are text, counts are numbers, and durations are milliseconds in a field ending
-//! in `_ms`. Fields without a value are omitted.
+//! in `_ms`. Fields without a value are omitted. Control characters in text are escaped, as
+//! in `\n` and `\u{1b}`, so that an event is always one line.
 //!
 //! | `event` | level | fields |
 //! |---|---|---|

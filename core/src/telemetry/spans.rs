@@ -6,7 +6,9 @@
 use tracing::level_filters::LevelFilter;
 use tracing::{Span, debug_span};
 
+use super::emit::Field as _;
 use super::words::milliseconds;
+use crate::runtime::OneLine;
 use crate::types::{FencingToken, LeaseId, ProcessId};
 
 /// Returns `true` if a subscriber may be interested in spans.
@@ -21,10 +23,11 @@ pub(crate) fn process(process: ProcessId, path: &str, on_behalf: bool) -> Option
         return None;
     }
     let span = if on_behalf {
-        debug_span!(target: "steadfast::span", "process", otel.name = path,
+        debug_span!(target: "steadfast::span", "process", otel.name = path.escaped(),
             steadfast.process = %process)
     } else {
-        debug_span!(target: "steadfast::span", parent: None, "process", otel.name = path,
+        debug_span!(target: "steadfast::span", parent: None, "process",
+            otel.name = path.escaped(),
             steadfast.process = %process)
     };
     (!span.is_disabled()).then_some(span)
@@ -36,7 +39,8 @@ pub(crate) fn call(message: &str, limit: std::time::Duration) -> Span {
         return Span::none();
     }
     debug_span!(target: "steadfast::span", "call", otel.kind = "client",
-        rpc.system.name = "steadfast", rpc.method = message, limit_ms = milliseconds(limit))
+        rpc.system.name = "steadfast", rpc.method = message.escaped(),
+        limit_ms = milliseconds(limit))
 }
 
 /// Returns a span for a store request.
@@ -53,8 +57,9 @@ pub(crate) fn acquire(name: &str, session: LeaseId) -> Span {
     if !are_wanted() {
         return Span::none();
     }
-    debug_span!(target: "steadfast::span", "acquire", otel.name = format!("acquire {name}"),
-        steadfast.lock = name, steadfast.session = session.0)
+    debug_span!(target: "steadfast::span", "acquire",
+        otel.name = format!("acquire {}", OneLine(name)),
+        steadfast.lock = name.escaped(), steadfast.session = session.0)
 }
 
 /// Returns a span for the time that a lock or leadership is held.
@@ -62,6 +67,8 @@ pub(crate) fn hold(name: &str, session: LeaseId, token: FencingToken) -> Span {
     if !are_wanted() {
         return Span::none();
     }
-    debug_span!(target: "steadfast::span", "hold", otel.name = format!("hold {name}"),
-        steadfast.lock = name, steadfast.session = session.0, steadfast.token = token.0.0)
+    debug_span!(target: "steadfast::span", "hold",
+        otel.name = format!("hold {}", OneLine(name)),
+        steadfast.lock = name.escaped(), steadfast.session = session.0,
+        steadfast.token = token.0.0)
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -69,16 +70,20 @@ const PROCESS: ProcessId = ProcessId {
 };
 
 fn collect(level_max: Level, events: &[Event]) -> Vec<Seen> {
+    capture(level_max, || {
+        for event in events {
+            emit(NodeId(1), Incarnation(2), event);
+        }
+    })
+}
+
+fn capture(level_max: Level, log: impl FnOnce()) -> Vec<Seen> {
     let seen = Arc::default();
     let collector = Collector {
         level_max,
         seen: Arc::clone(&seen),
     };
-    tracing::subscriber::with_default(collector, || {
-        for event in events {
-            emit(NodeId(1), Incarnation(2), event);
-        }
-    });
+    tracing::subscriber::with_default(collector, log);
     std::mem::take(&mut *seen.lock().unwrap())
 }
 
@@ -215,4 +220,52 @@ fn facts_below_the_level_of_the_subscriber_are_not_recorded() {
     let seen = collect(Level::WARN, &[spawned(None), restart()]);
     assert_eq!(seen.len(), 1);
     assert_eq!(seen[0].fields["event"], "child.restart_scheduled");
+}
+
+#[test]
+fn control_characters_are_escaped_in_every_kind_of_field() {
+    const TEXT: &str = "tea\nERROR forged\u{1b}[2J";
+    let exited = ProcessEvent::Exited {
+        process: PROCESS,
+        reason: ExitReason::Panic(TEXT.into()),
+    };
+    let planned = Event::Boot(BootEvent::Planned {
+        order: vec![TEXT.into()],
+    });
+    let seen = capture(Level::TRACE, || {
+        let source = emit::Source(NodeId(1), Incarnation(2));
+        super::process::process(source, &exited, Some(&TEXT.into()), Some(TEXT));
+        emit(NodeId(1), Incarnation(2), &planned);
+    });
+    for (event, field) in [(0, "reason"), (0, "path"), (0, "place"), (1, "order")] {
+        let value = &seen[event].fields[field];
+        assert!(value.ends_with(r"tea\nERROR forged\u{1b}[2J"), "{value:?}");
+    }
+}
+
+/// The runtime is below this module, so it calls `tracing` directly instead of `emit!`.
+#[test]
+fn direct_log_calls_escape_every_formatted_field() {
+    /// Ids, addresses and source locations.
+    const WITHOUT_TEXT: [&str; 4] = ["self.peer", "peer", "from", "place"];
+    let levels =
+        ["trace", "debug", "info", "warn", "error"].map(|level| format!("{level}!(target"));
+    let mut paths = vec![PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/src"))];
+    let mut checked = 0;
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            paths.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
+            continue;
+        }
+        let source = std::fs::read_to_string(&path).unwrap_or_default();
+        let calls = levels.iter().flat_map(|level| source.split(level).skip(1));
+        let calls = calls.filter_map(|rest| rest.split(");").next());
+        for field in calls.flat_map(|call| call.split('%').skip(1)) {
+            let value = field.split([',', '(']).next().unwrap().trim();
+            let is_safe = value.ends_with("OneLine") || WITHOUT_TEXT.contains(&value);
+            assert!(is_safe, "{}: wrap `{value}` in `OneLine`", path.display());
+            checked += 1;
+        }
+    }
+    assert!(checked > 5, "the log calls were not found");
 }
