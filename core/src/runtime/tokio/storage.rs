@@ -3,9 +3,12 @@
 //! The layout is flat: a `/` in a [`FileName`] is stored as `+`, so that `a` and `a/b` can
 //! both exist and one directory fsync covers all names. A name that ends in `~` is an
 //! unfinished replacement.
+//!
+//! On Unix, new files and directories are accessible only to their owner. Existing ones keep
+//! their permissions.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -45,7 +48,7 @@ impl Stripe {
         let known = match known {
             Some(known) => known,
             None => {
-                let open = OpenOptions::new().create(true).append(true).open(path)?;
+                let open = private_file().create(true).append(true).open(path)?;
                 (file.clone(), open)
             }
         };
@@ -92,11 +95,7 @@ impl Directory {
     /// Opens the directory for one runtime, creating it if necessary. `nonce` must be
     /// unique. `handle` provides the blocking thread pool.
     pub(super) fn open(root: &Path, nonce: u64, handle: Handle) -> Result<Self, ClaimError> {
-        fs::create_dir_all(root)?;
-        let root = root.canonicalize()?;
-        if let Some(parent) = root.parent() {
-            sync_directory(parent)?;
-        }
+        let root = create_private_directory(root, &mut sync_directory)?;
         Ok(Self {
             claim: Claim::take(&root, nonce)?,
             root: root.into(),
@@ -262,9 +261,51 @@ impl Directory {
     }
 }
 
+/// Returns options that create a file which only its owner can access.
+pub(super) fn private_file() -> OpenOptions {
+    let mut options = File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options
+}
+
+/// Creates a directory and its missing ancestors, accessible only to their owner, and returns
+/// its canonical path. Calls `sync` on the parent of each, so that none is lost in a crash.
+fn create_private_directory(
+    path: &Path,
+    sync: &mut impl FnMut(&Path) -> io::Result<()>,
+) -> io::Result<PathBuf> {
+    let path = std::path::absolute(path)?;
+    let missing: Vec<_> = path.ancestors().take_while(|it| !it.is_dir()).collect();
+    let mut sync_parent = |directory: &Path| {
+        let directory = directory.canonicalize()?;
+        directory.parent().map_or(Ok(()), &mut *sync)
+    };
+    if let Some(existing) = path.ancestors().nth(missing.len()) {
+        // Another node, or an interrupted start, may have created it without syncing yet.
+        let synced = sync_parent(existing);
+        // Otherwise it is not ours, and its parent may be unreadable.
+        if missing.is_empty() {
+            synced?;
+        }
+    }
+    let mut builder = DirBuilder::new();
+    // Tolerates a directory that another node creates at the same time.
+    builder.recursive(true);
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+    for directory in missing.into_iter().rev() {
+        builder.create(directory)?;
+        sync_parent(directory)?;
+    }
+    path.canonicalize()
+}
+
 /// Writes and syncs a file, so that its contents are durable before it is renamed.
 fn write_whole(path: &Path, data: &[u8]) -> io::Result<()> {
-    let mut open = File::create(path)?;
+    // A leftover file would keep its permissions. If it cannot be removed, opening fails.
+    drop(fs::remove_file(path));
+    let mut open = private_file().write(true).create_new(true).open(path)?;
     open.write_all(data)?;
     open.sync_all()
 }
@@ -302,5 +343,58 @@ fn io_error(operation: StorageOperation, file: &str, error: &io::Error) -> Stora
         operation,
         file: file.to_owned(),
         reason: error.to_string(),
+    }
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+
+    fn mode(path: &Path) -> u32 {
+        path.metadata().unwrap().permissions().mode() & 0o777
+    }
+
+    #[tokio::test]
+    async fn new_files_and_directories_are_private_and_existing_directories_are_unchanged() {
+        let top = tempfile::tempdir().unwrap();
+        fs::set_permissions(top.path(), fs::Permissions::from_mode(0o755)).unwrap();
+        let root = top.path().join("data/1");
+        let Ok(directory) = Directory::open(&root, 1, Handle::current()) else {
+            panic!("cannot open {}", root.display());
+        };
+        let [log, vote] = ["log", "vote"].map(|name| FileName::new(name).unwrap());
+        directory.append(&log, b"entry", true).await.unwrap();
+        // An interrupted replacement by an earlier release.
+        fs::write(root.join("vote~"), "old").unwrap();
+        directory.replace(&vote, b"vote").await.unwrap();
+        replace_file(&root.join("backup"), b"backup").unwrap();
+
+        let directories = [top.path(), &top.path().join("data"), &root].map(mode);
+        assert_eq!(directories, [0o755, 0o700, 0o700]);
+        let files = root.read_dir().unwrap();
+        let files: Vec<_> = files.map(|file| mode(&file.unwrap().path())).collect();
+        // The fourth is the lock file.
+        assert_eq!(files, [0o600; 4]);
+    }
+
+    #[test]
+    fn the_parent_of_every_created_directory_is_synced() {
+        let temporary = tempfile::tempdir().unwrap();
+        let top = temporary.path().canonicalize().unwrap();
+        let synced = || {
+            let mut synced = Vec::new();
+            let mut sync = |parent: &Path| {
+                synced.push(parent.to_owned());
+                Ok(())
+            };
+            let root = create_private_directory(&top.join("a/b/c"), &mut sync);
+            assert_eq!(root.unwrap(), top.join("a/b/c"));
+            synced
+        };
+        let (above, a, b) = (top.parent().unwrap(), top.join("a"), top.join("a/b"));
+        assert_eq!(synced(), [above, &top, &a, &b]);
+        assert_eq!(synced(), [b]);
     }
 }
