@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// The PEM files with which nodes authenticate each other over TLS.
 ///
 /// The certificate of node 1 in the cluster `shop` must be valid for the DNS name
-/// `n1.shop`, for both server and client authentication.
+/// `n1.shop` (or `*.shop`), for both server and client authentication.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]

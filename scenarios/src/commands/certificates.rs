@@ -31,6 +31,7 @@ pub(super) fn certificates(
     arguments: &CertificatesArguments,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
+    check_cluster(&arguments.cluster)?;
     let directory = &arguments.out;
     let numbers: BTreeSet<u32> = arguments.nodes.iter().copied().collect();
     let names: Vec<_> = numbers.iter().map(|number| format!("n{number}")).collect();
@@ -60,6 +61,21 @@ pub(super) fn certificates(
         names[0], authority, of_node[0], of_node[1]
     ))?;
     Ok(ExitCode::Passed)
+}
+
+/// Rejects a cluster name that makes the nodes' DNS names invalid. No node could use the
+/// certificates.
+fn check_cluster(cluster: &str) -> Result<(), CommandError> {
+    let is_valid = |part: &str| part.len() <= 63 && !part.starts_with('-') && !part.ends_with('-');
+    let is_number = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
+    if cluster.split('.').all(is_valid) && !cluster.rsplit('.').next().is_some_and(is_number) {
+        return Ok(());
+    }
+    Err(CommandError::usage(
+        format!("`n1.{cluster}` is not a valid DNS name"),
+        "choose a cluster name whose parts have at most 63 characters and do not begin or end \
+         with `-`, and whose last part is not a number",
+    ))
 }
 
 /// Loads the CA from `directory`, or creates it if there is none.
@@ -133,4 +149,19 @@ fn write(path: &Path, content: &str, secret: bool) -> Result<(), CommandError> {
         .open(path)
         .and_then(|mut file| file.write_all(content.as_bytes()));
     written.map_err(|error| CommandError::unwritable(path, &error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cluster_names_that_are_invalid_in_dns_are_rejected() {
+        for valid in ["shop", "2024.shop", "shop-2024"] {
+            assert!(check_cluster(valid).is_ok(), "{valid}");
+        }
+        for invalid in ["2024", "shop.1", "-shop", "shop-.eu", &"a".repeat(64)] {
+            assert!(check_cluster(invalid).is_err(), "{invalid}");
+        }
+    }
 }

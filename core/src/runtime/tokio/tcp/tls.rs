@@ -4,26 +4,24 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use tokio::net::TcpStream;
-use tokio_rustls::rustls::client::{Resumption, verify_server_name};
+use tokio_rustls::rustls::client::Resumption;
+use tokio_rustls::rustls::client::danger::ServerCertVerifier as _;
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
-use tokio_rustls::rustls::server::danger::ClientCertVerifier;
-use tokio_rustls::rustls::server::{
-    NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier,
-};
+use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use tokio_rustls::rustls::version::TLS13;
-use tokio_rustls::rustls::{
-    AlertDescription, CertificateError, ClientConfig, Error, RootCertStore, ServerConfig,
-};
+use tokio_rustls::rustls::{ClientConfig, Error, RootCertStore, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::Stream;
 use super::refusal::Refusal;
+use super::tls_errors::{UNSUPPORTED_KEY, describe, describe_pem};
+use super::tls_expiry::Expiry;
+use super::tls_verifier::{NodeVerifier, verify_name};
 use crate::label::Label;
 use crate::runtime::{NodeId, TlsFiles};
 
@@ -49,9 +47,7 @@ struct Loaded {
     generation: u64,
     acceptor: TlsAcceptor,
     connector: TlsConnector,
-    /// The certificate verifier, and this node's certificate chain.
-    verifier: Arc<dyn ClientCertVerifier>,
-    chain: Vec<CertificateDer<'static>>,
+    expiry: Expiry,
 }
 
 /// The peer's certificate, verified to be issued by a trusted CA.
@@ -69,7 +65,7 @@ impl Tls {
     /// Reads the files.
     pub(super) fn load(files: TlsFiles, node: NodeId, cluster: Label) -> Result<Self, FileError> {
         let content = read(&files)?;
-        let loaded = load(&files, &name(node, &cluster)?, content, 0)?;
+        let loaded = load(&files, (node, &cluster), content, 0)?;
         Ok(Self {
             files,
             node,
@@ -86,26 +82,15 @@ impl Tls {
         if present.content == content {
             return Ok(false);
         }
-        let name = name(self.node, &self.cluster)?;
-        let loaded = load(&self.files, &name, content, present.generation + 1)?;
+        let identity = (self.node, &self.cluster);
+        let loaded = load(&self.files, identity, content, present.generation + 1)?;
         self.loaded.store(Arc::new(loaded));
         Ok(true)
     }
 
-    /// Returns `true` if this node's certificate expires within `time`. A certificate that
-    /// was not yet valid `time` ago is assumed to be rotated frequently, and is ignored.
-    pub(super) fn expires_within(&self, time: Duration) -> bool {
-        let loaded = self.loaded.load();
-        let now = Duration::from_secs(UnixTime::now().as_secs());
-        let is_valid = |then| {
-            let then = UnixTime::since_unix_epoch(then);
-            let (own, others) = (&loaded.chain[0], &loaded.chain[1..]);
-            loaded
-                .verifier
-                .verify_client_cert(own, others, then)
-                .is_ok()
-        };
-        is_valid(now.saturating_sub(time)) && !is_valid(now + time)
+    /// Logs a warning if this node's certificate expires soon and a warning is due.
+    pub(super) fn warn_of_expiry(&self) {
+        self.loaded.load().expiry.warn(UnixTime::now());
     }
 
     /// Returns `true` if connections to and from nodes without TLS are allowed.
@@ -143,8 +128,8 @@ impl Tls {
         certificate: &PeerCertificate,
         node: NodeId,
     ) -> Result<(), Refusal> {
-        let checked = name(node, &self.cluster).map_err(|error| error.problem);
-        let checked = checked.and_then(|name| is_for(certificate, &name));
+        let verify = |name| verify_name(certificate, &name).map_err(|error| describe(&error));
+        let checked = name(node, &self.cluster).and_then(verify);
         checked.map_err(|why| Refusal::CertificateOfAnother { node, why })
     }
 
@@ -156,30 +141,38 @@ impl Tls {
 }
 
 /// Returns the DNS name that a node's certificate must be valid for.
-fn name(node: NodeId, cluster: &Label) -> Result<ServerName<'static>, FileError> {
+fn name(node: NodeId, cluster: &Label) -> Result<ServerName<'static>, String> {
     let name = format!("{node}.{cluster}");
-    ServerName::try_from(name.clone()).map_err(|_| FileError {
-        file: PathBuf::new(),
-        problem: format!(
-            "{name:?}, derived from the cluster name, is not a valid DNS name: use \
-            letters, digits, `-` and `.`"
-        ),
+    ServerName::try_from(name.clone()).map_err(|_| {
+        format!(
+            "{name:?}, derived from the cluster name, is not a valid DNS name: use a cluster \
+             name of letters, digits, `-` and `.` whose parts have at most 63 characters and do \
+             not begin or end with `-`, and whose last part is not a number"
+        )
     })
 }
 
-fn is_for(certificate: &PeerCertificate, name: &ServerName<'_>) -> Result<(), String> {
-    let parsed = ParsedCertificate::try_from(certificate);
-    let valid = parsed.and_then(|certificate| verify_server_name(&certificate, name));
-    valid.map_err(|error| describe(&error))
-}
-
 fn read(files: &TlsFiles) -> Result<Content, FileError> {
-    let read = |file: &Path| fs::read(file).map_err(|error| unusable(file, error.to_string()));
+    let read = |file: &Path| match fs::read(file) {
+        Ok(content) => Ok(without_byte_order_marks(&content)),
+        Err(error) => Err(unusable(
+            file,
+            format!("cannot read the file: {error}; check the path and its permissions"),
+        )),
+    };
     Ok(Content {
         authority: read(&files.authority)?,
         certificate: read(&files.certificate)?,
         key: read(&files.key)?,
     })
+}
+
+/// Removes the mark that some editors put at the start of a file, which hides the PEM
+/// section after it. In concatenated files, it can be at the start of any line.
+fn without_byte_order_marks(pem: &[u8]) -> Vec<u8> {
+    let lines = pem.split_inclusive(|byte| *byte == b'\n');
+    let lines = lines.flat_map(|line| line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(line));
+    lines.copied().collect()
 }
 
 fn unusable(file: &Path, problem: impl Into<String>) -> FileError {
@@ -192,22 +185,44 @@ fn unusable(file: &Path, problem: impl Into<String>) -> FileError {
 fn certificates(file: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, FileError> {
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
     match certificates {
-        Ok(certificates) if certificates.is_empty() => {
-            Err(unusable(file, "the file contains no certificate"))
-        }
+        Ok(certificates) if certificates.is_empty() => Err(unusable(
+            file,
+            "the file contains no certificate: use a PEM file with a `BEGIN CERTIFICATE` section",
+        )),
         Ok(certificates) => Ok(certificates),
-        Err(error) => Err(unusable(file, error.to_string())),
+        Err(error) => Err(unusable(file, describe_pem(&error))),
     }
+}
+
+fn private_key(file: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, FileError> {
+    let key = PrivateKeyDer::from_pem_slice(pem).map_err(|error| {
+        // The markers of PKCS #8 and of OpenSSL's traditional format.
+        let markers = ["BEGIN ENCRYPTED", "4,ENCRYPTED"];
+        let text = String::from_utf8_lossy(pem);
+        if markers.iter().any(|marker| text.contains(marker)) {
+            let problem = "the key is encrypted: remove its passphrase with `openssl pkey`";
+            return unusable(file, problem);
+        }
+        if !text.contains("PRIVATE KEY-----") {
+            let problem =
+                "the file contains no private key: use a PEM file with a `PRIVATE KEY` section";
+            return unusable(file, problem);
+        }
+        unusable(file, describe_pem(&error))
+    })?;
+    ring::sign::any_supported_type(&key).map_err(|_| unusable(file, UNSUPPORTED_KEY))?;
+    Ok(key)
 }
 
 /// Builds the configuration and validates the files against each other, so that a mistake
 /// is detected locally and not by every peer.
 fn load(
     files: &TlsFiles,
-    name: &ServerName<'static>,
+    (node, cluster): (NodeId, &Label),
     content: Content,
     generation: u64,
 ) -> Result<Loaded, FileError> {
+    let name = name(node, cluster).map_err(|why| unusable(&files.certificate, why))?;
     let provider = Arc::new(ring::default_provider());
     let mut roots = RootCertStore::empty();
     for certificate in certificates(&files.authority, &content.authority)? {
@@ -216,21 +231,29 @@ fn load(
     }
     let roots = Arc::new(roots);
     let chain = certificates(&files.certificate, &content.certificate)?;
-    let key = PrivateKeyDer::from_pem_slice(&content.key);
-    let key = key.map_err(|error| unusable(&files.key, error.to_string()))?;
+    let key = private_key(&files.key, &content.key)?;
 
     let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
     let clients = clients.build();
     let clients = clients.map_err(|error| unusable(&files.authority, error.to_string()))?;
-    let own = clients.verify_client_cert(&chain[0], &chain[1..], UnixTime::now());
-    own.map_err(|error| unusable(&files.certificate, describe(&error)))?;
-    is_for(&chain[0], name).map_err(|why| unusable(&files.certificate, why))?;
+    let servers = Arc::new(NodeVerifier::new(roots, &provider));
+    // Peers verify the certificate in both roles.
+    let (own, intermediates, now) = (&chain[0], &chain[1..], UnixTime::now());
+    let verify = |time| {
+        clients
+            .verify_client_cert(own, intermediates, time)
+            .map(drop)
+    };
+    verify(now)
+        .and_then(|()| servers.verify_server_cert(own, intermediates, &name, &[], now))
+        .map_err(|error| unusable(&files.certificate, describe(&error)))?;
+    let expiry = Expiry::of(chain.len(), verify);
 
     let of_key = |error: Error| unusable(&files.key, describe(&error));
     let mut server = ServerConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&[&TLS13])
         .map_err(of_key)?
-        .with_client_cert_verifier(clients.clone())
+        .with_client_cert_verifier(clients)
         .with_single_cert(chain.clone(), key.clone_key())
         .map_err(of_key)?;
     // Disable session resumption, so that certificates are verified on every connection.
@@ -239,8 +262,9 @@ fn load(
     let mut client = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])
         .map_err(of_key)?
-        .with_root_certificates(roots)
-        .with_client_auth_cert(chain.clone(), key)
+        .dangerous()
+        .with_custom_certificate_verifier(servers)
+        .with_client_auth_cert(chain, key)
         .map_err(of_key)?;
     client.resumption = Resumption::disabled();
     Ok(Loaded {
@@ -248,8 +272,7 @@ fn load(
         generation,
         acceptor: TlsAcceptor::from(Arc::new(server)),
         connector: TlsConnector::from(Arc::new(client)),
-        verifier: clients,
-        chain,
+        expiry,
     })
 }
 
@@ -263,48 +286,4 @@ pub(super) fn is_plain(error: &io::Error) -> bool {
 pub(super) fn explain(error: &io::Error) -> Option<String> {
     let error = error.get_ref()?.downcast_ref::<Error>()?;
     Some(describe(error))
-}
-
-/// Returns a stable, readable description. Some of the original messages contain numbers
-/// that vary.
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "the crate describes the rest, and has new ones with each release"
-)]
-fn describe(error: &Error) -> String {
-    let text = match error {
-        Error::NoCertificatesPresented => "there is no certificate",
-        Error::InconsistentKeys(_) => "the key does not belong to the certificate",
-        Error::InvalidMessage(_) => "the peer does not use TLS",
-        Error::InvalidCertificate(error) => match error {
-            CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
-                "the certificate has expired"
-            }
-            CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-                "the certificate is not valid yet: compare the clocks"
-            }
-            CertificateError::UnknownIssuer => {
-                "the certificate was issued by an unknown certificate authority"
-            }
-            CertificateError::BadSignature => {
-                "the certificate is not signed by the authority that it names"
-            }
-            other => return other.to_string(),
-        },
-        Error::AlertReceived(alert) => match *alert {
-            AlertDescription::UnknownCA => {
-                "the peer does not trust the certificate authority of this node's certificate"
-            }
-            AlertDescription::CertificateExpired => {
-                "the peer reports that this node's certificate has expired"
-            }
-            AlertDescription::CertificateRequired => "the peer requires a certificate",
-            AlertDescription::BadCertificate | AlertDescription::DecryptError => {
-                "the peer rejected this node's certificate"
-            }
-            _ => return error.to_string(),
-        },
-        other => return other.to_string(),
-    };
-    text.to_owned()
 }

@@ -1,0 +1,157 @@
+//! Tests of the certificates that operators supply: unusual, wrong and short-lived ones.
+
+use std::path::Path;
+
+use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
+use rcgen::{
+    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
+    date_time_ymd,
+};
+
+use super::certificates::{Authority, write};
+use super::log::logged;
+use super::refusals::{Exchange, shop};
+use super::*;
+use crate::runtime::TlsFiles;
+use crate::runtime::tokio::tcp::tls::Tls;
+
+const HOUR: Duration = Duration::from_secs(60 * 60);
+
+/// A certificate and its key.
+type Issued = [String; 2];
+
+fn named(name: &str) -> CertificateParams {
+    CertificateParams::new([name.to_owned()]).unwrap()
+}
+
+fn for_purpose(purpose: ExtendedKeyUsagePurpose) -> CertificateParams {
+    let mut parameters = named("n1.shop");
+    parameters.extended_key_usages = vec![purpose];
+    parameters
+}
+
+fn issue(issuer: &Issuer<'_, KeyPair>, parameters: &CertificateParams) -> Issued {
+    let key = KeyPair::generate().unwrap();
+    let certificate = parameters.signed_by(&key, issuer).unwrap();
+    [certificate.pem(), key.serialize_pem()]
+}
+
+/// Returns the certificate of an intermediate CA that expires at `end`, and its issuer.
+fn intermediate(root: &Authority, end: Duration) -> (String, Issuer<'static, KeyPair>) {
+    let mut parameters = CertificateParams::default();
+    parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    parameters
+        .distinguished_name
+        .push(DnType::CommonName, "mid");
+    parameters.not_after = date_time_ymd(1970, 1, 1) + end;
+    let [certificate, key] = issue(&root.issuer, &parameters);
+    let key = KeyPair::from_pem(&key).unwrap();
+    (certificate, Issuer::new(parameters, key))
+}
+
+fn install(directory: &Path, node: NodeId, root: &Authority, issued: &Issued) -> TlsFiles {
+    write(directory, node, &root.certificate, &issued[0], &issued[1])
+}
+
+/// Loads the files as node 1 of `cluster`.
+fn load(root: &Authority, issued: &Issued, cluster: &str) -> Result<Tls, String> {
+    let directory = tempfile::tempdir().unwrap();
+    let files = install(directory.path(), ONE, root, issued);
+    Tls::load(files, ONE, cluster.into()).map_err(|error| error.problem)
+}
+
+fn pem(label: &str, content: &str) -> String {
+    format!("-----BEGIN {label}-----\n{content}\n-----END {label}-----\n")
+}
+
+#[test]
+fn unusable_files_are_rejected_with_cause_and_remedy() {
+    let root = Authority::new("ours");
+    let signed = |parameters| issue(&root.issuer, &parameters);
+    let [certificate, key] = signed(named("n1.shop"));
+    let with_key = |key: String| [certificate.clone(), key];
+    let (middle, _) = intermediate(&root, 1_000_000 * HOUR);
+    let traditional = "Proc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\nAAAA";
+    let cases = [
+        (signed(for_purpose(ClientAuth)), "lacks `serverAuth`: issue"),
+        (signed(for_purpose(ServerAuth)), "lacks `clientAuth`: issue"),
+        (signed(named("*.cafe")), "for `*.cafe`, not for `n1.shop`"),
+        (signed(named("*.n1.shop")), "not for `n1.shop`: issue"),
+        (signed(named("*.shop.cafe")), "not for `n1.shop`: issue"),
+        (signed(named("127.0.0.1")), "has no DNS name"),
+        ([middle + &certificate, key.clone()], "certificate first"),
+        ([certificate[..100].to_owned(), key.clone()], "is truncated"),
+        ([pem("CERTIFICATE", "AAAA"), key], "is malformed: issue"),
+        (with_key(pem("ENCRYPTED PRIVATE KEY", "AAAA")), "passphrase"),
+        (with_key(pem("RSA PRIVATE KEY", traditional)), "passphrase"),
+        (with_key(pem("PRIVATE KEY", "AAAA")), "unsupported type"),
+        (with_key(certificate.clone()), "contains no private key"),
+    ];
+    for (issued, expected) in cases {
+        let problem = load(&root, &issued, "shop").err().expect(expected);
+        assert!(problem.contains(expected), "{expected}: {problem}");
+    }
+    let problem = load(&root, &signed(named("n1.2024")), "2024").err();
+    assert!(problem.unwrap().contains("last part is not a number"));
+}
+
+#[test]
+fn byte_order_marks_are_ignored() {
+    let root = Authority::new("ours");
+    let issued = issue(&root.issuer, &named("n1.shop")).map(|pem| format!("\u{feff}{pem}"));
+    assert_eq!(load(&root, &issued, "shop").err(), None);
+}
+
+#[test]
+fn nodes_connect_with_a_wildcard_certificate() {
+    on_tokio(async {
+        let (directory, root) = (tempfile::tempdir().unwrap(), Authority::new("ours"));
+        let issued = issue(&root.issuer, &named("*.shop"));
+        let files = |node| install(directory.path(), node, &root, &issued);
+        let networks = [
+            shop(ANY).await.tls(files(ONE)),
+            shop(ANY).await.tls(files(TWO)),
+        ];
+        let mut cluster = Exchange::start(networks);
+        cluster.step().await;
+        cluster.check().await;
+    });
+}
+
+#[test]
+fn renewed_certificate_for_one_role_is_rejected_and_the_old_one_stays_in_use() {
+    let (directory, root) = (tempfile::tempdir().unwrap(), Authority::new("ours"));
+    let tls = Tls::load(root.files(directory.path(), ONE), ONE, "shop".into()).unwrap();
+    for purpose in [ClientAuth, ServerAuth] {
+        let issued = issue(&root.issuer, &for_purpose(purpose));
+        install(directory.path(), ONE, &root, &issued);
+        let error = tls.reload().unwrap_err();
+        assert!(error.problem.contains("extended key usage"), "{error}");
+        assert_eq!(tls.generation(), 0);
+    }
+}
+
+#[test]
+fn short_lived_certificates_and_expiring_intermediates_are_warned_of() {
+    logged(async |log| {
+        let root = Authority::new("ours");
+        let now = build(TWO, shop(ANY).await).unix_time();
+        let warnings = |issued: &Issued, remaining: &str| {
+            load(&root, issued, "shop").unwrap().warn_of_expiry();
+            log.count(&["link.certificate_expires", remaining])
+        };
+        let aged = |hours: u32| {
+            let mut parameters = named("n1.shop");
+            parameters.not_before = date_time_ymd(1970, 1, 1) + (now - hours * HOUR);
+            parameters.not_after = parameters.not_before + 24 * HOUR + HOUR / 2;
+            issue(&root.issuer, &parameters)
+        };
+        assert_eq!(warnings(&aged(12), ""), 0);
+        assert_eq!(warnings(&aged(20), "expires in 4 hours"), 1);
+
+        let (middle, issuer) = intermediate(&root, now + 84 * HOUR);
+        let [certificate, key] = issue(&issuer, &named("n1.shop"));
+        let chain = [certificate + &middle, key];
+        assert_eq!(warnings(&chain, "expires in 3 days"), 1);
+    });
+}
