@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{self, Poll};
 
 use super::acknowledgement::Acknowledgements;
+use super::bulk_stop::BulkStop;
 use super::child_spec::Factory;
 use super::error::{ChildFailed, StartError};
 use super::listener::Listener;
@@ -18,7 +19,9 @@ use crate::event::{Event, SupervisionEvent};
 use crate::failure::{Severity, Unread};
 use crate::label::Label;
 use crate::process::reply::reply;
-use crate::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal, SpawnError, StartInfo};
+use crate::process::{
+    Context, ExitReason, Node, ProcessId, ProcessSpec, Signal, SpawnError, StartInfo,
+};
 use crate::runtime::audit::FailureEvidence;
 use crate::runtime::{BoxFuture, Clock, Entropy, Timestamp};
 
@@ -31,6 +34,10 @@ const BATCH: usize = 256;
 /// The number of turns after which the driver yields to other tasks.
 const TURNS: usize = 16;
 
+/// The maximum number of consecutive turns for which a backlog defers the deadline: enough
+/// to handle the exit of every process.
+const DEFERRALS_MAX: usize = <Node>::PROCESSES_MAX / BATCH + 1;
+
 /// A state machine and the resources that its effects act on.
 pub(super) struct Driver<M: Machine<Factory>> {
     context: Context,
@@ -38,6 +45,9 @@ pub(super) struct Driver<M: Machine<Factory>> {
     requests: RequestReceiver<M::Call>,
     acknowledgements: Acknowledgements,
     timer: Option<(Timestamp, BoxFuture<'static, ()>)>,
+    /// The number of consecutive turns that have deferred the deadline.
+    deferrals: usize,
+    bulk_stop: Option<BulkStop>,
     /// The supervisor's handle, sent with the start acknowledgement.
     ready: Option<StartInfo>,
     error: Option<StartErrorSlot>,
@@ -63,6 +73,8 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
             requests,
             acknowledgements: Acknowledgements::default(),
             timer: None,
+            deferrals: 0,
+            bulk_stop: None,
             ready: Some(ready),
             error,
             listener: None,
@@ -107,20 +119,31 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
     /// `Pending` if none is ready.
     fn take_turn(&mut self, task: &mut task::Context<'_>) -> Poll<()> {
         let mut progress = Poll::Pending;
-        for _ in 0..BATCH {
+        let mut has_backlog = false;
+        for handled in 1..=BATCH {
             let Poll::Ready(signal) = pin!(self.context.signal()).poll(task) else {
                 break;
             };
             progress = Poll::Ready(());
+            has_backlog |= handled == BATCH;
             self.receive(signal);
         }
-        for _ in 0..BATCH {
+        for handled in 1..=BATCH {
             let Some((process, start)) = self.acknowledgements.next(task.waker()) else {
                 break;
             };
             progress = Poll::Ready(());
+            has_backlog |= handled == BATCH;
             self.feed(Input::Answered(process, start));
         }
+        // A child whose exit or acknowledgement is in the backlog has not timed out. Requests
+        // wait too, because they could add to the backlog.
+        let is_due = has_backlog && self.is_due();
+        if is_due && self.deferrals < DEFERRALS_MAX {
+            self.deferrals += 1;
+            return Poll::Ready(());
+        }
+        self.deferrals = 0;
         for _ in 0..BATCH {
             let Some(call) = self.requests.next(task.waker()) else {
                 break;
@@ -128,7 +151,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
             progress = Poll::Ready(());
             self.feed(Input::Call(call));
         }
-        if self.poll_deadline(task).is_ready() {
+        if (is_due || !has_backlog) && self.poll_deadline(task).is_ready() {
             progress = Poll::Ready(());
             self.feed(Input::Tick);
         }
@@ -166,6 +189,11 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
         NestedRef::find(self.machine.info(process)?)?.gave_up()
     }
 
+    fn is_due(&self) -> bool {
+        let deadline = self.machine.deadline();
+        deadline.is_some_and(|deadline| deadline <= self.context.runtime().now())
+    }
+
     fn poll_deadline(&mut self, task: &mut task::Context<'_>) -> Poll<()> {
         let clock = self.context.runtime();
         let Some(deadline) = self.machine.deadline() else {
@@ -193,15 +221,27 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
             return;
         }
         let mut effects = VecDeque::new();
-        self.handle(input, &mut effects);
+        let began = self.handle(input, &mut effects);
+        let mut signalled = 0;
         while let Some(effect) = effects.pop_front() {
+            signalled += usize::from(matches!(&effect, Effect::Stop(step) if !step.kills));
             if let Some(spawned) = self.perform(effect) {
                 self.handle(spawned, &mut effects);
             }
         }
+        if let Some(bulk_stop) = BulkStop::of(signalled) {
+            self.bulk_stop = Some(bulk_stop);
+            let took = self.context.runtime().now().since(began);
+            self.machine.extend_timeouts(took);
+        }
     }
 
-    fn handle(&mut self, input: Input<M::Call>, effects: &mut VecDeque<Effect<Factory>>) {
+    /// Passes an input to the state machine, and returns the time at which it did.
+    fn handle(
+        &mut self,
+        input: Input<M::Call>,
+        effects: &mut VecDeque<Effect<Factory>>,
+    ) -> Timestamp {
         let runtime = self.context.runtime();
         let path = self.context.path();
         let moment = Moment {
@@ -215,6 +255,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
         let mut fx = Vec::new();
         self.machine.handle(input, &moment, &mut fx);
         effects.extend(fx);
+        moment.now
     }
 
     fn perform(&mut self, effect: Effect<Factory>) -> Option<Input<M::Call>> {
@@ -223,7 +264,12 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
                 let key = spawn.key;
                 return Some(Input::Spawned(key, self.spawn(spawn)));
             }
-            Effect::Stop(step) => step.carry_out(&self.context, |event| self.announce(event)),
+            Effect::Stop(step) => {
+                let bulk_stop = self.bulk_stop.as_ref();
+                if !bulk_stop.is_some_and(|bulk_stop| bulk_stop.skips(&step, &self.context)) {
+                    step.carry_out(&self.context, |event| self.announce(event));
+                }
+            }
             Effect::Announce(event) => self.announce(event),
             Effect::Settle(failure, fate) => self.settle(failure, fate),
             Effect::Notify { to, from, reason } => {

@@ -4,6 +4,7 @@
 //! order, and wakes it at its deadline.
 
 use std::fmt;
+use std::time::Duration;
 
 use super::error::{ChildFailed, StartError};
 use super::stop_step::StopStep;
@@ -140,6 +141,10 @@ pub(super) trait Machine<F> {
 
     /// Returns the time at which the machine next needs an [`Input::Tick`].
     fn deadline(&self) -> Option<Timestamp>;
+
+    /// Extends the shutdown timeouts by the time that it took to signal all children. Only a
+    /// machine that stops its children concurrently needs to.
+    fn extend_timeouts(&mut self, _by: Duration) {}
 
     /// Returns the start info of the nested supervisor that runs as `process`.
     fn info(&self, process: ProcessId) -> Option<&StartInfo>;

@@ -71,7 +71,7 @@
 //! |---|---|
 //! | `child_spec.rs`, `supervisor_spec.rs`, `dynamic_spec.rs`, `validation.rs` | specs and their validation |
 //! | `intensity.rs`, `backoff.rs`, `decision.rs` | the restart rules |
-//! | `table.rs`, `child_lifecycle.rs`, `stop_step.rs` | the child table and the lifecycle of a child |
+//! | `table.rs`, `child_lifecycle.rs`, `stop_step.rs`, `bulk_stop.rs` | the child table and the lifecycle of a child |
 //! | `machine.rs` | the interface of a supervisor's state machine |
 //! | `group.rs`, `group_call.rs`, `operation.rs` | the state machine of a static supervisor |
 //! | `pool.rs` | the state machine of a dynamic supervisor |
@@ -81,6 +81,7 @@
 
 mod acknowledgement;
 mod backoff;
+mod bulk_stop;
 mod child_info;
 mod child_lifecycle;
 mod child_spec;

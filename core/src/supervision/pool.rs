@@ -59,6 +59,8 @@ pub(super) struct Pool<F> {
     terminating: BTreeMap<ChildKey, Vec<TerminateReply>>,
     terminating_calls: usize,
     stopping: Option<ExitReason>,
+    /// The time added to every shutdown timeout.
+    extension: Duration,
 }
 
 impl<F: Clone> Pool<F> {
@@ -70,6 +72,7 @@ impl<F: Clone> Pool<F> {
             terminating: BTreeMap::new(),
             terminating_calls: 0,
             stopping: None,
+            extension: Duration::ZERO,
         }
     }
 
@@ -348,8 +351,16 @@ impl<F: Clone> Pool<F> {
         }
     }
 
+    /// Returns the earliest start or stop deadline.
+    fn limit(&self) -> Option<Timestamp> {
+        let (limit, _) = self.lifecycle.children.first_limit()?;
+        Some(limit + self.extension)
+    }
+
     fn tick(&mut self, now: Timestamp, fx: &mut Vec<Effect<F>>) {
-        while self.lifecycle.enforce_limit(now, fx) {}
+        while self.limit().is_some_and(|limit| limit <= now) {
+            self.lifecycle.enforce_limit(now, fx);
+        }
         while let Some((due, key)) = self.lifecycle.children.first_due() {
             if due > now {
                 return;
@@ -410,9 +421,11 @@ impl<F: Clone> Machine<F> for Pool<F> {
     }
 
     fn deadline(&self) -> Option<Timestamp> {
-        let children = &self.lifecycle.children;
-        let limit = children.first_limit().map(|(limit, _)| limit);
-        let due = children.first_due().map(|(due, _)| due);
-        limit.into_iter().chain(due).min()
+        let due = self.lifecycle.children.first_due().map(|(due, _)| due);
+        self.limit().into_iter().chain(due).min()
+    }
+
+    fn extend_timeouts(&mut self, by: Duration) {
+        self.extension += by;
     }
 }

@@ -15,6 +15,7 @@ use crate::process::{Context, ExitReason, ProcessId, Signal};
 use crate::runtime::Clock;
 use crate::runtime::audit::FailureEvidence;
 use crate::supervision::ShutdownPolicy;
+use crate::supervision::bulk_stop::BulkStop;
 use crate::supervision::stop_step::StopStep;
 
 /// An input to the driver.
@@ -38,9 +39,10 @@ impl Drop for CloseOnDrop {
 pub(super) async fn run(context: Context, closing: CloseOnDrop) -> ExitReason {
     let supervises = FailureEvidence::Supervises(context.id());
     context.runtime().attest_failure(supervises);
-    let driver = Driver {
+    let mut driver = Driver {
         context: &context,
         shared: &closing.0,
+        bulk_stop: None,
     };
     let reason = driver.supervise().await;
     driver.stop(&reason).await;
@@ -50,6 +52,7 @@ pub(super) async fn run(context: Context, closing: CloseOnDrop) -> ExitReason {
 struct Driver<'a> {
     context: &'a Context,
     shared: &'a SharedState,
+    bulk_stop: Option<BulkStop>,
 }
 
 impl Driver<'_> {
@@ -64,7 +67,7 @@ impl Driver<'_> {
 
     /// Stops all tasks concurrently, each according to its own policy, and waits for them
     /// to exit.
-    async fn stop(&self, reason: &ExitReason) {
+    async fn stop(&mut self, reason: &ExitReason) {
         let supervisor = self.context.id();
         let shared = self.shared;
         shared.announce(SupervisionEvent::SupervisorStopping {
@@ -75,6 +78,7 @@ impl Driver<'_> {
             table.begin_stop();
             table.list()
         });
+        self.bulk_stop = BulkStop::of(tasks.len());
         for (process, _) in tasks.into_iter().rev() {
             self.stop_task(process, None);
         }
@@ -138,7 +142,11 @@ impl Driver<'_> {
 
     fn kill_late(&self) {
         let now = self.shared.now();
-        self.carry_out(self.shared.with_table(|table| table.kill_late(now)));
+        let mut late = self.shared.with_table(|table| table.kill_late(now));
+        if let Some(bulk_stop) = &self.bulk_stop {
+            late.retain(|step| !bulk_stop.skips(step, self.context));
+        }
+        self.carry_out(late);
     }
 
     fn carry_out(&self, steps: impl IntoIterator<Item = StopStep>) {
