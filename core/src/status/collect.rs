@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::probes::{alive, ready};
+use super::probes::{alive, ready_with};
 use super::queues::Queues;
 use super::report::{
     IncidentStatus, MemberState, MemberStatus, NameStatus, ScopeStatus, Status, StoreStatus,
     TreeStatus,
 };
 use super::sources::Parts;
+use super::store::StoreHealth;
 use super::tree::tree;
 use crate::coordination::Overview;
 use crate::label::Label;
@@ -40,9 +41,10 @@ pub(super) async fn status(parts: &Parts) -> Status {
 pub(super) async fn summary(parts: &Parts) -> Status {
     let (node, runtime) = (&parts.node, parts.node.runtime());
     let mut missing = Vec::new();
-    let (ready, alive) = (ready(parts).await, alive(parts).await);
+    let store = StoreHealth::check(parts).await;
+    let (ready, alive) = (ready_with(parts, &store), alive(parts).await);
     let queues = queues(parts, &mut missing).await;
-    let store = store(parts);
+    let store = store.status;
     let (now, time) = (runtime.now(), whole(runtime.unix_time()));
     Status {
         node: runtime.node(),
@@ -101,41 +103,6 @@ async fn queues(parts: &Parts, missing: &mut Vec<Label>) -> Queues {
         missing.push("some locks, elections or sessions: the list was truncated".into());
     }
     queues
-}
-
-fn store(parts: &Parts) -> Option<StoreStatus> {
-    let coordinator = parts.coordinator.get();
-    let engine = coordinator.map(|coordinator| coordinator.store().kind());
-    let status = |engine: &str| StoreStatus {
-        engine: engine.into(),
-        leader: None,
-        term: 0,
-        voters: BTreeSet::new(),
-        learners: BTreeSet::new(),
-        last_index: 0,
-        applied_index: 0,
-        lag: BTreeMap::new(),
-    };
-    #[cfg(feature = "raft")]
-    if let Some(raft) = parts.raft.get() {
-        let Some(raft) = raft.status() else {
-            return Some(status("raft"));
-        };
-        let last_index = raft.last_index.unwrap_or(0);
-        let lag = |last: Option<u64>| last_index.saturating_sub(last.unwrap_or(0));
-        let replicated = raft.replicated.into_iter();
-        return Some(StoreStatus {
-            leader: raft.leader,
-            term: raft.term,
-            voters: raft.voters,
-            learners: raft.learners,
-            last_index,
-            applied_index: raft.applied_index.unwrap_or(0),
-            lag: replicated.map(|(node, last)| (node, lag(last))).collect(),
-            ..status("raft")
-        });
-    }
-    engine.map(status)
 }
 
 fn members(parts: &Parts, store: Option<&StoreStatus>, now: Timestamp) -> Vec<MemberStatus> {

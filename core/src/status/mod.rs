@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `report.rs` | the status types |
 //! | `sources.rs` | the components that the status is read from |
-//! | `collect.rs`, `tree.rs`, `queues.rs` | collecting the status |
+//! | `collect.rs`, `store.rs`, `tree.rs`, `queues.rs` | collecting the status |
 //! | `probes.rs` | readiness and liveness probes |
 //! | `http/` | the server, the metrics and the page |
 
@@ -19,6 +19,7 @@ mod probes;
 mod queues;
 mod report;
 mod sources;
+mod store;
 #[cfg(test)]
 mod tests;
 mod tree;

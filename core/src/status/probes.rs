@@ -5,14 +5,12 @@ use std::time::Duration;
 
 use super::report::ProbeResult;
 use super::sources::Parts;
+use super::store::StoreHealth;
 use crate::event::HealthStatus;
 use crate::label::Label;
 use crate::process::{Node, ProcessSpec};
 use crate::runtime::{Clock as _, Timestamp, timeout};
 use crate::types::ProcessId;
-
-/// Timeout for the store check.
-const STORE_LIMIT: Duration = Duration::from_secs(1);
 
 /// Time that the liveness probe waits for a process to run before reporting the node as
 /// busy.
@@ -37,8 +35,16 @@ impl ProbeResult {
 
 /// Checks whether all configured components are usable.
 pub(super) async fn ready(parts: &Parts) -> ProbeResult {
-    let reasons = [store(parts).await, registry(parts), application(parts)];
-    ProbeResult::of(reasons.into_iter().flatten().collect())
+    ready_with(parts, &StoreHealth::check(parts).await)
+}
+
+/// As [`ready`], for a store that has just been checked.
+pub(super) fn ready_with(parts: &Parts, store: &StoreHealth) -> ProbeResult {
+    let mut reasons = store.failures.clone();
+    reasons.extend([registry(parts), application(parts)].into_iter().flatten());
+    let mut result = ProbeResult::of(reasons);
+    result.reasons.extend(store.warning.clone());
+    result
 }
 
 /// Checks whether the node still schedules processes. A busy node counts as alive.
@@ -64,24 +70,6 @@ fn judge(waited: Duration) -> ProbeResult {
         ok: waited < HUNG_AFTER,
         reasons: vec![reason.into()],
     }
-}
-
-async fn store(parts: &Parts) -> Option<Label> {
-    if let Some(coordinator) = parts.coordinator.get() {
-        let store = coordinator.store().within(STORE_LIMIT);
-        let error = store.get("system").await.err()?;
-        return Some(format!("the store is unavailable: {error}").into());
-    }
-    if !parts.asked.store {
-        return None;
-    }
-    #[cfg(feature = "raft")]
-    if let Some(status) = parts.raft.get().and_then(crate::store::RaftStore::status)
-        && status.leader.is_none()
-    {
-        return Some("the store is waiting for a majority of its nodes".into());
-    }
-    Some("the store has not started".into())
 }
 
 fn registry(parts: &Parts) -> Option<Label> {

@@ -167,7 +167,8 @@ pub struct NameStatus {
 pub struct StoreStatus {
     /// `local`, `raft` or `etcd`.
     pub engine: Label,
-    /// The leader of a replicated store, as known to this node.
+    /// The leader of a replicated store, as known to this node. `None` while this node cannot
+    /// reach a quorum through it.
     pub leader: Option<NodeId>,
     /// The term of the leader.
     pub term: u64,
@@ -181,6 +182,16 @@ pub struct StoreStatus {
     pub applied_index: u64,
     /// The replication lag of each other member, in entries. Reported only by the leader.
     pub lag: BTreeMap<NodeId, u64>,
+    /// The total size of the live keys and values, in bytes. `None` for etcd.
+    #[serde(default)]
+    pub bytes: Option<u64>,
+    /// The quota for `bytes`. `None` for etcd.
+    #[serde(default)]
+    pub bytes_max: Option<u64>,
+    /// The reason why this node does not take full part in a replicated store, such as a
+    /// repair in progress.
+    #[serde(default)]
+    pub problem: Option<Label>,
 }
 
 /// An entry in the queue of a lock or an election.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::{MemberState, Status};
 use crate::process::Context;
+use crate::store::{Limits, LocalOptions, LocalStore};
 use crate::system::{System, SystemError};
 
 const LIMIT: Duration = Duration::from_secs(20);
@@ -34,6 +35,7 @@ async fn status_when(system: &System, expected: impl Fn(&Status) -> bool) -> Sta
         if expected(&status) {
             return status;
         }
+        assert!(status.uptime < 6 * LIMIT, "{status:#?}");
         system.sleep(Duration::from_millis(20)).await;
     }
 }
@@ -103,4 +105,66 @@ async fn a_worker_that_fails_is_an_incident_and_a_tree_that_gave_up_is_not_ready
         "{incidents:#?}"
     );
     system.stop().await;
+}
+
+#[tokio::test]
+async fn almost_full_store_warns_and_full_store_is_not_ready() {
+    const QUOTA: usize = 100_000;
+    let builder = System::builder().store_from(|node| {
+        let options = LocalOptions::default().limits(Limits::default().bytes_max(QUOTA));
+        LocalStore::start(node, "store", options).unwrap()
+    });
+    let system = builder.start().await.unwrap();
+    let steps = [
+        (92_000, true, Some("is almost full")),
+        (99_500, false, Some("is full")),
+        (50_000, true, None),
+    ];
+    for (len, is_ready, reason) in steps {
+        let put = system.store().unwrap().put("k", vec![0; len]).await;
+        put.unwrap();
+        let status = system.status().await;
+        let store = status.store.unwrap();
+        assert_eq!(store.bytes, Some(len as u64 + 1));
+        assert_eq!(store.bytes_max, Some(QUOTA as u64));
+        let ready = system.ready().await;
+        assert_eq!((ready.ok, &ready), (is_ready, &status.ready));
+        let found = ready
+            .reasons
+            .first()
+            .and_then(|it| it.split([',', ':']).next());
+        assert_eq!(found.and_then(|it| it.strip_prefix("the store ")), reason);
+    }
+    system.stop().await;
+}
+
+#[cfg(feature = "raft")]
+#[tokio::test(flavor = "multi_thread")]
+async fn leader_and_follower_without_a_quorum_report_no_leader() {
+    let files = tempfile::tempdir().unwrap();
+    let ports = [(); 4].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    let addresses = ports.map(|port| port.local_addr().unwrap().to_string());
+    let start = |id: u32| {
+        let builder = System::builder().id(id).peers((1..).zip(addresses.clone()));
+        Box::pin(
+            builder
+                .data(files.path().join(id.to_string()))
+                .store()
+                .start(),
+        )
+    };
+    let started = tokio::try_join!(start(1), start(2), start(3), start(4));
+    let mut systems = <[System; 4]>::from(started.unwrap());
+    let leader = |status: &Status| status.store.as_ref().unwrap().leader;
+    let status = status_when(&systems[0], |status| leader(status).is_some()).await;
+    systems.swap(0, leader(&status).unwrap().0 as usize - 1);
+    let [first, second, third, fourth] = &systems;
+    tokio::join!(third.stop(), fourth.stop());
+
+    let has_none = |status: &Status| leader(status).is_none();
+    tokio::join!(status_when(first, has_none), status_when(second, has_none));
+    // The follower still receives heartbeats at intervals.
+    let (one, other) = tokio::join!(first.status(), second.status());
+    assert!(has_none(&one) && has_none(&other), "{one:#?} {other:#?}");
+    tokio::join!(first.stop(), second.stop());
 }

@@ -15,6 +15,7 @@ const PROGRAMS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 /// The observations of a test script.
 #[derive(Debug, Deserialize)]
 pub(super) struct Seen {
+    pub(super) details: String,
     pub(super) before: String,
     pub(super) filtered: String,
     pub(super) after: String,

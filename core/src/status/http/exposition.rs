@@ -1,6 +1,6 @@
-//! Metrics in the OpenMetrics text format, for Prometheus.
+//! Metrics in the text formats of OpenMetrics and Prometheus.
 
-use std::fmt;
+use std::fmt::{self, Write as _};
 use std::sync::atomic::AtomicU64;
 
 use prometheus_client::encoding::text::{encode_eof, encode_registry};
@@ -13,7 +13,32 @@ use prometheus_client::registry::Registry;
 use crate::status::report::{MemberState, NetworkStatus, Status, StoreStatus};
 use crate::telemetry::Metrics;
 
-pub(super) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+/// A text format for metrics. Both have the same samples.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Format {
+    /// OpenMetrics 1.0.
+    OpenMetrics,
+    /// Prometheus text format 0.0.4, which every scraper and `promtool` can read.
+    Prometheus,
+}
+
+impl Format {
+    /// Returns the format for a request with this `Accept` header.
+    pub(super) fn accepted(accept: &str) -> Self {
+        if accept.contains("application/openmetrics-text") {
+            Self::OpenMetrics
+        } else {
+            Self::Prometheus
+        }
+    }
+
+    pub(super) const fn content_type(self) -> &'static str {
+        match self {
+            Self::OpenMetrics => "application/openmetrics-text; version=1.0.0; charset=utf-8",
+            Self::Prometheus => "text/plain; version=0.0.4; charset=utf-8",
+        }
+    }
+}
 
 /// Maximum number of scopes exported, because each is a time series.
 const SCOPES_MAX: usize = 50;
@@ -21,13 +46,42 @@ const SCOPES_MAX: usize = 50;
 type Labelled = Family<[(&'static str, String); 1], Gauge<f64, AtomicU64>>;
 
 /// Encodes the event counters and the metrics derived from the status.
-pub(super) fn write(status: &Status, counted: Option<&Metrics>) -> Result<String, fmt::Error> {
+pub(super) fn write(
+    status: &Status,
+    counted: Option<&Metrics>,
+    format: Format,
+) -> Result<String, fmt::Error> {
     let mut text = String::new();
     if let Some(counted) = counted {
         encode_registry(&mut text, counted.registry())?;
     }
     encode_registry(&mut text, &registry(status))?;
-    encode_eof(&mut text)?;
+    match format {
+        Format::OpenMetrics => encode_eof(&mut text).map(|()| text),
+        Format::Prometheus => to_prometheus(&text),
+    }
+}
+
+/// Converts OpenMetrics to the Prometheus format, in which `HELP` and `TYPE` lines have the
+/// suffix of their samples and there is no type `info`.
+fn to_prometheus(open_metrics: &str) -> Result<String, fmt::Error> {
+    let (mut text, mut help) = (String::new(), "");
+    for line in open_metrics.lines() {
+        let comment = |prefix| line.strip_prefix(prefix)?.split_once(' ');
+        if let Some((_, description)) = comment("# HELP ") {
+            help = description;
+        } else if let Some((name, kind)) = comment("# TYPE ") {
+            let (suffix, kind) = match kind {
+                "counter" => ("_total", kind),
+                "info" => ("_info", "gauge"),
+                _ => ("", kind),
+            };
+            writeln!(text, "# HELP {name}{suffix} {help}")?;
+            writeln!(text, "# TYPE {name}{suffix} {kind}")?;
+        } else {
+            writeln!(text, "{line}")?;
+        }
+    }
     Ok(text)
 }
 
@@ -102,17 +156,23 @@ fn members(r: &mut Registry, status: &Status) {
 }
 
 fn store(r: &mut Registry, status: &Status, store: &StoreStatus) {
+    if let Some((bytes, quota)) = store.bytes.zip(store.bytes_max) {
+        let what = "Total size of the live keys and values in the store";
+        gauge(r, "store_size_bytes", what, number(bytes));
+        let what = "Size of the store above which writes are rejected";
+        gauge(r, "store_quota_bytes", what, number(quota));
+    }
     if store.engine != "raft" {
         return;
     }
     let has_leader = f64::from(u8::from(store.leader.is_some()));
     let leads = f64::from(u8::from(store.leader == Some(status.node)));
-    let what = "Whether the store has a leader known to this node";
+    let what = "Whether this node is in contact with a store leader that has a quorum";
     gauge(r, "store_has_leader", what, has_leader);
     gauge(
         r,
         "store_leads",
-        "Whether this node is the store leader",
+        "Whether this node is the store leader and has a quorum",
         leads,
     );
     let unapplied = store.last_index.saturating_sub(store.applied_index);

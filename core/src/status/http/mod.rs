@@ -142,6 +142,8 @@ fn answer(
         });
         let mut http = http1::Builder::new();
         http.keep_alive(false).max_buf_size(HEAD_LEN_MAX);
+        // Clients such as `nc` shut down their sending side after the request.
+        http.half_close(true);
         let served = http.serve_connection(TokioIo::new(stream), service);
         // Ignore errors: a disconnected, slow or non-HTTP client affects only itself.
         drop(timeout(&runtime, CONNECTION_LIMIT, served).await);

@@ -6,14 +6,14 @@ use std::sync::{Mutex, PoisonError};
 use http_body_util::Full;
 use hyper::body::Bytes;
 use hyper::header::{
-    ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, HeaderName, HeaderValue,
-    REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
+    ACCEPT, ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, HeaderName,
+    HeaderValue, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
 };
 use hyper::http::uri::Authority;
 use hyper::{Method, Request, Response, StatusCode};
 
-use super::exposition;
-use crate::runtime::{Entropy as _, EntropyStream};
+use super::exposition::{self, Format};
+use crate::runtime::{Entropy as _, EntropyStream, OneLine};
 use crate::status::report::ProbeResult;
 use crate::status::sources::Sources;
 
@@ -87,8 +87,11 @@ impl Responder {
             "/metrics" => {
                 let status = self.sources.summary().await;
                 let reporter = self.sources.parts().node.reporter();
-                match exposition::write(&status, reporter.metrics()) {
-                    Ok(text) => answer(StatusCode::OK, exposition::CONTENT_TYPE, text),
+                let accept = request.headers().get(ACCEPT);
+                let accept = accept.and_then(|accept| accept.to_str().ok());
+                let format = Format::accepted(accept.unwrap_or_default());
+                match exposition::write(&status, reporter.metrics(), format) {
+                    Ok(text) => answer(StatusCode::OK, format.content_type(), text),
                     Err(error) => failed(&error),
                 }
             }
@@ -141,7 +144,7 @@ fn probe(result: &ProbeResult, what: &str) -> Answer {
     };
     let mut text = format!("{not}{what}\n");
     for reason in &result.reasons {
-        text.push_str(reason);
+        text.push_str(&OneLine(reason).to_string());
         text.push('\n');
     }
     answer(status, TEXT, text)

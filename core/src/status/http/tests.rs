@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
+use super::CONNECTIONS_MAX;
 use super::browser_tests::{dom, run};
-use super::{CONNECTIONS_MAX, exposition};
+use super::exposition::{self, Format};
 use crate::process::{Context, ProcessSpec};
 use crate::status::Status;
 use crate::system::{System, SystemError};
@@ -61,14 +62,24 @@ async fn each_path_has_its_answer_until_the_node_stops() {
     let status: Status = serde_json::from_str(&get(address, "/status").1).unwrap();
     assert_eq!(status.names[0].names[0].name, SHOP);
     let (head, metrics) = get(address, "/metrics");
-    assert!(head.contains(exposition::CONTENT_TYPE), "{head}");
+    assert!(head.contains(Format::Prometheus.content_type()), "{head}");
     for line in [
         "steadfast_ready 1.0",
         "steadfast_names{scope=\"shops\"} 1.0",
-        "# EOF",
+        "# TYPE steadfast_node_info gauge",
     ] {
         assert!(metrics.lines().any(|it| it == line), "{line}: {metrics}");
     }
+    let accept = "Accept: application/openmetrics-text;version=1.0.0,text/plain;q=0.5";
+    let response = ask(
+        address,
+        &format!("GET /metrics HTTP/1.1\r\n{accept}\r\n\r\n"),
+    );
+    assert!(
+        response.contains(Format::OpenMetrics.content_type()),
+        "{response}"
+    );
+    assert!(response.ends_with("# EOF\n"), "{response}");
     assert!(get(address, "/nothing").0.starts_with("HTTP/1.1 404"));
     assert!(system.stop().await);
     assert!(TcpStream::connect(address).is_err());
@@ -108,6 +119,22 @@ async fn a_request_that_no_operator_makes_is_refused() {
     let mut answer = String::new();
     drop(stream.read_to_string(&mut answer));
     assert!(!answer.starts_with("HTTP/1.1 2"), "{answer}");
+    system.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn half_closed_requests_get_a_response() {
+    let (system, address) = start().await;
+    for path in ["/ready", "/alive", "/metrics", "/status"].repeat(4) {
+        let mut stream = TcpStream::connect(address).unwrap();
+        stream.set_read_timeout(Some(LIMIT)).unwrap();
+        let request = format!("GET {path} HTTP/1.0\r\n\r\n");
+        stream.write_all(request.as_bytes()).unwrap();
+        stream.shutdown(Shutdown::Write).unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        assert!(response.starts_with("HTTP/1.0 200"), "{path}: {response}");
+    }
     system.stop().await;
 }
 
@@ -164,14 +191,10 @@ fn full() -> Status {
 #[test]
 fn the_documented_metrics_are_those_that_there_are() {
     let metrics = crate::telemetry::Metrics::new();
-    let text = exposition::write(&full(), Some(&metrics)).unwrap();
+    let text = exposition::write(&full(), Some(&metrics), Format::Prometheus).unwrap();
     let names = text.lines().filter_map(|line| {
-        let (name, kind) = line.strip_prefix("# TYPE ")?.split_once(' ')?;
-        Some(match kind {
-            "counter" => format!("{name}_total"),
-            "info" => format!("{name}_info"),
-            _ => name.to_owned(),
-        })
+        let (name, _) = line.strip_prefix("# TYPE ")?.split_once(' ')?;
+        Some(name.to_owned())
     });
     let names: BTreeSet<String> = names.collect();
     let docs = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/monitoring.md");
@@ -184,11 +207,33 @@ fn the_documented_metrics_are_those_that_there_are() {
     assert_eq!(names, documented);
 }
 
+/// Skipped with a notice if `promtool` is not on the path.
+#[test]
+fn promtool_accepts_the_metrics() {
+    let metrics = crate::telemetry::Metrics::new();
+    let text = exposition::write(&full(), Some(&metrics), Format::Prometheus).unwrap();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, text).unwrap();
+    let mut promtool = std::process::Command::new("promtool");
+    promtool.args(["check", "metrics"]);
+    match promtool.stdin(file.reopen().unwrap()).output() {
+        Ok(output) => assert!(output.status.success(), "{output:?}"),
+        Err(error) => {
+            let notice = format!(
+                "\nskipped: cannot run promtool ({error}); install it with `sudo apt-get install \
+                 prometheus`\n"
+            );
+            // Output of `eprintln!` would be shown only for failed tests.
+            std::io::stderr().write_all(notice.as_bytes()).unwrap();
+        }
+    }
+}
+
 #[test]
 fn the_text_of_a_label_stays_within_it() {
     let mut status = full();
     status.names[0].scope = "a\"} 7\n\\".into();
-    let text = exposition::write(&status, None).unwrap();
+    let text = exposition::write(&status, None, Format::Prometheus).unwrap();
     let expected = r#"steadfast_names{scope="a\"} 7\n\\"} 3.0"#;
     assert!(text.lines().any(|line| line == expected), "{text}");
 }
@@ -215,7 +260,7 @@ fn the_page_can_be_filtered_by_key_and_says_when_the_node_is_silent() {
         const text = id => document.getElementById(id).innerText;
         const until = async condition => { while (!condition()) await new Promise(done => setTimeout(done, 50)); };
         await until(() => text('locks').includes('archive'));
-        const before = text('locks');
+        const before = text('locks'), details = text('details');
         document.dispatchEvent(new KeyboardEvent('keydown', { key: '/' }));
         const filter = document.activeElement;
         filter.value = 'journal';
@@ -228,11 +273,16 @@ fn the_page_can_be_filtered_by_key_and_says_when_the_node_is_silent() {
         const silent = [text('silent'), text('ready')];
         answers = true;
         await until(() => document.getElementById('silent').hidden);
-        result = { before, filtered, after, silent, narrow: document.documentElement.scrollWidth <= innerWidth };
+        result = { details, before, filtered, after, silent, narrow: document.documentElement.scrollWidth <= innerWidth };
     "#;
-    let Some(seen) = run(&full(), script) else {
+    let mut status = full();
+    status.store.as_mut().unwrap().problem = Some("repairing <b>files".into());
+    let Some(seen) = run(&status, script) else {
         return;
     };
+    for fact in ["repairing <b>files", "46 MiB of 1 GiB"] {
+        assert!(seen.details.contains(fact), "{}", seen.details);
+    }
     assert!(seen.before.contains("archive") && seen.before.contains("journal"));
     assert!(!seen.filtered.contains("archive") && seen.filtered.contains("journal"));
     assert_eq!(seen.before, seen.after);

@@ -1,0 +1,139 @@
+//! The status and health of a node's store.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::report::StoreStatus;
+use super::sources::Parts;
+use crate::label::Label;
+#[cfg(feature = "raft")]
+use crate::runtime::{Identity as _, NodeId};
+#[cfg(feature = "raft")]
+use crate::store::RaftStatus;
+
+/// Timeout for the read that checks the store.
+const READ_LIMIT: Duration = Duration::from_secs(1);
+
+/// A store is full when it has no room for a transaction of the default maximum size, or, if
+/// its quota is small, when less than 1% is free.
+const RESERVE_MAX: u64 = 1 << 20;
+
+/// The result of checking the store.
+#[derive(Default)]
+pub(super) struct StoreHealth {
+    /// The status, if there is a store.
+    pub(super) status: Option<StoreStatus>,
+    /// The reasons why the node is not ready.
+    pub(super) failures: Vec<Label>,
+    /// A condition that needs attention, but leaves the node ready.
+    pub(super) warning: Option<Label>,
+}
+
+impl StoreHealth {
+    /// Reads from the store, and collects its status.
+    pub(super) async fn check(parts: &Parts) -> Self {
+        let mut unavailable = None;
+        let mut status = None;
+        if let Some(coordinator) = parts.coordinator.get() {
+            let store = coordinator.store();
+            let error = store.within(READ_LIMIT).get("system").await.err();
+            unavailable = error.map(|error| format!("the store is unavailable: {error}").into());
+            let bytes = store.stored_bytes().map(|bytes| bytes as u64);
+            status = Some(StoreStatus {
+                bytes,
+                bytes_max: bytes.map(|_| store.limits().bytes_max as u64),
+                ..empty(store.kind())
+            });
+        } else if parts.asked.store {
+            unavailable = Some("the store has not started".into());
+        }
+        #[cfg(feature = "raft")]
+        if let Some(raft) = parts.raft.get() {
+            let raft = raft.status();
+            if status.is_none() && raft.as_ref().is_some_and(|raft| raft.leader.is_none()) {
+                unavailable = Some("the store is waiting for a majority of its nodes".into());
+            }
+            let (own, has_read) = (parts.node.runtime().node(), unavailable.is_none());
+            status = Some(raft.map_or_else(|| empty("raft"), |it| replicated(it, own, has_read)));
+        }
+        Self::of(status, unavailable)
+    }
+
+    fn of(status: Option<StoreStatus>, unavailable: Option<Label>) -> Self {
+        let mut health = Self::default();
+        let problem = status.as_ref().and_then(|status| status.problem.clone());
+        health
+            .failures
+            .extend(problem.into_iter().chain(unavailable));
+        let size = status.as_ref().and_then(|it| it.bytes.zip(it.bytes_max));
+        if let Some((bytes, quota)) = size {
+            let free = quota.saturating_sub(bytes);
+            let size = format!("{bytes} of {quota} bytes are used");
+            let remedy = "delete keys or raise the quota";
+            if free <= RESERVE_MAX.min(quota / 100) {
+                let full =
+                    format!("the store is full, so writes and locks can fail: {size}; {remedy}");
+                health.failures.push(full.into());
+            } else if free <= quota / 10 {
+                let warning = format!("the store is almost full: {size}; {remedy}");
+                health.warning = Some(warning.into());
+            }
+        }
+        Self { status, ..health }
+    }
+}
+
+fn empty(engine: &str) -> StoreStatus {
+    StoreStatus {
+        engine: engine.into(),
+        leader: None,
+        term: 0,
+        voters: BTreeSet::new(),
+        learners: BTreeSet::new(),
+        last_index: 0,
+        applied_index: 0,
+        lag: BTreeMap::new(),
+        bytes: None,
+        bytes_max: None,
+        problem: None,
+    }
+}
+
+/// Returns the status of the member `own`. `has_read` is `true` if a linearizable read has just
+/// succeeded on it.
+#[cfg(feature = "raft")]
+fn replicated(raft: RaftStatus, own: NodeId, has_read: bool) -> StoreStatus {
+    // A follower also receives heartbeats from a leader that has lost its quorum, so only a
+    // read shows that there is one.
+    let has_quorum = has_read || (raft.has_quorum && raft.leader == Some(own));
+    let last_index = raft.last_index.unwrap_or(0);
+    let lag = |last: Option<u64>| last_index.saturating_sub(last.unwrap_or(0));
+    let replicated = raft.replicated.into_iter();
+    StoreStatus {
+        engine: "raft".into(),
+        leader: raft.leader.filter(|_| has_quorum),
+        term: raft.term,
+        voters: raft.voters,
+        learners: raft.learners,
+        last_index,
+        applied_index: raft.applied_index.unwrap_or(0),
+        lag: replicated.map(|(node, last)| (node, lag(last))).collect(),
+        bytes: Some(raft.bytes as u64),
+        bytes_max: Some(raft.bytes_max as u64),
+        problem: raft.problem.map(Label::from),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn problem_of_a_member_fails_readiness_even_if_reads_succeed() {
+        let status = StoreStatus {
+            problem: Some("repairing".into()),
+            ..empty("raft")
+        };
+        assert_eq!(StoreHealth::of(Some(status), None).failures, ["repairing"]);
+    }
+}
