@@ -284,7 +284,7 @@ fn create_private_directory(
     if let Some(existing) = path.ancestors().nth(missing.len()) {
         // Another node, or an interrupted start, may have created it without syncing yet.
         let synced = sync_parent(existing);
-        // Otherwise it is not ours, and its parent may be unreadable.
+        // A mere ancestor of the data directory may have an unreadable or read-only parent.
         if missing.is_empty() {
             synced?;
         }
