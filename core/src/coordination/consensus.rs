@@ -298,6 +298,7 @@ impl Proposal<'_> {
 /// Returns the error for a transaction whose comparison found the key but whose read did
 /// not.
 fn contradiction(key: &Key) -> TransactError {
+    let key = key.escape_ascii();
     let reason =
         format!("inconsistent response: a transaction found {key} both present and missing");
     Unavailable::Failed { reason }.into()

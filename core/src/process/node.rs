@@ -381,6 +381,13 @@ impl<R: Runtime> Node<R> {
         self.lock().is_well(process)
     }
 
+    /// Returns `true` if a process has exited, or a signal or kill has terminated it.
+    pub(crate) fn is_terminated(&self, process: ProcessId) -> bool {
+        let table = self.lock();
+        let entry = table.entry(process);
+        entry.is_none_or(|entry| entry.control.is_ending())
+    }
+
     fn call_exit_hooks(&self, process: ProcessId) {
         let hooks = self
             .0

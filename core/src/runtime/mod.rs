@@ -25,6 +25,7 @@
 //! | request-response messaging with timeouts | `request/` |
 //! | the type-erased [`AnyRuntime`] | `any.rs` |
 //! | the evidence that the simulator audits | `audit.rs` |
+//! | the escaping of text in log lines | `one_line.rs` |
 //! | the paths of a node's TLS files | `tls_files.rs` |
 //! | the production runtime (feature `tokio`) | [`tokio`] |
 
@@ -39,6 +40,7 @@ pub(crate) mod file_format;
 mod identity;
 mod inbox;
 mod network;
+mod one_line;
 mod request;
 mod spawner;
 mod storage;
@@ -53,6 +55,7 @@ pub use entropy::{Entropy, EntropyStream};
 pub use identity::{Identity, Incarnation, NodeId, Observer};
 pub use inbox::{Inbox, InboxSender, Offer};
 pub use network::{BindError, Message, Network, Port, SendError};
+pub(crate) use one_line::OneLine;
 pub use request::{Request, RequestCounts, RequestError, RequestLimits, Requester, Responder};
 pub use spawner::Spawner;
 pub use storage::{FileName, Storage, StorageError, StorageOperation};

@@ -83,6 +83,12 @@ pub trait Engine: Send + Sync + fmt::Debug {
     /// Compacts the history before a revision. The revision itself can still be read and watched.
     fn compact(&self, revision: Revision, limit: Duration) -> Pending<'_, (), CompactError>;
 
+    /// Returns the total size of the live keys and values, if the engine holds them itself.
+    #[doc(hidden)]
+    fn stored_bytes(&self) -> Option<usize> {
+        None
+    }
+
     /// Returns the engine's runtime if it is audited, and the identity of the data if it is
     /// known. Engines of one kind have the same identity exactly if they share their data.
     #[doc(hidden)]

@@ -29,7 +29,7 @@ pub enum Invalid {
         len_max: usize,
     },
     /// A value is too long.
-    #[error("the value of {key} has {len} bytes, but the limit `value_len_max` is {len_max}")]
+    #[error("the value of {} has {len} bytes, but the limit `value_len_max` is {len_max}", .key.escape_ascii())]
     ValueTooLong {
         /// The key.
         key: Key,
@@ -61,7 +61,7 @@ pub enum Invalid {
         bytes_max: usize,
     },
     /// One branch of a transaction modifies a key twice.
-    #[error("a transaction changes {key} twice: change each key once")]
+    #[error("a transaction changes {} twice: change each key once", .key.escape_ascii())]
     ChangedTwice {
         /// The key.
         key: Key,

@@ -77,6 +77,11 @@ impl Store {
         self.engine.limits()
     }
 
+    /// Returns the total size of the live keys and values, if the engine reports it.
+    pub(crate) fn stored_bytes(&self) -> Option<usize> {
+        self.engine.stored_bytes()
+    }
+
     /// Returns the identity of the store's data, if it is audited and known.
     pub(crate) fn audited_id(&self) -> Option<u128> {
         self.engine.audited()?.1

@@ -120,9 +120,9 @@ impl KeyRange {
 impl fmt::Display for KeyRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.end {
-            End::Same => self.start.fmt(f),
-            End::Before(end) => write!(f, "{}..{end}", self.start),
-            End::Open => write!(f, "{}..", self.start),
+            End::Same => self.start.escape_ascii().fmt(f),
+            End::Before(end) => write!(f, "{}..{}", self.start.escape_ascii(), end.escape_ascii()),
+            End::Open => write!(f, "{}..", self.start.escape_ascii()),
         }
     }
 }

@@ -189,6 +189,12 @@ impl TestRuntime {
         }
     }
 
+    /// Advances time without running other tasks, as code that blocks its thread does.
+    pub(crate) fn block(&self, time: Duration) {
+        let mut shared = lock(&self.shared);
+        shared.now = shared.now + time;
+    }
+
     /// Returns the events emitted so far.
     pub(crate) fn events(&self) -> Vec<Event> {
         lock(&self.shared).events.clone()

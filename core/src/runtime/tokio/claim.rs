@@ -85,7 +85,7 @@ impl From<io::Error> for ClaimError {
 impl Claim {
     /// Claims a directory. `nonce` must be unique to this claim.
     pub(super) fn take(root: &Path, nonce: u64) -> Result<Arc<Self>, ClaimError> {
-        let mut file = OpenOptions::new()
+        let mut file = super::storage::private_file()
             .read(true)
             .write(true)
             .create(true)
@@ -213,7 +213,7 @@ fn lock(file: &File, attempts: usize) -> io::Result<bool> {
             // Some file systems do not support locks. Only the lock file's contents
             // identify the holder there.
             Err(TryLockError::Error(error)) if error.kind() == io::ErrorKind::Unsupported => {
-                tracing::warn!(target: "steadfast::tokio", event = "storage.unlocked", %error);
+                tracing::warn!(target: "steadfast::tokio", event = "storage.unlocked", error = %crate::runtime::OneLine(&error));
                 return Ok(true);
             }
             Err(TryLockError::Error(error)) => return Err(error),

@@ -116,7 +116,7 @@ impl TokioRuntime {
     where
         F: Future<Output = TaskEnd> + Send + Unpin + 'static,
     {
-        tracing::trace!(target: "steadfast::tokio", event = "task.spawned", task = %name, %place);
+        tracing::trace!(target: "steadfast::tokio", event = "task.spawned", task = %crate::runtime::OneLine(&name), %place);
         let own = self.0.own.as_ref().filter(|_| system);
         let at_work = self.0.storage.as_ref().map(Directory::at_work);
         let task = Lasting {

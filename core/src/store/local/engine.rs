@@ -205,6 +205,10 @@ impl LocalEngine {
 }
 
 impl Engine for LocalEngine {
+    fn stored_bytes(&self) -> Option<usize> {
+        Some(self.lock().machine.bytes())
+    }
+
     fn audited(&self) -> Option<(&AnyRuntime, Option<u128>)> {
         let id = Some(self.id.into());
         self.clock.is_audited().then_some((&self.clock, id))

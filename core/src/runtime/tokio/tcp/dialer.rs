@@ -315,7 +315,7 @@ impl Dialer {
     fn tell(&self, problem: String) {
         let mut known = self.problem.lock().unwrap_or_else(PoisonError::into_inner);
         if known.as_ref() != Some(&problem) {
-            tracing::warn!(target: "steadfast::tokio", event = "link.unusable", peer = %self.peer, reason = %problem, "no connection to this peer");
+            tracing::warn!(target: "steadfast::tokio", event = "link.unusable", peer = %self.peer, reason = %crate::runtime::OneLine(&problem), "no connection to this peer");
             *known = Some(problem);
         }
     }
@@ -328,7 +328,7 @@ impl Dialer {
     }
 
     fn trace(&self, event: &str, error: &io::Error) {
-        tracing::debug!(target: "steadfast::tokio", event, peer = %self.peer, %error);
+        tracing::debug!(target: "steadfast::tokio", event, peer = %self.peer, error = %crate::runtime::OneLine(&error));
     }
 }
 

@@ -33,10 +33,6 @@ const RELOAD_PAUSE: Duration = if cfg!(test) {
     Duration::from_secs(10)
 };
 
-/// The lead time and repeat interval of certificate expiry warnings.
-const EXPIRY_NOTICE: Duration = Duration::from_secs(14 * 24 * 60 * 60);
-const EXPIRY_PAUSE: Duration = Duration::from_secs(24 * 60 * 60);
-
 /// The default cluster name.
 #[cfg(feature = "tls")]
 const CLUSTER: &str = "steadfast";
@@ -216,14 +212,8 @@ impl TcpLink {
 /// changed. Warns before the current certificate expires.
 async fn reload(tls: Arc<Tls>, peers: Peers, clock: TokioClock, handle: Handle) {
     let mut told = None;
-    let mut warned = None;
     loop {
-        let now = clock.now();
-        let due = warned.is_none_or(|warned| now.since(warned) >= EXPIRY_PAUSE);
-        if due && tls.expires_within(EXPIRY_NOTICE) {
-            tracing::warn!(target: "steadfast::tokio", event = "link.certificate_expires", "the certificate of this node expires within two weeks: replace it");
-            warned = Some(now);
-        }
+        tls.warn_of_expiry();
         clock.sleep(RELOAD_PAUSE).await;
         let again = tls.clone();
         // File I/O can block.
@@ -238,7 +228,7 @@ async fn reload(tls: Arc<Tls>, peers: Peers, clock: TokioClock, handle: Handle) 
             Err(error) => Some(error.to_string()),
         };
         if let Some(reason) = problem.as_ref().filter(|_| problem != told) {
-            tracing::error!(target: "steadfast::tokio", event = "link.certificates_unusable", %reason, "cannot reload the certificates: the current ones stay in use");
+            tracing::error!(target: "steadfast::tokio", event = "link.certificates_unusable", reason = %crate::runtime::OneLine(reason), "cannot reload the certificates: the current ones stay in use");
         }
         told = problem;
     }

@@ -101,7 +101,7 @@ pub(super) async fn accept(
                 }
             }
             Ok(Err(error)) => {
-                tracing::warn!(target: "steadfast::tokio", event = "link.accept_failed", %error);
+                tracing::warn!(target: "steadfast::tokio", event = "link.accept_failed", error = %crate::runtime::OneLine(&error));
                 clock.sleep(ACCEPT_PAUSE).await;
             }
             Err(_) => connections.tidy(clock.now()),
@@ -124,14 +124,14 @@ impl Listener {
         };
         match ended {
             Rejected(Failure::Io(error), _) => {
-                tracing::debug!(target: "steadfast::tokio", event = "link.closed", %from, %error);
+                tracing::debug!(target: "steadfast::tokio", event = "link.closed", %from, error = %crate::runtime::OneLine(&error));
             }
             Rejected(Failure::Refused(why), stream) => {
                 if self
                     .refusals
                     .is_news(self.clock.now(), from, &why.to_string())
                 {
-                    tracing::warn!(target: "steadfast::tokio", event = "link.peer_refused", %from, reason = %why, "a connection was refused");
+                    tracing::warn!(target: "steadfast::tokio", event = "link.peer_refused", %from, reason = %crate::runtime::OneLine(&why), "a connection was refused");
                 }
                 if let Some(stream) = stream {
                     refuse(stream, &self.clock, &why).await;

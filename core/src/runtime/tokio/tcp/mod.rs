@@ -18,6 +18,7 @@
 //! | `dialer.rs` | the task that connects to one peer and writes |
 //! | `listener.rs`, `incoming.rs`, `connections.rs` | the tasks that accept and read |
 //! | `tls.rs`, `without_tls.rs` | TLS, and its stub when the feature is disabled |
+//! | `tls_verifier.rs`, `tls_expiry.rs`, `tls_errors.rs` | certificate verification, expiry warnings and error messages |
 
 mod address;
 mod answers;
@@ -35,6 +36,12 @@ mod peers;
 mod refusal;
 #[cfg_attr(not(feature = "tls"), path = "without_tls.rs")]
 mod tls;
+#[cfg(feature = "tls")]
+mod tls_errors;
+#[cfg(feature = "tls")]
+mod tls_expiry;
+#[cfg(feature = "tls")]
+mod tls_verifier;
 
 #[cfg(test)]
 mod tests;

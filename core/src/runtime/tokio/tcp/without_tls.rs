@@ -1,7 +1,6 @@
 //! Uninhabited stand-ins for the TLS types when the feature is disabled.
 
 use std::io;
-use std::time::Duration;
 
 use tokio::net::TcpStream;
 
@@ -23,7 +22,7 @@ impl Tls {
         match *self {}
     }
 
-    pub(super) const fn expires_within(&self, _time: Duration) -> bool {
+    pub(super) const fn warn_of_expiry(&self) {
         match *self {}
     }
 

@@ -14,7 +14,7 @@ use crate::runtime::{NodeId, TlsFiles};
 /// A certificate authority.
 pub(in crate::runtime::tokio) struct Authority {
     pub(in crate::runtime::tokio) certificate: String,
-    issuer: Issuer<'static, KeyPair>,
+    pub(super) issuer: Issuer<'static, KeyPair>,
 }
 
 impl Authority {

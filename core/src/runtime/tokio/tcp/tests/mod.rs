@@ -2,6 +2,8 @@
 
 mod addresses;
 #[cfg(feature = "tls")]
+mod certificate_files;
+#[cfg(feature = "tls")]
 mod certificates;
 mod decoders;
 mod log;

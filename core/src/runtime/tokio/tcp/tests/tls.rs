@@ -77,7 +77,7 @@ fn whoever_cannot_prove_who_he_is_is_refused_with_a_reason() {
             ),
             (
                 Some(authority.issue("n9.cafe", YEAR)),
-                "only valid for DnsName(\"n9.cafe\")",
+                "is valid for `n9.cafe`, not for `n9.shop`",
             ),
         ];
         for (certificate, reason) in wrong {
