@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use steadfast::event::SupervisionEvent;
 use steadfast::process::ExitReason;
-use steadfast::runtime::{Runtime, Timestamp};
+use steadfast::runtime::Timestamp;
 use steadfast::supervision::{
     Backoff, DynamicSupervisorSpec, RestartChildError, Strategy, SupervisorRef, SupervisorSpec,
 };
@@ -37,14 +37,14 @@ fn growing(factor: f64, jitter: f64) -> Backoff {
     }
 }
 
-fn patient<R: Runtime>(backoff: Backoff) -> SupervisorSpec<R> {
+fn patient(backoff: Backoff) -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne)
         .intensity(1000, LONG)
         .backoff(backoff)
 }
 
 /// Returns the next start time of `a` after `mark`, and the delay scheduled before it.
-async fn next_start<R: Runtime>(bench: &Bench<R>, mark: Mark) -> (Timestamp, Duration) {
+async fn next_start(bench: &Bench, mark: Mark) -> (Timestamp, Duration) {
     bench
         .until_since(mark, "the restart", |facts| {
             let mut announced = Duration::ZERO;
@@ -62,7 +62,7 @@ async fn next_start<R: Runtime>(bench: &Bench<R>, mark: Mark) -> (Timestamp, Dur
 }
 
 /// Makes `a` crash at once and measures the wait until it is up again.
-async fn wait_of<R: Runtime>(bench: &Bench<R>) -> Duration {
+async fn wait_of(bench: &Bench) -> Duration {
     let (mark, began) = (bench.mark(), bench.now());
     bench.cue("a", Cue::Panic("boom"));
     let (started, announced) = next_start(bench, mark).await;
@@ -75,7 +75,7 @@ async fn wait_of<R: Runtime>(bench: &Bench<R>) -> Duration {
     announced
 }
 
-async fn waits<R: Runtime>(bench: &Bench<R>, backoff: Backoff, times: usize) -> Vec<Duration> {
+async fn waits(bench: &Bench, backoff: Backoff, times: usize) -> Vec<Duration> {
     let spec = patient(backoff).child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let mut waits = Vec::new();
@@ -87,13 +87,13 @@ async fn waits<R: Runtime>(bench: &Bench<R>, backoff: Backoff, times: usize) -> 
     waits
 }
 
-async fn c62_waits_grow_by_the_factor_up_to_the_cap<R: Runtime>(bench: Bench<R>) {
+async fn c62_waits_grow_by_the_factor_up_to_the_cap(bench: Bench) {
     let waits = waits(&bench, growing(2.0, 0.0), 6).await;
     let expected = [1, 2, 4, 8, 8, 8].map(|seconds| seconds * SECOND);
     same(&bench, &waits, &expected.to_vec());
 }
 
-async fn c62_waits_of_factor_one_and_zero<R: Runtime>(bench: Bench<R>) {
+async fn c62_waits_of_factor_one_and_zero(bench: Bench) {
     let constant = waits(&bench, growing(1.0, 0.0), 4).await;
     same(&bench, &constant, &vec![SECOND; 4]);
     let once = waits(&bench, growing(0.0, 0.0), 4).await;
@@ -101,7 +101,7 @@ async fn c62_waits_of_factor_one_and_zero<R: Runtime>(bench: Bench<R>) {
     same(&bench, &once, &vec![SECOND, zero, zero, zero]);
 }
 
-async fn c62_jitter_takes_off_a_part_and_never_adds<R: Runtime>(bench: Bench<R>) {
+async fn c62_jitter_takes_off_a_part_and_never_adds(bench: Bench) {
     let waits = waits(&bench, growing(1.0, 0.5), 40).await;
     for wait in &waits {
         assert!(*wait >= SECOND / 2 && *wait <= SECOND, "{wait:?}");
@@ -110,7 +110,7 @@ async fn c62_jitter_takes_off_a_part_and_never_adds<R: Runtime>(bench: Bench<R>)
     assert!(waits.iter().any(|wait| *wait != waits[0]), "{waits:?}");
 }
 
-async fn c62_a_failed_start_waits_longer_and_a_healthy_time_resets<R: Runtime>(bench: Bench<R>) {
+async fn c62_a_failed_start_waits_longer_and_a_healthy_time_resets(bench: Bench) {
     let spec = patient(growing(2.0, 0.0)).child(bench.worker("a"));
     bench.supervise(spec).await;
     bench.next_openings("a", [Opening::Fail("no"), Opening::Fail("no")]);
@@ -128,7 +128,7 @@ async fn c62_a_failed_start_waits_longer_and_a_healthy_time_resets<R: Runtime>(b
     same(&bench, &wait_of(&bench).await, &(2 * SECOND));
 }
 
-async fn c62_a_healthy_time_just_too_short_does_not_reset<R: Runtime>(bench: Bench<R>) {
+async fn c62_a_healthy_time_just_too_short_does_not_reset(bench: Bench) {
     let spec = patient(growing(2.0, 0.0)).child(bench.worker("a"));
     bench.supervise(spec).await;
     same(&bench, &wait_of(&bench).await, &SECOND);
@@ -138,7 +138,7 @@ async fn c62_a_healthy_time_just_too_short_does_not_reset<R: Runtime>(bench: Ben
     same(&bench, &wait_of(&bench).await, &SECOND);
 }
 
-async fn c62_a_childs_own_back_off_goes_before_its_supervisors<R: Runtime>(bench: Bench<R>) {
+async fn c62_a_childs_own_back_off_goes_before_its_supervisors(bench: Bench) {
     let own = growing(2.0, 0.0);
     let spec = patient(LONG_BACKOFF).child(bench.worker("a").backoff(own));
     bench.supervise(spec).await;
@@ -146,7 +146,7 @@ async fn c62_a_childs_own_back_off_goes_before_its_supervisors<R: Runtime>(bench
 }
 
 /// Waits until a restart is scheduled after `mark`.
-async fn held_off<R: Runtime>(bench: &Bench<R>, mark: Mark) {
+async fn held_off(bench: &Bench, mark: Mark) {
     let scheduled = |fact: &Fact| {
         let event = fact.supervision();
         matches!(event, Some(SupervisionEvent::RestartScheduled { .. }))
@@ -156,7 +156,7 @@ async fn held_off<R: Runtime>(bench: &Bench<R>, mark: Mark) {
     bench.quiet().await;
 }
 
-async fn stopped_at_once<R: Runtime>(bench: &Bench<R>, top: &SupervisorRef<R>) {
+async fn stopped_at_once(bench: &Bench, top: &SupervisorRef) {
     let began = bench.now();
     let stopped = top.stop(STOP_LIMIT).await;
     same(bench, &stopped, &Ok(ExitReason::SHUTDOWN));
@@ -164,7 +164,7 @@ async fn stopped_at_once<R: Runtime>(bench: &Bench<R>, top: &SupervisorRef<R>) {
     same(bench, &bench.node().process_count(), &0);
 }
 
-async fn c62_a_stop_interrupts_a_wait_at_once<R: Runtime>(bench: Bench<R>) {
+async fn c62_a_stop_interrupts_a_wait_at_once(bench: Bench) {
     for strategy in [
         Strategy::OneForOne,
         Strategy::OneForAll,
@@ -192,7 +192,7 @@ async fn c62_a_stop_interrupts_a_wait_at_once<R: Runtime>(bench: Bench<R>) {
     assert!(bench.now().since(began) < STEP);
 }
 
-async fn c62_a_child_that_waits_can_be_terminated_at_once<R: Runtime>(bench: Bench<R>) {
+async fn c62_a_child_that_waits_can_be_terminated_at_once(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .backoff(LONG_BACKOFF)
         .child(bench.worker("a"));

@@ -3,7 +3,6 @@
 use steadfast::boot::{Boot, BootError, BootSpec, PlanError, ServiceSpec};
 use steadfast::event::{BootEvent, Event};
 use steadfast::process::ExitReason;
-use steadfast::runtime::Runtime;
 
 use super::harness::{Cue, LONG, Mark, Opening, STOP_LIMIT, same};
 use super::{Bench, cases};
@@ -19,17 +18,17 @@ cases! {
 }
 
 /// Returns a scripted service in `phase`.
-fn service<R: Runtime>(
-    bench: &Bench<R>,
+fn service(
+    bench: &Bench,
     name: &'static str,
     phase: &'static str,
     needs: &[&'static str],
-) -> ServiceSpec<R> {
+) -> ServiceSpec {
     ServiceSpec::new(phase, bench.worker(name)).depends_on(needs.iter().copied())
 }
 
 /// Declares the services out of order, so that only their dependencies can order them.
-fn shop<R: Runtime>(bench: &Bench<R>) -> BootSpec<R> {
+fn shop(bench: &Bench) -> BootSpec {
     BootSpec::new(["base", "front"])
         .intensity(10, LONG)
         .service(service(bench, "web", "front", &["search", "orders"]))
@@ -45,7 +44,7 @@ fn shop<R: Runtime>(bench: &Bench<R>) -> BootSpec<R> {
 const ORDER: [&str; 7] = ["mail", "disk", "store", "clock", "orders", "search", "web"];
 
 /// Returns the boot events since `mark`: `+a` for a start, `-a` for a stop.
-fn script<R: Runtime>(bench: &Bench<R>, mark: Mark) -> Vec<String> {
+fn script(bench: &Bench, mark: Mark) -> Vec<String> {
     bench.since(mark, |facts| {
         let words = facts.iter().filter_map(|fact| {
             let Event::Boot(event) = &fact.event else {
@@ -71,7 +70,7 @@ fn words(text: &str) -> Vec<String> {
 }
 
 /// Asserts that the spec is rejected with this error before anything starts.
-async fn refused<R: Runtime>(bench: &Bench<R>, spec: BootSpec<R>, error: PlanError, text: &str) {
+async fn refused(bench: &Bench, spec: BootSpec, error: PlanError, text: &str) {
     same(bench, &error.to_string().as_str(), &text);
     let answer = Boot::start(bench.node(), "shop", spec).await;
     let expected = BootError::Invalid(error.into());
@@ -79,7 +78,7 @@ async fn refused<R: Runtime>(bench: &Bench<R>, spec: BootSpec<R>, error: PlanErr
     same(bench, &bench.since(Mark::default(), <[_]>::len), &0);
 }
 
-async fn c65_a_cycle_is_refused_and_named<R: Runtime>(bench: Bench<R>) {
+async fn c65_a_cycle_is_refused_and_named(bench: Bench) {
     let spec = BootSpec::new(["base"])
         .service(service(&bench, "a", "base", &[]))
         .service(service(&bench, "b", "base", &["a", "d"]))
@@ -95,7 +94,7 @@ async fn c65_a_cycle_is_refused_and_named<R: Runtime>(bench: Bench<R>) {
     refused(&bench, spec, error, "dependency cycle: a -> a").await;
 }
 
-async fn c65_an_unknown_dependency_is_refused_and_named<R: Runtime>(bench: Bench<R>) {
+async fn c65_an_unknown_dependency_is_refused_and_named(bench: Bench) {
     let spec = shop(&bench).service(service(&bench, "extra", "base", &["disk", "printer"]));
     let error = PlanError::UnknownDependency {
         service: "extra".into(),
@@ -105,7 +104,7 @@ async fn c65_an_unknown_dependency_is_refused_and_named<R: Runtime>(bench: Bench
     refused(&bench, spec, error, text).await;
 }
 
-async fn c65_a_dependency_on_a_later_phase_is_refused_and_named<R: Runtime>(bench: Bench<R>) {
+async fn c65_a_dependency_on_a_later_phase_is_refused_and_named(bench: Bench) {
     let spec = shop(&bench).service(service(&bench, "extra", "base", &["web"]));
     let error = PlanError::LaterPhase {
         service: "extra".into(),
@@ -117,7 +116,7 @@ async fn c65_a_dependency_on_a_later_phase_is_refused_and_named<R: Runtime>(benc
     refused(&bench, spec, error, text).await;
 }
 
-async fn c65_services_start_after_what_they_need_and_stop_before_it<R: Runtime>(bench: Bench<R>) {
+async fn c65_services_start_after_what_they_need_and_stop_before_it(bench: Bench) {
     // The order is deterministic for a given declaration.
     for _ in 0..3 {
         let mark = bench.mark();
@@ -140,9 +139,7 @@ async fn c65_services_start_after_what_they_need_and_stop_before_it<R: Runtime>(
     }
 }
 
-async fn c65_the_order_is_that_of_the_declaration_where_nothing_else_decides<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c65_the_order_is_that_of_the_declaration_where_nothing_else_decides(bench: Bench) {
     let names = ["z", "b", "y", "a", "x", "c"];
     for turn in 0..names.len() {
         let mut declared = names;
@@ -164,9 +161,7 @@ async fn c65_the_order_is_that_of_the_declaration_where_nothing_else_decides<R: 
     }
 }
 
-async fn c65_a_service_that_fails_to_start_stops_those_before_it_in_reverse<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c65_a_service_that_fails_to_start_stops_those_before_it_in_reverse(bench: Bench) {
     bench.next_openings("orders", [Opening::Fail("no room")]);
     let answer = Boot::start(bench.node(), "shop", shop(&bench)).await;
     let expected = BootError::ServiceFailed {
@@ -179,9 +174,7 @@ async fn c65_a_service_that_fails_to_start_stops_those_before_it_in_reverse<R: R
     same(&bench, &bench.node().process_count(), &0);
 }
 
-async fn c65_a_service_is_restarted_with_those_that_need_it_and_no_others<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c65_a_service_is_restarted_with_those_that_need_it_and_no_others(bench: Bench) {
     let boot = Boot::start(bench.node(), "shop", shop(&bench)).await;
     let boot = boot.expect("it starts");
     let mark = bench.mark();

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use steadfast::event::SupervisionEvent;
 use steadfast::process::{Context, ExitReason};
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{
     ChildCount, ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, StartChildError, Strategy,
     SupervisorSpec,
@@ -23,7 +22,7 @@ cases! {
     dynamic_child_can_be_stopped_in_every_backoff,
 }
 
-async fn c34_the_counts_of_children_add_up<R: Runtime>(bench: Bench<R>) {
+async fn c34_the_counts_of_children_add_up(bench: Bench) {
     let inner = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("deep"));
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("a"))
@@ -63,7 +62,7 @@ async fn c34_the_counts_of_children_add_up<R: Runtime>(bench: Bench<R>) {
     same(&bench, &count().await, &ChildCount { active, ..rest });
 }
 
-async fn c34_the_counts_of_dynamic_children_add_up<R: Runtime>(bench: Bench<R>) {
+async fn c34_the_counts_of_dynamic_children_add_up(bench: Bench) {
     let spec = DynamicSupervisorSpec::new().backoff(LONG_BACKOFF);
     let top = bench.supervise_dynamic(spec).await;
     let count = async || top.count_children().await.expect("it answers");
@@ -101,14 +100,14 @@ async fn c34_the_counts_of_dynamic_children_add_up<R: Runtime>(bench: Bench<R>) 
 }
 
 /// A child that was started with `argument`, which it does not need once it is up.
-fn started_with<R: Runtime>(argument: Arc<()>) -> ChildSpec<R> {
-    ChildSpec::worker("a", move |context: Context<R>| {
+fn started_with(argument: Arc<()>) -> ChildSpec {
+    ChildSpec::worker("a", move |context: Context| {
         assert!(Arc::strong_count(&argument) > 0);
         async move { context.exit_requested().await }
     })
 }
 
-async fn c35_what_a_temporary_child_was_started_with_is_not_kept<R: Runtime>(bench: Bench<R>) {
+async fn c35_what_a_temporary_child_was_started_with_is_not_kept(bench: Bench) {
     let top = bench
         .supervise(SupervisorSpec::new(Strategy::OneForOne))
         .await;
@@ -132,7 +131,7 @@ async fn c35_what_a_temporary_child_was_started_with_is_not_kept<R: Runtime>(ben
     }
 }
 
-async fn c37_no_more_children_than_the_maximum_alive_or_restarting<R: Runtime>(bench: Bench<R>) {
+async fn c37_no_more_children_than_the_maximum_alive_or_restarting(bench: Bench) {
     let spec = DynamicSupervisorSpec::new()
         .max_children(2)
         .intensity(10, LONG)
@@ -168,7 +167,7 @@ async fn c37_no_more_children_than_the_maximum_alive_or_restarting<R: Runtime>(b
     same(&bench, &refused, &full);
 }
 
-async fn c39_a_dynamic_child_that_ignores_its_restart_is_dropped<R: Runtime>(bench: Bench<R>) {
+async fn c39_a_dynamic_child_that_ignores_its_restart_is_dropped(bench: Bench) {
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     top.start_child(bench.worker("a")).await.expect("it starts");
     top.start_child(bench.worker("b")).await.expect("it starts");
@@ -190,7 +189,7 @@ async fn c39_a_dynamic_child_that_ignores_its_restart_is_dropped<R: Runtime>(ben
     assert!(children[0].id != removed && children[0].status == ChildStatus::Running);
 }
 
-async fn dynamic_child_can_be_stopped_in_every_backoff<R: Runtime>(bench: Bench<R>) {
+async fn dynamic_child_can_be_stopped_in_every_backoff(bench: Bench) {
     let spec = DynamicSupervisorSpec::new()
         .intensity(100, LONG)
         .backoff(LONG_BACKOFF);

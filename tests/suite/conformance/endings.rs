@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use steadfast::event::SupervisionEvent;
 use steadfast::process::{ExitReason, FullPolicy, ProcessId, ProcessSpec, SpawnError};
-use steadfast::runtime::Runtime;
+use steadfast::runtime::Clock as _;
 use steadfast::supervision::tasks::{
     StartTaskError, TaskSupervisor, TaskSupervisorOptions, TaskSupervisorRef,
 };
@@ -41,7 +41,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const STEP: Duration = Duration::from_millis(1);
 
 /// Starts a tree with every kind of descendant, each slow to stop.
-async fn grow<R: Runtime>(bench: &Bench<R>) -> (SupervisorRef<R>, TaskSupervisorRef<R>) {
+async fn grow(bench: &Bench) -> (SupervisorRef, TaskSupervisorRef) {
     let slow = Manner::Linger(SECOND);
     let deep = SupervisorSpec::new(Strategy::OneForAll).child(bench.player("deep", slow.clone()));
     let inner = SupervisorSpec::new(Strategy::RestForOne)
@@ -82,7 +82,7 @@ async fn grow<R: Runtime>(bench: &Bench<R>) -> (SupervisorRef<R>, TaskSupervisor
     (top, tasks)
 }
 
-async fn c45_when_a_stop_returns_every_descendant_is_gone<R: Runtime>(bench: Bench<R>) {
+async fn c45_when_a_stop_returns_every_descendant_is_gone(bench: Bench) {
     let (top, tasks) = grow(&bench).await;
     let mark = bench.mark();
     let stopped = top.stop(STOP_LIMIT).await;
@@ -99,10 +99,8 @@ async fn c45_when_a_stop_returns_every_descendant_is_gone<R: Runtime>(bench: Ben
     same(&bench, &tasks.task_count(), &0);
 }
 
-async fn c45_when_a_nested_supervisor_was_terminated_its_descendants_are_gone_and_no_others<
-    R: Runtime,
->(
-    bench: Bench<R>,
+async fn c45_when_a_nested_supervisor_was_terminated_its_descendants_are_gone_and_no_others(
+    bench: Bench,
 ) {
     let (top, _) = grow(&bench).await;
     let inner = top.child_supervisor("inner").await.expect("it runs");
@@ -116,7 +114,7 @@ async fn c45_when_a_nested_supervisor_was_terminated_its_descendants_are_gone_an
     same(&bench, &bench.living().len(), &9);
 }
 
-async fn c45_when_a_stop_had_to_kill_every_descendant_is_gone<R: Runtime>(bench: Bench<R>) {
+async fn c45_when_a_stop_had_to_kill_every_descendant_is_gone(bench: Bench) {
     let defiant = bench.player("b", Manner::Defy);
     let inner = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("a"))
@@ -134,7 +132,7 @@ async fn c45_when_a_stop_had_to_kill_every_descendant_is_gone<R: Runtime>(bench:
     same(&bench, &top.stop(STOP_LIMIT).await, &Err(StopError::Gone));
 }
 
-async fn c46_the_kill_of_a_supervisor_ends_all_below_it<R: Runtime>(bench: Bench<R>) {
+async fn c46_the_kill_of_a_supervisor_ends_all_below_it(bench: Bench) {
     let (top, _) = grow(&bench).await;
     let (mark, began) = (bench.mark(), bench.now());
     bench.node().kill(top.id());
@@ -150,10 +148,8 @@ async fn c46_the_kill_of_a_supervisor_ends_all_below_it<R: Runtime>(bench: Bench
     assert!(killed, "{ends:?}");
 }
 
-async fn c46_the_kill_of_a_nested_supervisor_ends_all_below_it_before_it_is_restarted<
-    R: Runtime,
->(
-    bench: Bench<R>,
+async fn c46_the_kill_of_a_nested_supervisor_ends_all_below_it_before_it_is_restarted(
+    bench: Bench,
 ) {
     let (top, _) = grow(&bench).await;
     let inner = top.child_supervisor("inner").await.expect("it runs");
@@ -185,7 +181,7 @@ fn is_spawn(fact: &Fact) -> bool {
 }
 
 /// Waits until `supervisor` has begun to stop.
-async fn stopping<R: Runtime>(bench: &Bench<R>, supervisor: ProcessId) {
+async fn stopping(bench: &Bench, supervisor: ProcessId) {
     let begun = |fact: &Fact| {
         let Some(SupervisionEvent::SupervisorStopping { supervisor, .. }) = fact.supervision()
         else {
@@ -201,13 +197,13 @@ async fn stopping<R: Runtime>(bench: &Bench<R>, supervisor: ProcessId) {
 }
 
 /// How many processes were started since `mark`.
-fn spawns<R: Runtime>(bench: &Bench<R>, mark: Mark) -> usize {
+fn spawns(bench: &Bench, mark: Mark) -> usize {
     bench.since(mark, |facts| {
         facts.iter().filter(|fact| is_spawn(fact)).count()
     })
 }
 
-async fn c59_a_static_supervisor_that_stops_takes_no_children<R: Runtime>(bench: Bench<R>) {
+async fn c59_a_static_supervisor_that_stops_takes_no_children(bench: Bench) {
     let slow = bench.player("slow", Manner::Linger(2 * SECOND));
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("stopped"))
@@ -241,7 +237,7 @@ async fn c59_a_static_supervisor_that_stops_takes_no_children<R: Runtime>(bench:
     same(&bench, &late.err(), &Some(SupervisorCallError::Gone.into()));
 }
 
-async fn c59_a_dynamic_supervisor_that_stops_takes_no_children<R: Runtime>(bench: Bench<R>) {
+async fn c59_a_dynamic_supervisor_that_stops_takes_no_children(bench: Bench) {
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     let slow = bench.player("slow", Manner::Linger(2 * SECOND));
     let slow = top.start_child(slow).await.expect("it starts").process;
@@ -268,7 +264,7 @@ async fn c59_a_dynamic_supervisor_that_stops_takes_no_children<R: Runtime>(bench
     same(&bench, &spawns(&bench, mark), &0);
 }
 
-async fn c59_a_start_in_progress_is_cancelled_by_a_stop<R: Runtime>(bench: Bench<R>) {
+async fn c59_a_start_in_progress_is_cancelled_by_a_stop(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
     let fixed = bench.supervise(spec).await;
     let dynamic = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
@@ -299,7 +295,7 @@ async fn c59_a_start_in_progress_is_cancelled_by_a_stop<R: Runtime>(bench: Bench
     same(&bench, &bench.node().process_count(), &0);
 }
 
-async fn c59_a_task_supervisor_that_stops_takes_no_tasks<R: Runtime>(bench: Bench<R>) {
+async fn c59_a_task_supervisor_that_stops_takes_no_tasks(bench: Bench) {
     let tasks = TaskSupervisor::start(bench.node(), "tasks", TaskSupervisorOptions::default());
     let tasks = tasks.expect("it starts");
     let supervisor = tasks.id().expect("it runs");
@@ -329,7 +325,7 @@ async fn c59_a_task_supervisor_that_stops_takes_no_tasks<R: Runtime>(bench: Benc
         .await;
 }
 
-async fn c59_a_node_that_stops_takes_no_processes<R: Runtime>(bench: Bench<R>) {
+async fn c59_a_node_that_stops_takes_no_processes(bench: Bench) {
     let answers = Ledger::default();
     let told = answers.clone();
     let spec = ProcessSpec::new("last").trap_exit(true);
@@ -347,7 +343,7 @@ async fn c59_a_node_that_stops_takes_no_processes<R: Runtime>(bench: Bench<R>) {
     same(&bench, &late.err(), &Some(SpawnError::ParentEnding));
 }
 
-async fn c61_a_supervisor_without_children_ends_by_itself_if_told_to<R: Runtime>(bench: Bench<R>) {
+async fn c61_a_supervisor_without_children_ends_by_itself_if_told_to(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).stop_when_all_ended();
     let top = bench.supervise(spec).await;
     same(
@@ -363,7 +359,7 @@ async fn c61_a_supervisor_without_children_ends_by_itself_if_told_to<R: Runtime>
     assert!(bench.node().is_alive(stays.id()));
 }
 
-async fn c61_a_supervisor_ends_with_its_last_child_if_told_to<R: Runtime>(bench: Bench<R>) {
+async fn c61_a_supervisor_ends_with_its_last_child_if_told_to(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .stop_when_all_ended()
         .child(bench.worker("a").restart(Restart::Transient))
@@ -384,7 +380,7 @@ async fn c61_a_supervisor_ends_with_its_last_child_if_told_to<R: Runtime>(bench:
     );
 }
 
-async fn c61_a_child_that_is_to_come_back_keeps_its_supervisor<R: Runtime>(bench: Bench<R>) {
+async fn c61_a_child_that_is_to_come_back_keeps_its_supervisor(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .stop_when_all_ended()
         .backoff(LONG_BACKOFF)
@@ -406,7 +402,7 @@ async fn c61_a_child_that_is_to_come_back_keeps_its_supervisor<R: Runtime>(bench
     );
 }
 
-async fn c61_a_receiver_learns_that_its_last_address_is_gone<R: Runtime>(bench: Bench<R>) {
+async fn c61_a_receiver_learns_that_its_last_address_is_gone(bench: Bench) {
     let addresses = Ledger::default();
     let handed = addresses.clone();
     let receiver = bench.start(ProcessSpec::new("receiver"), |context| async move {

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason, ProcessId};
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{
     ChildSpec, Restart, ShutdownPolicy, StartChildError, StartError, Strategy, Supervisor,
     SupervisorSpec,
@@ -30,9 +29,7 @@ fn panicked(text: &'static str) -> ExitReason {
     ExitReason::Panic(text.into())
 }
 
-async fn c54_a_panic_in_the_first_start_ends_the_start_of_the_supervisor<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c54_a_panic_in_the_first_start_ends_the_start_of_the_supervisor(bench: Bench) {
     bench.next_openings("b", [Opening::Panic("no luck")]);
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("a"))
@@ -49,9 +46,9 @@ async fn c54_a_panic_in_the_first_start_ends_the_start_of_the_supervisor<R: Runt
     assert!(bench.now().since(began) < STEP);
 }
 
-async fn c54_a_panic_before_the_first_step_is_a_panic_of_the_child<R: Runtime>(bench: Bench<R>) {
+async fn c54_a_panic_before_the_first_step_is_a_panic_of_the_child(bench: Bench) {
     /// Panics when it is called rather than when it is run.
-    fn body<R: Runtime>(_: Context<R>) -> std::future::Pending<()> {
+    fn body(_: Context) -> std::future::Pending<()> {
         panic!("no body")
     }
     let top = bench
@@ -70,9 +67,7 @@ async fn c54_a_panic_before_the_first_step_is_a_panic_of_the_child<R: Runtime>(b
     same(&bench, &count.specs, &0);
 }
 
-async fn c54_panics_in_restarts_use_up_the_intensity_and_nothing_hangs<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c54_panics_in_restarts_use_up_the_intensity_and_nothing_hangs(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForAll)
         .intensity(5, LONG)
         .child(bench.worker("a"))
@@ -95,9 +90,9 @@ async fn c54_panics_in_restarts_use_up_the_intensity_and_nothing_hangs<R: Runtim
     same(&bench, &bench.node().process_count(), &0);
 }
 
-async fn c54_panics_while_stopping_hold_up_nobody<R: Runtime>(bench: Bench<R>) {
+async fn c54_panics_while_stopping_hold_up_nobody(bench: Bench) {
     let rude = |name: &'static str| {
-        let body = |context: Context<R>| async move {
+        let body = |context: Context| async move {
             let reason = context.exit_requested().await;
             assert!(reason.is_abnormal(), "not now");
         };
@@ -138,9 +133,9 @@ impl<F: FnMut()> Drop for AtEnd<F> {
     }
 }
 
-async fn c54_a_destructor_that_panics_holds_up_nobody<R: Runtime>(bench: Bench<R>) {
+async fn c54_a_destructor_that_panics_holds_up_nobody(bench: Bench) {
     let messy = |name: &'static str| {
-        let child = ChildSpec::worker(name, |_context: Context<R>| async move {
+        let child = ChildSpec::worker(name, |_context: Context| async move {
             let guard = AtEnd(|| panic!("no way out"));
             std::future::pending::<()>().await;
             drop(guard);
@@ -178,13 +173,9 @@ async fn c54_a_destructor_that_panics_holds_up_nobody<R: Runtime>(bench: Bench<R
 
 /// Returns a child that runs forever and records, on drop, whether its exit was already
 /// reported.
-fn tidy<R: Runtime>(
-    bench: &Bench<R>,
-    name: &'static str,
-    told: &Ledger<(ProcessId, bool)>,
-) -> ChildSpec<R> {
+fn tidy(bench: &Bench, name: &'static str, told: &Ledger<(ProcessId, bool)>) -> ChildSpec {
     let (bench, told) = (bench.clone(), told.clone());
-    ChildSpec::worker(name, move |context: Context<R>| {
+    ChildSpec::worker(name, move |context: Context| {
         let (bench, told, process) = (bench.clone(), told.clone(), context.id());
         async move {
             let guard = AtEnd(move || told.write((process, bench.exit_time(process).is_some())));
@@ -194,7 +185,7 @@ fn tidy<R: Runtime>(
     })
 }
 
-async fn c60_destructors_have_run_before_an_end_is_told<R: Runtime>(bench: Bench<R>) {
+async fn c60_destructors_have_run_before_an_end_is_told(bench: Bench) {
     let told = Ledger::default();
     for shutdown in [
         ShutdownPolicy::Brutal,
@@ -228,7 +219,7 @@ async fn c60_destructors_have_run_before_an_end_is_told<R: Runtime>(bench: Bench
     }
 }
 
-async fn c60_a_process_killed_twice_ends_once<R: Runtime>(bench: Bench<R>) {
+async fn c60_a_process_killed_twice_ends_once(bench: Bench) {
     let told = Ledger::default();
     let child = tidy(&bench, "a", &told).restart(Restart::Temporary);
     let top = bench
@@ -254,7 +245,7 @@ async fn c60_a_process_killed_twice_ends_once<R: Runtime>(bench: Bench<R>) {
     same(&bench, &bench.seen(process), &once);
 }
 
-async fn c60_a_kill_overrides_a_stop_in_progress<R: Runtime>(bench: Bench<R>) {
+async fn c60_a_kill_overrides_a_stop_in_progress(bench: Bench) {
     let slow = bench.player("a", Manner::Linger(LONG));
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(
         slow.shutdown(ShutdownPolicy::Infinite)

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::{ExitReason, ProcessId};
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{
     ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, Strategy, SupervisorSpec,
 };
@@ -26,7 +25,7 @@ cases! {
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn two<R: Runtime>(bench: &Bench<R>, strategy: Strategy) -> SupervisorSpec<R> {
+fn two(bench: &Bench, strategy: Strategy) -> SupervisorSpec {
     SupervisorSpec::new(strategy)
         .intensity(1, SECOND)
         .child(bench.worker("a"))
@@ -40,9 +39,7 @@ fn escalated(event: &Event) -> bool {
     )
 }
 
-async fn c20_one_failure_too_many_stops_all_in_reverse_under_every_strategy<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c20_one_failure_too_many_stops_all_in_reverse_under_every_strategy(bench: Bench) {
     let again = |strategy| match strategy {
         // No child of these depends on another.
         Strategy::OneForOne | Strategy::DependentsForOne => vec!["start a"],
@@ -86,7 +83,7 @@ async fn c20_one_failure_too_many_stops_all_in_reverse_under_every_strategy<R: R
     }
 }
 
-async fn c20_one_failure_too_many_ends_a_dynamic_supervisor<R: Runtime>(bench: Bench<R>) {
+async fn c20_one_failure_too_many_ends_a_dynamic_supervisor(bench: Bench) {
     let spec = DynamicSupervisorSpec::new().intensity(1, SECOND);
     let top = bench.supervise_dynamic(spec).await;
     for name in ["a", "b"] {
@@ -105,7 +102,7 @@ async fn c20_one_failure_too_many_ends_a_dynamic_supervisor<R: Runtime>(bench: B
 }
 
 /// The processes that `supervisor` has started as `child`.
-fn incarnations<R: Runtime>(bench: &Bench<R>, supervisor: ProcessId, name: &str) -> Vec<ProcessId> {
+fn incarnations(bench: &Bench, supervisor: ProcessId, name: &str) -> Vec<ProcessId> {
     bench.since(Mark::default(), |facts| {
         let starts = facts.iter().filter_map(|fact| {
             let SupervisionEvent::ChildStarted {
@@ -123,7 +120,7 @@ fn incarnations<R: Runtime>(bench: &Bench<R>, supervisor: ProcessId, name: &str)
     })
 }
 
-async fn c20_an_escalation_is_one_failure_for_the_parent<R: Runtime>(bench: Bench<R>) {
+async fn c20_an_escalation_is_one_failure_for_the_parent(bench: Bench) {
     let inner = ChildSpec::supervisor("inner", two(&bench, Strategy::OneForOne));
     let outer = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(1, Duration::from_secs(60))
@@ -151,7 +148,7 @@ async fn c20_an_escalation_is_one_failure_for_the_parent<R: Runtime>(bench: Benc
     same(&bench, &reason, &ExitReason::SHUTDOWN);
 }
 
-async fn c20_an_escalation_does_not_restart_a_transient_supervisor<R: Runtime>(bench: Bench<R>) {
+async fn c20_an_escalation_does_not_restart_a_transient_supervisor(bench: Bench) {
     // The exit reason is `shutdown`, which is not abnormal.
     let inner = ChildSpec::supervisor("inner", two(&bench, Strategy::OneForOne));
     let outer = SupervisorSpec::new(Strategy::OneForOne).child(inner.restart(Restart::Transient));
@@ -163,7 +160,7 @@ async fn c20_an_escalation_does_not_restart_a_transient_supervisor<R: Runtime>(b
     bench.told(top.id(), mark, &["exit inner: shutdown"]).await;
 }
 
-async fn c21_failures_spaced_wider_than_the_window_never_escalate<R: Runtime>(bench: Bench<R>) {
+async fn c21_failures_spaced_wider_than_the_window_never_escalate(bench: Bench) {
     let top = bench.supervise(two(&bench, Strategy::OneForOne)).await;
     for _failure in 0..50 {
         let mark = bench.mark();
@@ -175,7 +172,7 @@ async fn c21_failures_spaced_wider_than_the_window_never_escalate<R: Runtime>(be
     }
 }
 
-async fn c21_the_window_slides<R: Runtime>(bench: Bench<R>) {
+async fn c21_the_window_slides(bench: Bench) {
     // Failures at 0, 0.9, 1.1 and 1.2 s: the last three are within one second.
     // Buckets of one second, whether they begin at whole seconds or at the first
     // failure after the last bucket, would see two and two.
@@ -195,7 +192,7 @@ async fn c21_the_window_slides<R: Runtime>(bench: Bench<R>) {
     same(&bench, &bench.count(Mark::default(), escalated), &1);
 }
 
-async fn c22_every_failed_try_to_restart_counts<R: Runtime>(bench: Bench<R>) {
+async fn c22_every_failed_try_to_restart_counts(bench: Bench) {
     for strategy in [
         Strategy::OneForOne,
         Strategy::OneForAll,
@@ -235,7 +232,7 @@ async fn c22_every_failed_try_to_restart_counts<R: Runtime>(bench: Bench<R>) {
     bench.told(top.id(), mark, &story).await;
 }
 
-async fn c22_every_failed_try_to_restart_a_dynamic_child_counts<R: Runtime>(bench: Bench<R>) {
+async fn c22_every_failed_try_to_restart_a_dynamic_child_counts(bench: Bench) {
     let spec = DynamicSupervisorSpec::new().intensity(3, SECOND);
     let top = bench.supervise_dynamic(spec).await;
     for tries in [2, 3] {
@@ -257,7 +254,7 @@ async fn c22_every_failed_try_to_restart_a_dynamic_child_counts<R: Runtime>(benc
     same(&bench, &reason, &ExitReason::SHUTDOWN);
 }
 
-async fn c24_a_restarting_child_is_listed_and_counted_but_not_active<R: Runtime>(bench: Bench<R>) {
+async fn c24_a_restarting_child_is_listed_and_counted_but_not_active(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .backoff(LONG_BACKOFF)
         .child(bench.worker("a"))

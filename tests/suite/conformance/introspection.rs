@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use steadfast::event::SupervisionEvent;
 use steadfast::process::{ExitReason, ProcessId, ProcessSpec};
-use steadfast::runtime::Runtime;
 use steadfast::supervision::tasks::{TaskSupervisor, TaskSupervisorOptions};
 use steadfast::supervision::{
     ChildInfo, ChildKind, ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart,
@@ -42,7 +41,7 @@ fn ids(children: &[ChildInfo]) -> Vec<String> {
     children.iter().map(|child| child.id.to_string()).collect()
 }
 
-async fn c44_a_child_is_described_by_its_id<R: Runtime>(bench: Bench<R>) {
+async fn c44_a_child_is_described_by_its_id(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("a"))
         .child(bench.worker("b").restart(Restart::Transient));
@@ -76,7 +75,7 @@ async fn c44_a_child_is_described_by_its_id<R: Runtime>(bench: Bench<R>) {
     }
 }
 
-async fn c44_children_are_listed_newest_first<R: Runtime>(bench: Bench<R>) {
+async fn c44_children_are_listed_newest_first(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("a"))
         .child(bench.worker("b"))
@@ -105,7 +104,7 @@ async fn c44_children_are_listed_newest_first<R: Runtime>(bench: Bench<R>) {
     same(&bench, &listed().await, &owned(&["b", "d", "c", "a"]));
 }
 
-async fn c44_dynamic_children_are_listed_newest_first<R: Runtime>(bench: Bench<R>) {
+async fn c44_dynamic_children_are_listed_newest_first(bench: Bench) {
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     let mut processes = Vec::new();
     for name in ["a", "b", "a"] {
@@ -128,7 +127,7 @@ fn owned(words: &[&str]) -> Vec<String> {
 }
 
 /// The process that `child` was last started with before `mark`.
-fn last_start<R: Runtime>(bench: &Bench<R>, mark: Mark, child: &str) -> Option<ProcessId> {
+fn last_start(bench: &Bench, mark: Mark, child: &str) -> Option<ProcessId> {
     bench.before(mark, |facts| {
         let events = facts.iter().rev().filter_map(Fact::supervision);
         let mut starts = events.filter_map(|event| started(event, child));
@@ -144,7 +143,7 @@ fn started(event: &SupervisionEvent, of: &str) -> Option<ProcessId> {
 }
 
 /// Waits for a start event of `child` after `mark`.
-async fn restart_of<R: Runtime>(bench: &Bench<R>, mark: Mark, child: &str) -> ProcessId {
+async fn restart_of(bench: &Bench, mark: Mark, child: &str) -> ProcessId {
     let look = |facts: &[Fact]| {
         let events = facts.iter().filter_map(Fact::supervision);
         let mut starts = events.filter_map(|event| started(event, child));
@@ -154,13 +153,13 @@ async fn restart_of<R: Runtime>(bench: &Bench<R>, mark: Mark, child: &str) -> Pr
 }
 
 /// Crashes `child` and waits for its restart event.
-async fn crash<R: Runtime>(bench: &Bench<R>, child: &'static str) -> ProcessId {
+async fn crash(bench: &Bench, child: &'static str) -> ProcessId {
     let mark = bench.mark();
     bench.cue(child, Cue::Panic("boom"));
     restart_of(bench, mark, child).await
 }
 
-async fn c64_once_a_restart_is_seen_the_old_process_is_never_answered<R: Runtime>(bench: Bench<R>) {
+async fn c64_once_a_restart_is_seen_the_old_process_is_never_answered(bench: Bench) {
     const CRASHES: usize = 30;
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, LONG)
@@ -199,9 +198,7 @@ async fn c64_once_a_restart_is_seen_the_old_process_is_never_answered<R: Runtime
     assert!(answers.len() > 1, "only {answers:?} was ever answered");
 }
 
-async fn c64_once_a_restart_is_seen_the_new_process_is_answered_at_once<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c64_once_a_restart_is_seen_the_new_process_is_answered_at_once(bench: Bench) {
     for strategy in [
         Strategy::OneForOne,
         Strategy::OneForAll,
@@ -221,7 +218,7 @@ async fn c64_once_a_restart_is_seen_the_new_process_is_answered_at_once<R: Runti
     }
 }
 
-async fn c64_a_nested_supervisor_is_found_anew_after_its_restart<R: Runtime>(bench: Bench<R>) {
+async fn c64_a_nested_supervisor_is_found_anew_after_its_restart(bench: Bench) {
     let inner = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, LONG)
@@ -243,12 +240,12 @@ async fn c64_a_nested_supervisor_is_found_anew_after_its_restart<R: Runtime>(ben
     }
 }
 
-async fn find<R: Runtime>(top: &SupervisorRef<R>) -> SupervisorRef<R> {
+async fn find(top: &SupervisorRef) -> SupervisorRef {
     let found = top.child_supervisor("inner").await;
     found.expect("it runs")
 }
 
-async fn c64_a_task_supervisor_is_meant_anew_after_its_restart<R: Runtime>(bench: Bench<R>) {
+async fn c64_a_task_supervisor_is_meant_anew_after_its_restart(bench: Bench) {
     let options = TaskSupervisorOptions::default();
     let (child, tasks) = TaskSupervisor::child_spec("tasks", options);
     let spec = SupervisorSpec::new(Strategy::OneForOne)
@@ -265,9 +262,7 @@ async fn c64_a_task_supervisor_is_meant_anew_after_its_restart<R: Runtime>(bench
     }
 }
 
-async fn c75_an_id_that_waits_for_its_restart_is_present_and_not_started<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c75_an_id_that_waits_for_its_restart_is_present_and_not_started(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .backoff(LONG_BACKOFF)
         .child(bench.worker("a"));
@@ -283,9 +278,7 @@ async fn c75_an_id_that_waits_for_its_restart_is_present_and_not_started<R: Runt
         .await;
 }
 
-async fn c75_an_id_in_a_loop_of_failing_restarts_is_present_and_not_started<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c75_an_id_in_a_loop_of_failing_restarts_is_present_and_not_started(bench: Bench) {
     /// More than the loop gets through before its child is stopped.
     const FAILURES: u32 = 2000;
     let spec = SupervisorSpec::new(Strategy::OneForOne)
@@ -315,7 +308,7 @@ async fn c75_an_id_in_a_loop_of_failing_restarts_is_present_and_not_started<R: R
 }
 
 /// Asserts that every call that would start `a` fails while it is restarting.
-async fn stuck<R: Runtime>(bench: &Bench<R>, top: &SupervisorRef<R>) {
+async fn stuck(bench: &Bench, top: &SupervisorRef) {
     let started = top.start_child(bench.worker("a")).await;
     let error = started.expect_err("the id is in use");
     same(bench, &error, &StartChildError::AlreadyPresent);

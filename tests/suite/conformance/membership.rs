@@ -86,7 +86,7 @@ fn count(sayings: &[Saying], word: &str, until: Duration) -> usize {
 #[test]
 fn h02_a_suspect_that_lives_refutes_before_it_is_taken_for_dead() {
     let end = 8 * SECOND;
-    let cluster = Cluster::new(5)
+    let cluster = Cluster::membership(5)
         .fault(
             CUT,
             Target::Node(NodeId(3)),
@@ -112,7 +112,7 @@ fn h02_a_suspect_that_lives_refutes_before_it_is_taken_for_dead() {
 
 #[test]
 fn h04_a_live_member_that_was_taken_for_dead_comes_back_by_itself() {
-    let cluster = Cluster::new(5)
+    let cluster = Cluster::membership(5)
         .fault(CUT, Target::Node(NodeId(3)), 3 * SECOND, Some(5 * SECOND))
         .length(20 * SECOND)
         .drive(|world| async move {
@@ -149,7 +149,7 @@ fn h05_a_restart_takes_the_place_of_the_old_and_no_old_news_marks_it() {
     let crash = Fault::Crash { wipe_disk: false };
     for outage in [50 * MILLISECOND, 1_400 * MILLISECOND, 4 * SECOND] {
         let back = 3 * SECOND + outage;
-        let cluster = Cluster::new(5)
+        let cluster = Cluster::membership(5)
             .fault(crash, Target::Node(NodeId(3)), 3 * SECOND, Some(outage))
             .length(20 * SECOND)
             .drive(move |world| async move {
@@ -173,7 +173,7 @@ fn h05_a_restart_takes_the_place_of_the_old_and_no_old_news_marks_it() {
 
 #[test]
 fn h06_who_leaves_is_marked_left_fast_and_without_suspicion() {
-    let cluster = Cluster::new(5)
+    let cluster = Cluster::membership(5)
         .length(12 * SECOND)
         .drive(|world| async move {
             agreement(&world, &ALL, 2 * SECOND).await?;
@@ -200,7 +200,7 @@ fn h06_who_leaves_is_marked_left_fast_and_without_suspicion() {
 
 #[test]
 fn h06_who_has_left_can_join_again() {
-    let cluster = Cluster::new(3)
+    let cluster = Cluster::membership(3)
         .length(8 * SECOND)
         .drive(|world| async move {
             agreement(&world, &[1, 2, 3], 2 * SECOND).await?;
@@ -222,7 +222,7 @@ fn h06_who_has_left_can_join_again() {
 
 #[test]
 fn h09_the_changes_of_a_member_come_in_their_order() {
-    let cluster = Cluster::new(3)
+    let cluster = Cluster::membership(3)
         .fault(CUT, Target::Node(NodeId(3)), 3 * SECOND, Some(4 * SECOND))
         .length(12 * SECOND)
         .drive(|world| async move {
@@ -272,7 +272,7 @@ fn h09_the_changes_of_a_member_come_in_their_order() {
 
 #[test]
 fn the_same_seed_gives_the_same_history() {
-    let cluster = Cluster::new(5)
+    let cluster = Cluster::membership(5)
         .fault(
             Fault::Drop { probability: 0.2 },
             Target::All,

@@ -47,7 +47,7 @@ async fn kill_driver(world: &World, node: u32) -> Result<(), String> {
 
 #[test]
 fn a_driver_that_crashes_loses_no_member_and_no_subscriber() {
-    let cluster = Cluster::new(5)
+    let cluster = Cluster::membership(5)
         .length(20 * SECOND)
         .drive(|world| async move {
             let all = [1, 2, 3, 4, 5];
@@ -101,7 +101,7 @@ fn a_driver_that_crashes_loses_no_member_and_no_subscriber() {
 
 #[test]
 fn who_has_left_stays_away_when_its_driver_crashes() {
-    let cluster = Cluster::new(3)
+    let cluster = Cluster::membership(3)
         .length(10 * SECOND)
         .drive(|world| async move {
             agreement(&world, &[1, 2, 3], 2 * SECOND).await?;
@@ -123,7 +123,7 @@ fn who_has_left_stays_away_when_its_driver_crashes() {
 
 #[test]
 fn a_wish_to_leave_that_was_refused_is_forgotten() {
-    let cluster = Cluster::new(3)
+    let cluster = Cluster::membership(3)
         .length(10 * SECOND)
         .drive(|world| async move {
             agreement(&world, &[1, 2, 3], 2 * SECOND).await?;
@@ -153,7 +153,7 @@ fn a_wish_to_leave_that_was_refused_is_forgotten() {
 
 #[test]
 fn a_farewell_that_nobody_answers_says_so() {
-    let cluster = Cluster::new(3)
+    let cluster = Cluster::membership(3)
         .fault(
             Fault::Cut { in_flight: true },
             Target::Node(NodeId(3)),
@@ -181,7 +181,7 @@ fn a_farewell_that_nobody_answers_says_so() {
 
 #[test]
 fn a_subscriber_that_does_not_read_gets_a_fresh_snapshot() {
-    let cluster = Cluster::new(5)
+    let cluster = Cluster::membership(5)
         .fault(
             Fault::Crash { wipe_disk: false },
             Target::Node(NodeId(2)),
@@ -219,7 +219,7 @@ fn a_subscriber_that_does_not_read_gets_a_fresh_snapshot() {
 
 #[test]
 fn another_cluster_is_refused_and_named_once() {
-    let cluster = Cluster::new(4)
+    let cluster = Cluster::membership(4)
         .configured(|node| {
             let name = if node == NodeId(4) { "other" } else { "test" };
             MembershipConfig::fast(name).seeds([NodeId(1)])
@@ -252,7 +252,7 @@ fn another_cluster_is_refused_and_named_once() {
 
 #[test]
 fn garbage_is_counted_and_changes_nothing() {
-    let cluster = Cluster::new(3)
+    let cluster = Cluster::membership(3)
         .length(10 * SECOND)
         .drive(|world| async move {
             agreement(&world, &[1, 2, 3], 2 * SECOND).await?;
@@ -293,7 +293,7 @@ fn garbage_is_counted_and_changes_nothing() {
 
 #[test]
 fn an_unreachable_peer_is_named_once_until_it_is_back() {
-    let cluster = Cluster::new(2)
+    let cluster = Cluster::membership(2)
         .fault(
             Fault::Crash { wipe_disk: false },
             Target::Node(NodeId(2)),
@@ -315,7 +315,7 @@ fn an_unreachable_peer_is_named_once_until_it_is_back() {
 
 #[test]
 fn who_shuts_down_in_order_is_told_from_who_crashes() {
-    let cluster = Cluster::new(3)
+    let cluster = Cluster::membership(3)
         .length(8 * SECOND)
         .drive(|world| async move {
             agreement(&world, &[1, 2, 3], 2 * SECOND).await?;

@@ -11,6 +11,8 @@ use steadfast::runtime::tokio::{LocalNetwork, TokioRuntime};
 use steadfast::runtime::{Clock as _, Incarnation, NodeId};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 
+use crate::conformance::harness::paused_executor;
+
 const SECOND: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(60);
 const DRIVER: &str = "membership";
@@ -70,12 +72,7 @@ async fn trio(network: &LocalNetwork) -> [Site; 3] {
 }
 
 fn play<F: Future<Output = ()>>(case: impl FnOnce(LocalNetwork) -> F) {
-    let executor = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .build()
-        .expect("an executor needs only memory");
-    executor.block_on(case(LocalNetwork::new()));
+    paused_executor().block_on(case(LocalNetwork::new()));
 }
 
 /// Returns the changes received since the subscription began.

@@ -33,7 +33,7 @@ fn h01_a_cut_between_two_is_bridged_by_the_others() {
     };
     let end = 23 * SECOND;
     for size in [2, 5] {
-        let cluster = Cluster::new(size)
+        let cluster = Cluster::membership(size)
             .fault(CUT, cut.clone(), 3 * SECOND, None)
             .length(end)
             .drive(move |world| async move {
@@ -67,7 +67,7 @@ fn h07_the_sides_of_a_long_split_find_each_other() {
             left: left.clone(),
             right: right.clone(),
         };
-        let cluster = Cluster::new(size)
+        let cluster = Cluster::membership(size)
             .configured(|node| {
                 // `n1` is the only seed node, and has no seed itself.
                 MembershipConfig::fast("test").seeds((node.0 > 1).then_some(NodeId(1)))
@@ -102,7 +102,7 @@ fn h07_a_one_way_split_heals_too() {
         from: nodes(1..=2),
         to: nodes(3..=5),
     };
-    let cluster = Cluster::new(5)
+    let cluster = Cluster::membership(5)
         .fault(CUT, deaf, 3 * SECOND, Some(20 * SECOND))
         .length(40 * SECOND)
         .drive(|world| async move {
@@ -120,7 +120,7 @@ fn h07_a_one_way_split_heals_too() {
 fn h14_stable_members_do_not_flap_on_a_faulty_network_and_the_dead_are_seen() {
     for (size, seeds) in [(10, 5), (40, 2), (100, 1)] {
         let dies = 30 * SECOND;
-        let cluster = Cluster::new(size)
+        let cluster = Cluster::membership(size)
             .fault(
                 Fault::Drop { probability: 0.05 },
                 Target::All,
@@ -156,7 +156,7 @@ fn h14_stable_members_do_not_flap_on_a_faulty_network_and_the_dead_are_seen() {
 
 /// Counts suspicions and false deaths in 30-second runs of five nodes.
 fn errors(preset: fn() -> MembershipConfig, probability: f64, seeds: u64) -> (usize, usize) {
-    let cluster = Cluster::new(5)
+    let cluster = Cluster::membership(5)
         .configured(move |_| preset().seeds([NodeId(1)]))
         .fault(
             Fault::Drop { probability },

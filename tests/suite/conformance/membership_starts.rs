@@ -11,6 +11,8 @@ use steadfast::runtime::tokio::{LocalNetwork, TcpNetwork, TokioBuilder, TokioRun
 use steadfast::runtime::{Clock as _, Incarnation, NodeId};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorSpec};
 
+use crate::conformance::harness::paused_executor;
+
 const LIMIT: Duration = Duration::from_secs(60);
 
 struct Site {
@@ -79,12 +81,7 @@ impl Site {
 
 /// A node of two comes back under a lower number, after it has left or crashed.
 fn comes_back(leaves: bool) {
-    let executor = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .build()
-        .expect("an executor needs only memory");
-    executor.block_on(async {
+    paused_executor().block_on(async {
         let network = LocalNetwork::new();
         let start = async |node, incarnation| {
             let builder = TokioRuntime::builder(NodeId(node)).local_network(&network);

@@ -35,7 +35,7 @@ fn h15_an_idle_cluster_sends_the_same_number_of_messages_whatever_its_size() {
     let at_rest =
         2.0 / config.probe_period.as_secs_f64() + 2.0 / config.announce_period.as_secs_f64();
     for size in [10, 20, 40, 100] {
-        let history = Cluster::new(size)
+        let history = Cluster::membership(size)
             .length(35 * SECOND)
             .drive(move |world| async move {
                 let all: Vec<_> = (1..=size).collect();
@@ -74,7 +74,7 @@ fn h15_an_idle_cluster_sends_the_same_number_of_messages_whatever_its_size() {
 
 #[test]
 fn h15_a_tight_ration_is_kept_and_the_cluster_still_works() {
-    let history = Cluster::new(10)
+    let history = Cluster::membership(10)
         .configured(|_| {
             MembershipConfig::fast("test")
                 .seeds([NodeId(1)])
@@ -100,7 +100,7 @@ fn h15_a_tight_ration_is_kept_and_the_cluster_still_works() {
 #[test]
 fn h12_no_message_is_longer_than_the_limit_and_every_member_gets_known() {
     let len_max = 256;
-    let history = Cluster::new(40)
+    let history = Cluster::membership(40)
         .configured(|_| {
             let config = MembershipConfig::fast("test").seeds([NodeId(1)]);
             config.message_len_max(256)

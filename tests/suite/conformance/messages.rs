@@ -8,7 +8,7 @@ use steadfast::process::{
     Address, CallError, Context, DeliveryError, DurableMailbox, ExitReason, FullPolicy, Next,
     ProcessId, ProcessSpec, Reply, Signal,
 };
-use steadfast::runtime::Runtime;
+use steadfast::runtime::Clock as _;
 use steadfast::supervision::{
     ChildSpec, Restart, RestartLimit, ShutdownPolicy, Strategy, SupervisorSpec,
 };
@@ -39,8 +39,8 @@ enum Order {
 }
 
 /// Works for a second, then records every message and signal.
-async fn take_in<R: Runtime>(
-    context: Context<R>,
+async fn take_in(
+    context: Context,
     target: ProcessId,
     addresses: Ledger<Address<u32>>,
     seen: Ledger<String>,
@@ -74,7 +74,7 @@ async fn take_in<R: Runtime>(
 
 /// A process that is busy for a second and by then has messages, notices and a
 /// request to stop, in this order of arrival.
-async fn busy<R: Runtime>(bench: &Bench<R>) -> (ProcessId, Ledger<String>, Ledger<Address<u32>>) {
+async fn busy(bench: &Bench) -> (ProcessId, Ledger<String>, Ledger<Address<u32>>) {
     let target = bench.start(ProcessSpec::new("target"), |context| {
         bench
             .control()
@@ -101,7 +101,7 @@ async fn busy<R: Runtime>(bench: &Bench<R>) -> (ProcessId, Ledger<String>, Ledge
     (receiver, seen, addresses)
 }
 
-async fn c51_requests_go_before_notices_and_notices_before_messages<R: Runtime>(bench: Bench<R>) {
+async fn c51_requests_go_before_notices_and_notices_before_messages(bench: Bench) {
     let (receiver, seen, addresses) = busy(&bench).await;
     // It exits once all senders are dropped.
     drop(addresses.take_one());
@@ -121,7 +121,7 @@ async fn c51_requests_go_before_notices_and_notices_before_messages<R: Runtime>(
     same(&bench, &seen, &expected.map(str::to_owned).to_vec());
 }
 
-async fn c51_a_kill_goes_before_everything<R: Runtime>(bench: Bench<R>) {
+async fn c51_a_kill_goes_before_everything(bench: Bench) {
     let (receiver, seen, _addresses) = busy(&bench).await;
     let began = bench.now();
     bench.node().kill(receiver);
@@ -131,7 +131,7 @@ async fn c51_a_kill_goes_before_everything<R: Runtime>(bench: Bench<R>) {
     same(&bench, &seen.len(), &0);
 }
 
-async fn c51_a_request_to_stop_does_not_interrupt_the_work_at_hand<R: Runtime>(bench: Bench<R>) {
+async fn c51_a_request_to_stop_does_not_interrupt_the_work_at_hand(bench: Bench) {
     let done = Ledger::default();
     let told = done.clone();
     let spec = ProcessSpec::new("worker").trap_exit(true);
@@ -149,8 +149,8 @@ async fn c51_a_request_to_stop_does_not_interrupt_the_work_at_hand<R: Runtime>(b
 }
 
 /// Handles one order per second until it receives an exit request, then drains its mailbox.
-async fn drain<R: Runtime>(
-    context: Context<R>,
+async fn drain(
+    context: Context,
     addresses: Ledger<Address<Order>>,
     handled: Ledger<u32>,
 ) -> ExitReason {
@@ -174,9 +174,7 @@ async fn drain<R: Runtime>(
     }
 }
 
-async fn c52_a_graceful_stop_handles_what_is_queued_and_refuses_the_rest<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c52_a_graceful_stop_handles_what_is_queued_and_refuses_the_rest(bench: Bench) {
     let (addresses, handled) = (Ledger::default(), Ledger::default());
     let (handed, told) = (addresses.clone(), handled.clone());
     let body = move |context| drain(context, handed.clone(), told.clone());
@@ -227,7 +225,7 @@ async fn c52_a_graceful_stop_handles_what_is_queued_and_refuses_the_rest<R: Runt
 }
 
 /// The process of the only child that runs.
-fn child_of<R: Runtime>(bench: &Bench<R>) -> ProcessId {
+fn child_of(bench: &Bench) -> ProcessId {
     let living = bench.living();
     let child = living.into_iter().find(|process| {
         let path = bench.node().path(*process);
@@ -238,12 +236,9 @@ fn child_of<R: Runtime>(bench: &Bench<R>) -> ProcessId {
 
 /// Returns a child that handles numbers from a durable mailbox. 13 kills it and 100 blocks
 /// it forever.
-fn handler<R: Runtime>(
-    orders: DurableMailbox<u32>,
-    handled: &Ledger<(ProcessId, u32)>,
-) -> ChildSpec<R> {
+fn handler(orders: DurableMailbox<u32>, handled: &Ledger<(ProcessId, u32)>) -> ChildSpec {
     let (orders, handled) = (Arc::new(orders), handled.clone());
-    ChildSpec::worker("a", move |context: Context<R>| {
+    ChildSpec::worker("a", move |context: Context| {
         let (orders, handled) = (orders.clone(), handled.clone());
         async move {
             let mut mailbox = orders.lend(&context)?;
@@ -259,9 +254,7 @@ fn handler<R: Runtime>(
     })
 }
 
-async fn c56_messages_survive_the_crash_of_their_receiver_except_the_poisonous_one<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c56_messages_survive_the_crash_of_their_receiver_except_the_poisonous_one(bench: Bench) {
     for strategy in [
         Strategy::OneForOne,
         Strategy::OneForAll,
@@ -295,7 +288,7 @@ async fn c56_messages_survive_the_crash_of_their_receiver_except_the_poisonous_o
     }
 }
 
-async fn c56_messages_survive_a_kill_and_arrive_while_nobody_receives<R: Runtime>(bench: Bench<R>) {
+async fn c56_messages_survive_a_kill_and_arrive_while_nobody_receives(bench: Bench) {
     let handled = Ledger::default();
     let orders = DurableMailbox::new(16, FullPolicy::Reject);
     let address = orders.address();
@@ -327,9 +320,7 @@ fn durable(undelivered: &Ledger<Vec<u32>>) -> DurableMailbox<u32> {
     DurableMailbox::new(16, FullPolicy::Reject).on_undelivered(move |left| told.write(left))
 }
 
-async fn c57_undelivered_messages_are_given_up_once_with_the_supervisor<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c57_undelivered_messages_are_given_up_once_with_the_supervisor(bench: Bench) {
     let (handled, undelivered) = (Ledger::default(), Ledger::default());
     let orders = durable(&undelivered);
     let address = orders.address();
@@ -358,9 +349,7 @@ async fn c57_undelivered_messages_are_given_up_once_with_the_supervisor<R: Runti
     same(&bench, &undelivered.len(), &0);
 }
 
-async fn c57_messages_of_a_child_given_up_alone_wait_until_its_spec_is_deleted<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c57_messages_of_a_child_given_up_alone_wait_until_its_spec_is_deleted(bench: Bench) {
     let (handled, undelivered) = (Ledger::default(), Ledger::default());
     let orders = durable(&undelivered);
     let address = orders.address();
@@ -389,7 +378,7 @@ async fn c57_messages_of_a_child_given_up_alone_wait_until_its_spec_is_deleted<R
     same(&bench, &undelivered.take(), &vec![vec![2]]);
 }
 
-async fn c57_messages_of_a_temporary_child_are_given_up_with_it<R: Runtime>(bench: Bench<R>) {
+async fn c57_messages_of_a_temporary_child_are_given_up_with_it(bench: Bench) {
     let (handled, undelivered) = (Ledger::default(), Ledger::default());
     let orders = durable(&undelivered);
     let address = orders.address();

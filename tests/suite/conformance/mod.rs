@@ -1,10 +1,10 @@
 //! Conformance cases, restated from the test suites of comparable systems such as
 //! Erlang/OTP and etcd.
 //!
-//! Each case is named after its ID (`c12_…`) and is generic over the runtime. [`cases!`]
-//! runs it twice: on tokio with paused time, and in simulation under several schedules with
-//! all standard checkers. Cases therefore wait for events, never for real time. Some also
-//! run on several threads ([`cases_on_threads!`]).
+//! A case is an async function over `AnyRuntime`. [`cases!`] runs it twice: on tokio with
+//! paused time, and in simulation under several schedules with all standard checkers. Cases
+//! therefore wait for events, never for real time. Some also run on several threads
+//! ([`cases_on_threads!`]). A case that no macro lists is reported as dead code.
 
 mod backoff;
 mod boot;

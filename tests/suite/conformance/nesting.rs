@@ -2,7 +2,6 @@
 
 use steadfast::event::SupervisionEvent;
 use steadfast::process::{ExitReason, ProcessId, ProcessSpec};
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{
     AutoShutdown, ChildSpec, ChildStatus, Restart, SpecError, StartChildError, StartError,
     Strategy, Supervisor, SupervisorInit, SupervisorRef, SupervisorSpec,
@@ -22,7 +21,7 @@ cases! {
     c79_a_nested_supervisor_that_does_not_come_up_is_a_failed_child,
 }
 
-async fn c74_a_child_stopped_on_request_starts_again_with_its_group<R: Runtime>(bench: Bench<R>) {
+async fn c74_a_child_stopped_on_request_starts_again_with_its_group(bench: Bench) {
     for restart in [Restart::Transient, Restart::Permanent] {
         let spec = || {
             [
@@ -58,11 +57,11 @@ async fn c74_a_child_stopped_on_request_starts_again_with_its_group<R: Runtime>(
 }
 
 /// A supervisor over one that shuts down with its child `a`, and over `b`.
-async fn two_levels<R: Runtime>(
-    bench: &Bench<R>,
-    change: impl FnOnce(ChildSpec<R>) -> ChildSpec<R>,
+async fn two_levels(
+    bench: &Bench,
+    change: impl FnOnce(ChildSpec) -> ChildSpec,
     auto_shutdown: AutoShutdown,
-) -> SupervisorRef<R> {
+) -> SupervisorRef {
     let a = bench.worker("a").restart(Restart::Transient);
     let inner = SupervisorSpec::new(Strategy::OneForOne)
         .auto_shutdown(AutoShutdown::AnySignificant)
@@ -76,7 +75,7 @@ async fn two_levels<R: Runtime>(
 }
 
 /// Which supervisors decided to shut down since `mark`, in order.
-fn decided<R: Runtime>(bench: &Bench<R>, mark: Mark) -> Vec<ProcessId> {
+fn decided(bench: &Bench, mark: Mark) -> Vec<ProcessId> {
     bench.since(mark, |facts| {
         let events = facts.iter().filter_map(Fact::supervision);
         let decided = events.filter_map(|event| {
@@ -89,10 +88,10 @@ fn decided<R: Runtime>(bench: &Bench<R>, mark: Mark) -> Vec<ProcessId> {
     })
 }
 
-async fn c76_an_outer_supervisor_follows_a_significant_inner_one<R: Runtime>(bench: Bench<R>) {
+async fn c76_an_outer_supervisor_follows_a_significant_inner_one(bench: Bench) {
     for restart in [Restart::Transient, Restart::Temporary] {
         for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
-            let change = |inner: ChildSpec<R>| inner.restart(restart).significant(true);
+            let change = |inner: ChildSpec| inner.restart(restart).significant(true);
             let top = two_levels(&bench, change, auto_shutdown).await;
             let inner = top.child_supervisor("inner").await.expect("it runs");
             let mark = bench.mark();
@@ -111,15 +110,13 @@ async fn c76_an_outer_supervisor_follows_a_significant_inner_one<R: Runtime>(ben
     }
 }
 
-async fn c76_an_outer_supervisor_stays_when_an_insignificant_inner_one_shuts_down<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c76_an_outer_supervisor_stays_when_an_insignificant_inner_one_shuts_down(bench: Bench) {
     for auto_shutdown in [
         AutoShutdown::Never,
         AutoShutdown::AnySignificant,
         AutoShutdown::AllSignificant,
     ] {
-        let change = |inner: ChildSpec<R>| inner.restart(Restart::Transient);
+        let change = |inner: ChildSpec| inner.restart(Restart::Transient);
         let top = two_levels(&bench, change, auto_shutdown).await;
         let inner = top.child_supervisor("inner").await.expect("it runs");
         let mark = bench.mark();
@@ -133,9 +130,7 @@ async fn c76_an_outer_supervisor_stays_when_an_insignificant_inner_one_shuts_dow
     }
 }
 
-async fn c76_a_permanent_inner_supervisor_that_shuts_down_is_restarted<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c76_a_permanent_inner_supervisor_that_shuts_down_is_restarted(bench: Bench) {
     let top = two_levels(&bench, |inner| inner, AutoShutdown::AnySignificant).await;
     let mark = bench.mark();
     bench.cue("a", Cue::End(ExitReason::Normal));
@@ -148,9 +143,9 @@ async fn c76_a_permanent_inner_supervisor_that_shuts_down_is_restarted<R: Runtim
 
 /// Starts a supervisor from a process that traps exits, checks the signals that it
 /// received, and returns the start error.
-async fn start_from_a_process<R: Runtime>(
-    bench: &Bench<R>,
-    init: impl FnOnce() -> SupervisorInit<R> + Send + 'static,
+async fn start_from_a_process(
+    bench: &Bench,
+    init: impl FnOnce() -> SupervisorInit + Send + 'static,
 ) -> Option<StartError> {
     let (answers, settled) = (Ledger::default(), bench.clone());
     let told = answers.clone();
@@ -166,7 +161,7 @@ async fn start_from_a_process<R: Runtime>(
     answers.take_one()
 }
 
-async fn c79_a_supervisor_whose_init_answers_ignore_is_not_there<R: Runtime>(bench: Bench<R>) {
+async fn c79_a_supervisor_whose_init_answers_ignore_is_not_there(bench: Bench) {
     let answer = start_from_a_process(&bench, || SupervisorInit::Ignore).await;
     same(&bench, &answer, &Some(StartError::Ignored));
     let ends = bench.exits(Mark::default());
@@ -174,7 +169,7 @@ async fn c79_a_supervisor_whose_init_answers_ignore_is_not_there<R: Runtime>(ben
     same(&bench, &bench.incidents(Mark::default()), &Vec::new());
 }
 
-async fn c79_a_supervisor_with_a_wrong_spec_says_what_is_wrong<R: Runtime>(bench: Bench<R>) {
+async fn c79_a_supervisor_with_a_wrong_spec_says_what_is_wrong(bench: Bench) {
     let twin = bench.worker("a");
     let init = move || {
         let spec = SupervisorSpec::new(Strategy::OneForOne).child(twin.clone());
@@ -197,15 +192,13 @@ async fn c79_a_supervisor_with_a_wrong_spec_says_what_is_wrong<R: Runtime>(bench
     same(&bench, &answer, &Some(error));
 }
 
-async fn c79_a_supervisor_whose_init_panics_tells_the_text<R: Runtime>(bench: Bench<R>) {
+async fn c79_a_supervisor_whose_init_panics_tells_the_text(bench: Bench) {
     let answer = start_from_a_process(&bench, || panic!("no plan")).await;
     let reason = ExitReason::Panic("no plan".into());
     same(&bench, &answer, &Some(StartError::Exited(reason)));
 }
 
-async fn c79_a_nested_supervisor_that_does_not_come_up_is_a_failed_child<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c79_a_nested_supervisor_that_does_not_come_up_is_a_failed_child(bench: Bench) {
     let top = bench
         .supervise(SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a")))
         .await;

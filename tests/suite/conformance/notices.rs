@@ -6,7 +6,6 @@ use std::fmt;
 use steadfast::event::SupervisionEvent;
 use steadfast::failure::Severity;
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{
     ChildSpec, Restart, RestartLimit, ShutdownPolicy, StartChildError, Strategy, Supervisor,
     SupervisorRef, SupervisorSpec,
@@ -62,12 +61,12 @@ fn boom() -> ExitReason {
 }
 
 /// The process of a child that runs.
-async fn process_of<R: Runtime>(top: &SupervisorRef<R>, id: &str) -> ProcessId {
+async fn process_of(top: &SupervisorRef, id: &str) -> ProcessId {
     let child = top.which_child(id).await.expect("it is there");
     child.process.expect("it runs")
 }
 
-async fn c47_a_supervisor_learns_every_reason_once<R: Runtime>(bench: Bench<R>) {
+async fn c47_a_supervisor_learns_every_reason_once(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, LONG)
         .child(bench.worker("a"));
@@ -108,7 +107,7 @@ async fn c47_a_supervisor_learns_every_reason_once<R: Runtime>(bench: Bench<R>) 
     }
 }
 
-async fn c47_a_panic_before_a_child_is_up_is_told_with_its_text<R: Runtime>(bench: Bench<R>) {
+async fn c47_a_panic_before_a_child_is_up_is_told_with_its_text(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(100, LONG);
     let top = bench.supervise(spec).await;
     bench.next_openings("a", [Opening::Panic("no luck")]);
@@ -135,8 +134,8 @@ async fn c47_a_panic_before_a_child_is_up_is_told_with_its_text<R: Runtime>(benc
     same(&bench, &bench.incidents(mark).len(), &1);
 }
 
-async fn c47_a_panic_while_a_child_stops_is_told_with_its_text<R: Runtime>(bench: Bench<R>) {
-    let child = ChildSpec::worker("a", |context: Context<R>| async move {
+async fn c47_a_panic_while_a_child_stops_is_told_with_its_text(bench: Bench) {
+    let child = ChildSpec::worker("a", |context: Context| async move {
         let reason = context.exit_requested().await;
         assert!(reason.is_abnormal(), "not now");
     });
@@ -154,9 +153,9 @@ async fn c47_a_panic_while_a_child_stops_is_told_with_its_text<R: Runtime>(bench
 }
 
 /// Starts a process that traps exits, calls `first` and records its signals.
-fn listener<R: Runtime>(
-    bench: &Bench<R>,
-    first: impl FnOnce(&Context<R>) + Send + 'static,
+fn listener(
+    bench: &Bench,
+    first: impl FnOnce(&Context) + Send + 'static,
 ) -> (ProcessId, Ledger<Signal>) {
     let ledger = Ledger::default();
     let heard = ledger.clone();
@@ -169,7 +168,7 @@ fn listener<R: Runtime>(
 }
 
 /// Records signals until the process receives an exit request.
-async fn listen<R: Runtime>(context: Context<R>, heard: Ledger<Signal>) -> ExitReason {
+async fn listen(context: Context, heard: Ledger<Signal>) -> ExitReason {
     loop {
         let signal = context.signal().await;
         if let Signal::Exit {
@@ -192,7 +191,7 @@ fn end_of(process: ProcessId, reason: ExitReason) -> Signal {
     }
 }
 
-async fn c49_linking_twice_gives_one_notice<R: Runtime>(bench: Bench<R>) {
+async fn c49_linking_twice_gives_one_notice(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, LONG)
         .child(bench.worker("a"));
@@ -222,7 +221,7 @@ async fn c49_linking_twice_gives_one_notice<R: Runtime>(bench: Bench<R>) {
     same(&bench, &heard.take(), &Vec::new());
 }
 
-async fn c49_unlinking_once_undoes_linking_twice<R: Runtime>(bench: Bench<R>) {
+async fn c49_unlinking_once_undoes_linking_twice(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let target = process_of(&top, "a").await;
@@ -238,9 +237,9 @@ async fn c49_unlinking_once_undoes_linking_twice<R: Runtime>(bench: Bench<R>) {
     same(&bench, &heard.take(), &Vec::new());
 }
 
-async fn c49_a_child_linked_to_its_supervisor_is_seen_once<R: Runtime>(bench: Bench<R>) {
+async fn c49_a_child_linked_to_its_supervisor_is_seen_once(bench: Bench) {
     let (journal, control) = (bench.clone(), bench.control().clone());
-    let child = ChildSpec::worker("a", move |context: Context<R>| {
+    let child = ChildSpec::worker("a", move |context: Context| {
         let parent = journal.parent_of(context.id()).expect("it has a parent");
         context.link(parent);
         context.link(parent);
@@ -262,9 +261,7 @@ async fn c49_a_child_linked_to_its_supervisor_is_seen_once<R: Runtime>(bench: Be
     }
 }
 
-async fn c49_a_child_that_moved_is_none_of_its_old_supervisors_business<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c49_a_child_that_moved_is_none_of_its_old_supervisors_business(bench: Bench) {
     let spec = || SupervisorSpec::new(Strategy::OneForAll).intensity(100, LONG);
     let old = Supervisor::start(bench.node(), "old", spec().child(bench.worker("b"))).await;
     let old = old.expect("it starts");
@@ -293,7 +290,7 @@ async fn c49_a_child_that_moved_is_none_of_its_old_supervisors_business<R: Runti
     same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
 }
 
-async fn c50_a_withdrawn_monitor_takes_back_a_notice_that_is_queued<R: Runtime>(bench: Bench<R>) {
+async fn c50_a_withdrawn_monitor_takes_back_a_notice_that_is_queued(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let target = process_of(&top, "a").await;
@@ -316,7 +313,7 @@ async fn c50_a_withdrawn_monitor_takes_back_a_notice_that_is_queued<R: Runtime>(
         .await;
 }
 
-async fn c50_each_monitor_gives_its_own_notice<R: Runtime>(bench: Bench<R>) {
+async fn c50_each_monitor_gives_its_own_notice(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let target = process_of(&top, "a").await;
@@ -337,13 +334,13 @@ async fn c50_each_monitor_gives_its_own_notice<R: Runtime>(bench: Bench<R>) {
 }
 
 /// Returns a child that records its signals.
-fn hearer<R: Runtime>(name: &'static str, heard: &Ledger<Signal>) -> ChildSpec<R> {
+fn hearer(name: &'static str, heard: &Ledger<Signal>) -> ChildSpec {
     let heard = heard.clone();
     let body = move |context| listen(context, heard.clone());
     ChildSpec::worker(name, body).trap_exit(true)
 }
 
-async fn c55_a_supervised_restart_is_no_news_for_peers<R: Runtime>(bench: Bench<R>) {
+async fn c55_a_supervised_restart_is_no_news_for_peers(bench: Bench) {
     let heard = Ledger::default();
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, LONG)
@@ -365,7 +362,7 @@ async fn c55_a_supervised_restart_is_no_news_for_peers<R: Runtime>(bench: Bench<
     same(&bench, &heard.take(), &Vec::new());
 }
 
-async fn c55_peers_are_told_of_an_end_for_good_once<R: Runtime>(bench: Bench<R>) {
+async fn c55_peers_are_told_of_an_end_for_good_once(bench: Bench) {
     let limit = RestartLimit {
         intensity: 0,
         period: LONG,
@@ -411,7 +408,7 @@ async fn c55_peers_are_told_of_an_end_for_good_once<R: Runtime>(bench: Bench<R>)
     }
 }
 
-async fn c55_a_peer_that_does_not_trap_exits_ends_too<R: Runtime>(bench: Bench<R>) {
+async fn c55_a_peer_that_does_not_trap_exits_ends_too(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, LONG)
         .child(bench.worker("a").peers(["b"]))

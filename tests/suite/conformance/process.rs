@@ -4,7 +4,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason, FullPolicy, ProcessSpec, Signal, mailbox};
-use steadfast::runtime::Runtime;
 
 use super::harness::{Cue, Manner, same};
 use super::{Bench, cases};
@@ -19,7 +18,7 @@ cases! {
 }
 
 /// Starts a scripted child without a supervisor.
-fn player<R: Runtime>(bench: &Bench<R>, name: &'static str) -> steadfast::process::ProcessId {
+fn player(bench: &Bench, name: &'static str) -> steadfast::process::ProcessId {
     let control = bench.control().clone();
     let body = |context| control.play(name.into(), Manner::Plain, context);
     let process = bench.node().start(ProcessSpec::new(name), body);
@@ -29,7 +28,7 @@ fn player<R: Runtime>(bench: &Bench<R>, name: &'static str) -> steadfast::proces
 /// The signals that a watcher has received.
 type Received = Arc<Mutex<Vec<Signal>>>;
 
-async fn collect<R: Runtime>(context: Context<R>, received: Received) -> ExitReason {
+async fn collect(context: Context, received: Received) -> ExitReason {
     loop {
         let signal = context.signal().await;
         received.lock().expect("no holder panics").push(signal);
@@ -37,13 +36,10 @@ async fn collect<R: Runtime>(context: Context<R>, received: Received) -> ExitRea
 }
 
 /// Starts a process that does `first` and then collects signals for ever.
-fn watcher<R: Runtime>(
-    bench: &Bench<R>,
-    first: impl FnOnce(&Context<R>) + Send + 'static,
-) -> Received {
+fn watcher(bench: &Bench, first: impl FnOnce(&Context) + Send + 'static) -> Received {
     let received = Received::default();
     let collected = received.clone();
-    let body = |context: Context<R>| async move {
+    let body = |context: Context| async move {
         first(&context);
         collect(context, collected).await
     };
@@ -61,7 +57,7 @@ fn downs(received: &Received) -> Vec<ExitReason> {
     reasons.collect()
 }
 
-async fn c50_a_monitor_gives_one_down_with_the_reason<R: Runtime>(bench: Bench<R>) {
+async fn c50_a_monitor_gives_one_down_with_the_reason(bench: Bench) {
     let target = player(&bench, "target");
     let received = watcher(&bench, move |context| {
         context.monitor(target);
@@ -74,7 +70,7 @@ async fn c50_a_monitor_gives_one_down_with_the_reason<R: Runtime>(bench: Bench<R
     same(&bench, &downs(&received), &vec![reason]);
 }
 
-async fn c50_a_withdrawn_monitor_gives_no_down<R: Runtime>(bench: Bench<R>) {
+async fn c50_a_withdrawn_monitor_gives_no_down(bench: Bench) {
     let target = player(&bench, "target");
     let received = watcher(&bench, move |context| {
         let kept = context.monitor(target);
@@ -87,7 +83,7 @@ async fn c50_a_withdrawn_monitor_gives_no_down<R: Runtime>(bench: Bench<R>) {
     same(&bench, &downs(&received), &vec![]);
 }
 
-async fn c50_a_monitor_of_a_dead_process_gives_down_at_once<R: Runtime>(bench: Bench<R>) {
+async fn c50_a_monitor_of_a_dead_process_gives_down_at_once(bench: Bench) {
     let target = player(&bench, "target");
     bench.cue("target", Cue::End(ExitReason::Normal));
     bench.exit_of(target).await;
@@ -98,11 +94,9 @@ async fn c50_a_monitor_of_a_dead_process_gives_down_at_once<R: Runtime>(bench: B
     same(&bench, &downs(&received), &vec![ExitReason::NoProcess]);
 }
 
-async fn a_panic_before_the_first_step_is_the_end_of_the_process_alone<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn a_panic_before_the_first_step_is_the_end_of_the_process_alone(bench: Bench) {
     /// Panics when it is called rather than when it is run.
-    fn body<R: Runtime>(_: Context<R>) -> std::future::Pending<()> {
+    fn body(_: Context) -> std::future::Pending<()> {
         panic!("no body")
     }
     let panicked = ExitReason::Panic("no body".into());
@@ -112,7 +106,7 @@ async fn a_panic_before_the_first_step_is_the_end_of_the_process_alone<R: Runtim
 
     let told = Received::default();
     let signals = told.clone();
-    let parent = |context: Context<R>| async move {
+    let parent = |context: Context| async move {
         let child = context.spawn_child(ProcessSpec::new("child"), body);
         let child = child.expect("the parent lives");
         let signal = context.signal().await;
@@ -131,11 +125,11 @@ async fn a_panic_before_the_first_step_is_the_end_of_the_process_alone<R: Runtim
     same(&bench, &bench.node().process_count(), &0);
 }
 
-async fn a_repeated_request_to_exit_waits_once<R: Runtime>(bench: Bench<R>) {
+async fn a_repeated_request_to_exit_waits_once(bench: Bench) {
     let received = Received::default();
     let collected = received.clone();
     let (gate, mut opens) = mailbox(1, FullPolicy::Reject);
-    let busy = |context: Context<R>| async move {
+    let busy = |context: Context| async move {
         opens.receive().await;
         collect(context, collected).await
     };
@@ -169,7 +163,7 @@ async fn a_repeated_request_to_exit_waits_once<R: Runtime>(bench: Bench<R>) {
     bench.exit_of(busy).await;
 }
 
-async fn time_stands_still_while_anything_can_run<R: Runtime>(bench: Bench<R>) {
+async fn time_stands_still_while_anything_can_run(bench: Bench) {
     let began = bench.now();
     let target = player(&bench, "target");
     bench.quiet().await;

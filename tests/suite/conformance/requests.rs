@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use steadfast::process::{ExitReason, ProcessSpec};
 use steadfast::runtime::{
-    Port, RequestError, RequestLimits, Requester, Responder, Runtime, Timestamp,
+    Clock as _, Port, RequestError, RequestLimits, Requester, Responder, Timestamp,
 };
 
 use super::Bench;
@@ -24,7 +24,7 @@ const ANSWERS: Port = Port(1);
 const REQUESTS: Port = Port(2);
 
 /// Starts a process on the peer that records requests and never responds.
-fn silent<R: Runtime>(peer: &Peer<R>) -> Ledger<Vec<u8>> {
+fn silent(peer: &Peer) -> Ledger<Vec<u8>> {
     let taken = Ledger::default();
     let told = taken.clone();
     let started = peer
@@ -51,16 +51,13 @@ fn limits() -> RequestLimits {
 type Answer = (Result<Vec<u8>, RequestError>, Timestamp);
 
 /// Asserts that the next probe detected the loss, long before the request's timeout.
-fn noticed<R: Runtime>(bench: &Bench<R>, answer: &Answer, expected: RequestError, lost: Timestamp) {
+fn noticed(bench: &Bench, answer: &Answer, expected: RequestError, lost: Timestamp) {
     same(bench, &answer.0, &Err(expected));
     let took = answer.1.since(lost);
     assert!(answer.1 >= lost && took <= SECOND + STEP, "{took:?}");
 }
 
-async fn d15_a_request_whose_peer_is_lost_ends_with_no_connection<R: Runtime>(
-    bench: Bench<R>,
-    peer: Peer<R>,
-) {
+async fn d15_a_request_whose_peer_is_lost_ends_with_no_connection(bench: Bench, peer: Peer) {
     let (taken, answers, id) = (silent(&peer), Ledger::<Answer>::default(), peer.id());
     bench.quiet().await;
     let told = answers.clone();
@@ -83,10 +80,7 @@ async fn d15_a_request_whose_peer_is_lost_ends_with_no_connection<R: Runtime>(
     noticed(&bench, &answers.take_one(), expected, lost);
 }
 
-async fn d15_a_task_that_waits_for_a_lost_peer_answers_no_connection<R: Runtime>(
-    bench: Bench<R>,
-    peer: Peer<R>,
-) {
+async fn d15_a_task_that_waits_for_a_lost_peer_answers_no_connection(bench: Bench, peer: Peer) {
     let (taken, answers, id) = (silent(&peer), Ledger::<Answer>::default(), peer.id());
     bench.quiet().await;
     let (tasks, told) = (task_supervisor(&bench), answers.clone());
@@ -113,10 +107,7 @@ async fn d15_a_task_that_waits_for_a_lost_peer_answers_no_connection<R: Runtime>
     same(&bench, &counted.task_count(), &0);
 }
 
-async fn d15_a_request_to_a_peer_that_is_gone_ends_at_once<R: Runtime>(
-    bench: Bench<R>,
-    peer: Peer<R>,
-) {
+async fn d15_a_request_to_a_peer_that_is_gone_ends_at_once(bench: Bench, peer: Peer) {
     let id = peer.id();
     peer.lose().await;
     bench.quiet().await;

@@ -1,7 +1,6 @@
 //! Restart types: which exit reasons restart which children.
 
 use steadfast::process::ExitReason;
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{ChildStatus, Restart, Strategy, SupervisorRef, SupervisorSpec};
 
 use super::harness::{Cue, LONG, same};
@@ -34,19 +33,19 @@ fn ends() -> Vec<(Cue, ExitReason)> {
 }
 
 /// A supervisor that never gives up, over one child.
-fn over<R: Runtime>(bench: &Bench<R>, restart: Restart) -> SupervisorSpec<R> {
+fn over(bench: &Bench, restart: Restart) -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, LONG)
         .child(bench.worker("a").restart(restart))
 }
 
 /// Kills a child's process directly, bypassing the supervisor.
-async fn kill<R: Runtime>(bench: &Bench<R>, top: &SupervisorRef<R>, child: &str) {
+async fn kill(bench: &Bench, top: &SupervisorRef, child: &str) {
     let info = top.which_child(child).await.expect("it is there");
     bench.node().kill(info.process.expect("it runs"));
 }
 
-async fn c11_a_permanent_child_is_restarted_after_any_end<R: Runtime>(bench: Bench<R>) {
+async fn c11_a_permanent_child_is_restarted_after_any_end(bench: Bench) {
     let top = bench.supervise(over(&bench, Restart::Permanent)).await;
     for (cue, reason) in ends() {
         let mark = bench.mark();
@@ -61,9 +60,7 @@ async fn c11_a_permanent_child_is_restarted_after_any_end<R: Runtime>(bench: Ben
         .await;
 }
 
-async fn c12_a_transient_child_is_restarted_only_after_an_abnormal_end<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c12_a_transient_child_is_restarted_only_after_an_abnormal_end(bench: Bench) {
     let top = bench.supervise(over(&bench, Restart::Transient)).await;
     for (cue, reason) in ends() {
         let mark = bench.mark();
@@ -86,7 +83,7 @@ async fn c12_a_transient_child_is_restarted_only_after_an_abnormal_end<R: Runtim
         .await;
 }
 
-async fn a_temporary_child_is_never_restarted<R: Runtime>(bench: Bench<R>) {
+async fn a_temporary_child_is_never_restarted(bench: Bench) {
     let top = bench.supervise(over(&bench, Restart::Temporary)).await;
     for (cue, reason) in ends() {
         let mark = bench.mark();
@@ -103,7 +100,7 @@ async fn a_temporary_child_is_never_restarted<R: Runtime>(bench: Bench<R>) {
     bench.told(top.id(), mark, &["exit a: killed"]).await;
 }
 
-async fn c14_a_temporary_bystander_is_stopped_and_not_brought_back<R: Runtime>(bench: Bench<R>) {
+async fn c14_a_temporary_bystander_is_stopped_and_not_brought_back(bench: Bench) {
     for strategy in [Strategy::OneForAll, Strategy::RestForOne] {
         let spec = SupervisorSpec::new(strategy)
             .child(bench.worker("a"))

@@ -1,9 +1,8 @@
 //! Many children.
 
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{DynamicSupervisorSpec, Restart};
 
-use super::harness::{STOP_LIMIT, on_tokio_counting};
+use super::harness::{STOP_LIMIT, boxed, on_tokio_counting};
 use super::{Bench, cases};
 
 cases! {
@@ -19,7 +18,7 @@ struct Work {
 
 /// Starts so many children, finds them, stops every tenth of them one by one and the
 /// others with their supervisor.
-async fn come_and_go<R: Runtime>(bench: &Bench<R>, children: usize) -> Work {
+async fn come_and_go(bench: &Bench, children: usize) -> Work {
     let (polls, facts) = (bench.polls(), bench.facts());
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     let mut started = Vec::new();
@@ -46,7 +45,7 @@ async fn come_and_go<R: Runtime>(bench: &Bench<R>, children: usize) -> Work {
 /// Measures task polls and events rather than time. A quadratic supervisor, such as one
 /// that wakes or scans all children for each child, would need a hundred times the work for
 /// ten times the children.
-async fn grows_in_proportion<R: Runtime>(bench: &Bench<R>, few: usize) {
+async fn grows_in_proportion(bench: &Bench, few: usize) {
     let base = come_and_go(bench, few).await;
     let tenfold = come_and_go(bench, 10 * few).await;
     assert!(
@@ -55,11 +54,13 @@ async fn grows_in_proportion<R: Runtime>(bench: &Bench<R>, few: usize) {
     );
 }
 
-async fn c36_the_work_for_dynamic_children_grows_in_proportion<R: Runtime>(bench: Bench<R>) {
+async fn c36_the_work_for_dynamic_children_grows_in_proportion(bench: Bench) {
     grows_in_proportion(&bench, 100).await;
 }
 
 #[test]
 fn c36_the_work_for_a_hundred_thousand_dynamic_children_is_in_proportion() {
-    on_tokio_counting(async |bench| grows_in_proportion(&bench, 10_000).await);
+    on_tokio_counting(&boxed(|bench| async move {
+        grows_in_proportion(&bench, 10_000).await;
+    }));
 }

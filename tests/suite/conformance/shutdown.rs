@@ -5,7 +5,6 @@ use std::time::Duration;
 use steadfast::event::{Event, FailureEvent, SupervisionEvent};
 use steadfast::failure::Severity;
 use steadfast::process::{Context, ExitReason, ProcessId};
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{
     ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, ShutdownPolicy, StartedChild, Strategy,
     SupervisorSpec,
@@ -35,12 +34,12 @@ const SECOND: Duration = Duration::from_secs(1);
 /// Tolerance for the simulated time that polling takes.
 const STEP: Duration = Duration::from_millis(1);
 
-fn under<R: Runtime>(child: ChildSpec<R>) -> SupervisorSpec<R> {
+fn under(child: ChildSpec) -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne).child(child)
 }
 
 /// The errors that were reported since `mark`.
-fn errors<R: Runtime>(bench: &Bench<R>, mark: Mark) -> usize {
+fn errors(bench: &Bench, mark: Mark) -> usize {
     bench.count(mark, |event| {
         let Event::Failure(event) = event else {
             return false;
@@ -56,7 +55,7 @@ fn errors<R: Runtime>(bench: &Bench<R>, mark: Mark) -> usize {
 }
 
 /// Counts how often a supervisor observed the exit of a process, expected or not.
-fn seen<R: Runtime>(bench: &Bench<R>, ended: ProcessId) -> usize {
+fn seen(bench: &Bench, ended: ProcessId) -> usize {
     bench.count(Mark::default(), |event| {
         let Event::Supervision(event) = event else {
             return false;
@@ -65,7 +64,7 @@ fn seen<R: Runtime>(bench: &Bench<R>, ended: ProcessId) -> usize {
     })
 }
 
-async fn c25_a_brutal_stop_kills_at_once_and_is_no_error<R: Runtime>(bench: Bench<R>) {
+async fn c25_a_brutal_stop_kills_at_once_and_is_no_error(bench: Bench) {
     let child = bench.player("a", Manner::Defy);
     let spec = under(child.shutdown(ShutdownPolicy::Brutal));
     let top = bench.supervise(spec).await;
@@ -78,9 +77,7 @@ async fn c25_a_brutal_stop_kills_at_once_and_is_no_error<R: Runtime>(bench: Benc
     same(&bench, &status, &Ok(ChildStatus::Stopped));
 }
 
-async fn c26_a_child_that_ignores_its_stop_is_killed_after_the_limit_and_not_before<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c26_a_child_that_ignores_its_stop_is_killed_after_the_limit_and_not_before(bench: Bench) {
     let child = bench.player("a", Manner::Defy);
     let spec = under(child.shutdown(ShutdownPolicy::Timeout(3 * SECOND)));
     let top = bench.supervise(spec).await;
@@ -92,7 +89,7 @@ async fn c26_a_child_that_ignores_its_stop_is_killed_after_the_limit_and_not_bef
     same(&bench, &errors(&bench, mark), &1);
 }
 
-async fn c26_a_child_that_stops_within_the_limit_is_not_killed<R: Runtime>(bench: Bench<R>) {
+async fn c26_a_child_that_stops_within_the_limit_is_not_killed(bench: Bench) {
     let child = bench.player("a", Manner::Linger(3 * SECOND - STEP));
     let spec = under(child.shutdown(ShutdownPolicy::Timeout(3 * SECOND)));
     let top = bench.supervise(spec).await;
@@ -102,7 +99,7 @@ async fn c26_a_child_that_stops_within_the_limit_is_not_killed<R: Runtime>(bench
     same(&bench, &errors(&bench, mark), &0);
 }
 
-async fn c27_an_infinite_stop_waits_as_long_as_it_takes<R: Runtime>(bench: Bench<R>) {
+async fn c27_an_infinite_stop_waits_as_long_as_it_takes(bench: Bench) {
     let child = bench.player("a", Manner::Linger(LONG));
     let spec = under(child.shutdown(ShutdownPolicy::Infinite));
     let top = bench.supervise(spec).await;
@@ -118,7 +115,7 @@ async fn c27_an_infinite_stop_waits_as_long_as_it_takes<R: Runtime>(bench: Bench
     same(&bench, &errors(&bench, mark), &0);
 }
 
-async fn c29_dynamic_children_stop_side_by_side<R: Runtime>(bench: Bench<R>) {
+async fn c29_dynamic_children_stop_side_by_side(bench: Bench) {
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     let names = ["a", "b", "c", "d", "e"];
     for (name, seconds) in names.into_iter().zip(1..) {
@@ -155,9 +152,7 @@ fn own_ends() -> [Cue; 3] {
     ]
 }
 
-async fn c30_a_child_that_ends_by_itself_while_being_stopped_is_seen_once<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c30_a_child_that_ends_by_itself_while_being_stopped_is_seen_once(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(100, LONG);
     let top = bench.supervise(spec).await;
     for cue in own_ends() {
@@ -183,9 +178,7 @@ async fn c30_a_child_that_ends_by_itself_while_being_stopped_is_seen_once<R: Run
     }
 }
 
-async fn c30_a_dynamic_child_that_ends_by_itself_while_being_stopped_is_seen_once<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c30_a_dynamic_child_that_ends_by_itself_while_being_stopped_is_seen_once(bench: Bench) {
     for cue in own_ends() {
         let spec = DynamicSupervisorSpec::new().intensity(100, LONG);
         let top = bench.supervise_dynamic(spec).await;
@@ -208,9 +201,7 @@ async fn c30_a_dynamic_child_that_ends_by_itself_while_being_stopped_is_seen_onc
     }
 }
 
-async fn c31_a_dynamic_child_that_stops_badly_is_reported_and_the_others_still_stop<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c31_a_dynamic_child_that_stops_badly_is_reported_and_the_others_still_stop(bench: Bench) {
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     let mut processes = Vec::new();
     for (name, manner) in [
@@ -235,11 +226,11 @@ async fn c31_a_dynamic_child_that_stops_badly_is_reported_and_the_others_still_s
     }
 }
 
-async fn c32_a_child_that_unlinked_itself_is_stopped_all_the_same<R: Runtime>(bench: Bench<R>) {
+async fn c32_a_child_that_unlinked_itself_is_stopped_all_the_same(bench: Bench) {
     // Parenthood is not a link here, so there is nothing that a child could cut;
     // an attempt must not confuse its supervisor.
     let top_of = bench.clone();
-    let child = ChildSpec::worker("a", move |context: Context<R>| {
+    let child = ChildSpec::worker("a", move |context: Context| {
         let bench = top_of.clone();
         async move {
             let parent = bench.parent_of(context.id()).expect("it has a parent");

@@ -2,7 +2,6 @@
 
 use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::ExitReason;
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{
     AutoShutdown, ChildSpec, Restart, Strategy, SupervisorRef, SupervisorSpec,
 };
@@ -27,17 +26,17 @@ const STRATEGIES: [Strategy; 3] = [
     Strategy::RestForOne,
 ];
 
-fn significant<R: Runtime>(bench: &Bench<R>, name: &'static str, restart: Restart) -> ChildSpec<R> {
+fn significant(bench: &Bench, name: &'static str, restart: Restart) -> ChildSpec {
     bench.worker(name).restart(restart).significant(true)
 }
 
 /// A permanent child, then two significant ones, then a permanent one.
-fn family<R: Runtime>(
-    bench: &Bench<R>,
+fn family(
+    bench: &Bench,
     strategy: Strategy,
     auto_shutdown: AutoShutdown,
     restart: Restart,
-) -> SupervisorSpec<R> {
+) -> SupervisorSpec {
     SupervisorSpec::new(strategy)
         .intensity(10, LONG)
         .auto_shutdown(auto_shutdown)
@@ -48,12 +47,7 @@ fn family<R: Runtime>(
 }
 
 /// Asserts that the supervisor stopped its children and shut down automatically.
-async fn shut_down<R: Runtime>(
-    bench: &Bench<R>,
-    top: &SupervisorRef<R>,
-    mark: Mark,
-    story: &[&str],
-) {
+async fn shut_down(bench: &Bench, top: &SupervisorRef, mark: Mark, story: &[&str]) {
     let reason = bench.exit_of(top.id()).await;
     same(bench, &reason, &ExitReason::SHUTDOWN);
     bench.told(top.id(), mark, story).await;
@@ -62,7 +56,7 @@ async fn shut_down<R: Runtime>(
 }
 
 /// How often a supervisor decided to shut down.
-fn decided<R: Runtime>(bench: &Bench<R>, mark: Mark) -> usize {
+fn decided(bench: &Bench, mark: Mark) -> usize {
     bench.count(mark, |event| {
         matches!(
             event,
@@ -90,10 +84,8 @@ fn disorderly_ends() -> [(Cue, &'static str); 2] {
     ]
 }
 
-async fn c40_any_a_significant_transient_child_that_ends_normally_ends_the_supervisor<
-    R: Runtime,
->(
-    bench: Bench<R>,
+async fn c40_any_a_significant_transient_child_that_ends_normally_ends_the_supervisor(
+    bench: Bench,
 ) {
     for strategy in STRATEGIES {
         for (cue, exit) in orderly_ends() {
@@ -117,9 +109,7 @@ async fn c40_any_a_significant_transient_child_that_ends_normally_ends_the_super
     }
 }
 
-async fn c40_any_a_significant_transient_child_that_crashes_is_restarted<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c40_any_a_significant_transient_child_that_crashes_is_restarted(bench: Bench) {
     let any = AutoShutdown::AnySignificant;
     let spec = family(&bench, Strategy::OneForOne, any, Restart::Transient);
     let top = bench.supervise(spec).await;
@@ -137,9 +127,7 @@ async fn c40_any_a_significant_transient_child_that_crashes_is_restarted<R: Runt
     same(&bench, &decided(&bench, Mark::default()), &0);
 }
 
-async fn c40_any_a_significant_temporary_child_ends_the_supervisor_however_it_ends<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c40_any_a_significant_temporary_child_ends_the_supervisor_however_it_ends(bench: Bench) {
     for (cue, exit) in orderly_ends().into_iter().chain(disorderly_ends()) {
         let any = AutoShutdown::AnySignificant;
         let spec = family(&bench, Strategy::OneForOne, any, Restart::Temporary);
@@ -156,7 +144,7 @@ async fn c40_any_a_significant_temporary_child_ends_the_supervisor_however_it_en
     }
 }
 
-async fn c40_any_an_insignificant_child_ends_nothing<R: Runtime>(bench: Bench<R>) {
+async fn c40_any_an_insignificant_child_ends_nothing(bench: Bench) {
     let any = AutoShutdown::AnySignificant;
     let spec = family(&bench, Strategy::OneForOne, any, Restart::Transient)
         .child(bench.worker("x").restart(Restart::Transient))
@@ -172,7 +160,7 @@ async fn c40_any_an_insignificant_child_ends_nothing<R: Runtime>(bench: Bench<R>
     same(&bench, &decided(&bench, mark), &0);
 }
 
-async fn c41_all_only_the_last_significant_end_ends_the_supervisor<R: Runtime>(bench: Bench<R>) {
+async fn c41_all_only_the_last_significant_end_ends_the_supervisor(bench: Bench) {
     for strategy in STRATEGIES {
         for restart in [Restart::Transient, Restart::Temporary] {
             let all = AutoShutdown::AllSignificant;
@@ -195,9 +183,7 @@ async fn c41_all_only_the_last_significant_end_ends_the_supervisor<R: Runtime>(b
     }
 }
 
-async fn c41_all_the_last_one_that_runs_counts_even_if_another_was_terminated<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c41_all_the_last_one_that_runs_counts_even_if_another_was_terminated(bench: Bench) {
     for restart in [Restart::Transient, Restart::Temporary] {
         let all = AutoShutdown::AllSignificant;
         let spec = family(&bench, Strategy::OneForOne, all, restart);
@@ -216,7 +202,7 @@ async fn c41_all_the_last_one_that_runs_counts_even_if_another_was_terminated<R:
     }
 }
 
-async fn c42_a_significant_child_that_is_terminated_ends_nothing<R: Runtime>(bench: Bench<R>) {
+async fn c42_a_significant_child_that_is_terminated_ends_nothing(bench: Bench) {
     for strategy in STRATEGIES {
         for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
             for restart in [Restart::Transient, Restart::Temporary] {
@@ -235,7 +221,7 @@ async fn c42_a_significant_child_that_is_terminated_ends_nothing<R: Runtime>(ben
     }
 }
 
-async fn c42_a_significant_bystander_of_a_restart_ends_nothing<R: Runtime>(bench: Bench<R>) {
+async fn c42_a_significant_bystander_of_a_restart_ends_nothing(bench: Bench) {
     for strategy in [Strategy::OneForAll, Strategy::RestForOne] {
         for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
             for restart in [Restart::Transient, Restart::Temporary] {

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use steadfast::event::{Event, SupervisionEvent};
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{
     AutoShutdown, Backoff, ChildKind, ChildSpec, DynamicSupervisorSpec, Restart, RestartLimit,
     ShutdownPolicy, SpecError, StartChildError, StartError, Strategy, Supervisor, SupervisorSpec,
@@ -19,15 +18,15 @@ cases! {
     c02_an_invalid_child_is_refused_and_the_others_stay,
 }
 
-async fn c01_the_defaults_of_a_spec_are_those_of_otp<R: Runtime>(_bench: Bench<R>) {
-    let worker = ChildSpec::<R>::worker("a", |_context| async {});
+async fn c01_the_defaults_of_a_spec_are_those_of_otp(_bench: Bench) {
+    let worker: ChildSpec = ChildSpec::worker("a", |_context| async {});
     assert_eq!(worker.child_kind(), ChildKind::Worker);
     assert_eq!(worker.restart_policy(), Restart::Permanent);
     let five_seconds = ShutdownPolicy::Timeout(Duration::from_secs(5));
     assert_eq!(worker.shutdown_policy(), five_seconds);
     assert!(!worker.is_significant());
 
-    let nested = SupervisorSpec::<R>::new(Strategy::OneForOne);
+    let nested: SupervisorSpec = SupervisorSpec::new(Strategy::OneForOne);
     for supervisor in [
         ChildSpec::supervisor("b", nested),
         ChildSpec::dynamic_supervisor("c", DynamicSupervisorSpec::new()),
@@ -38,7 +37,7 @@ async fn c01_the_defaults_of_a_spec_are_those_of_otp<R: Runtime>(_bench: Bench<R
         assert!(!supervisor.is_significant());
     }
 
-    let flags = SupervisorSpec::<R>::new(Strategy::RestForOne).flags();
+    let flags = <SupervisorSpec>::new(Strategy::RestForOne).flags();
     assert_eq!(flags.strategy, Strategy::RestForOne);
     assert_eq!(flags.limit.intensity, 1);
     assert_eq!(flags.limit.period, Duration::from_secs(5));
@@ -47,7 +46,7 @@ async fn c01_the_defaults_of_a_spec_are_those_of_otp<R: Runtime>(_bench: Bench<R
 
 /// Returns specs with one error each, and that error. Each begins with a valid child, which
 /// must not be started.
-fn wrong_specs<R: Runtime>(bench: &Bench<R>) -> Vec<(SupervisorSpec<R>, SpecError)> {
+fn wrong_specs(bench: &Bench) -> Vec<(SupervisorSpec, SpecError)> {
     let spec = || SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("good"));
     let any = || spec().auto_shutdown(AutoShutdown::AnySignificant);
     let too_many = RestartLimit::INTENSITY_MAX + 1;
@@ -104,7 +103,7 @@ fn wrong_specs<R: Runtime>(bench: &Bench<R>) -> Vec<(SupervisorSpec<R>, SpecErro
     ]
 }
 
-async fn c02_an_invalid_spec_is_refused_by_name_and_starts_nothing<R: Runtime>(bench: Bench<R>) {
+async fn c02_an_invalid_spec_is_refused_by_name_and_starts_nothing(bench: Bench) {
     for (spec, error) in wrong_specs(&bench) {
         same(&bench, &spec.validate(), &Err(error.clone()));
         let started = Supervisor::start(bench.node(), "top", spec).await;
@@ -115,7 +114,7 @@ async fn c02_an_invalid_spec_is_refused_by_name_and_starts_nothing<R: Runtime>(b
     same(&bench, &bench.count(Mark::default(), any_start), &0);
 }
 
-async fn c02_an_invalid_nested_spec_is_refused_with_the_outer_one<R: Runtime>(bench: Bench<R>) {
+async fn c02_an_invalid_nested_spec_is_refused_with_the_outer_one(bench: Bench) {
     for (inner, error) in wrong_specs(&bench) {
         let outer = SupervisorSpec::new(Strategy::OneForOne)
             .child(bench.worker("first"))
@@ -131,7 +130,7 @@ async fn c02_an_invalid_nested_spec_is_refused_with_the_outer_one<R: Runtime>(be
     same(&bench, &bench.node().process_count(), &0);
 }
 
-async fn c02_an_invalid_child_is_refused_and_the_others_stay<R: Runtime>(bench: Bench<R>) {
+async fn c02_an_invalid_child_is_refused_and_the_others_stay(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("good"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();

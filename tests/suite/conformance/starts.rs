@@ -5,7 +5,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason};
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{
     ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, RestartChildError, StartChildError,
     StartedChild, Strategy, SupervisorCallError, SupervisorRef, SupervisorSpec,
@@ -30,7 +29,7 @@ cases! {
 }
 
 /// Returns the status of a child.
-async fn status<R: Runtime>(top: &SupervisorRef<R>, child: &str) -> Option<ChildStatus> {
+async fn status(top: &SupervisorRef, child: &str) -> Option<ChildStatus> {
     match top.which_child(child).await {
         Ok(info) => {
             let has_process = matches!(
@@ -51,13 +50,11 @@ fn number(started: &StartedChild) -> Option<u64> {
     info.downcast::<u64>().map(|number| *number)
 }
 
-fn empty<R: Runtime>() -> SupervisorSpec<R> {
+fn empty() -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne)
 }
 
-async fn c04_a_permanent_or_transient_child_that_ignores_its_start_keeps_its_spec<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c04_a_permanent_or_transient_child_that_ignores_its_start_keeps_its_spec(bench: Bench) {
     for name in ["a", "b", "d"] {
         bench.next_openings(name, [Opening::Ignore]);
     }
@@ -96,7 +93,7 @@ async fn c04_a_permanent_or_transient_child_that_ignores_its_start_keeps_its_spe
     same(&bench, &started, &Ok(()));
 }
 
-async fn c04_a_temporary_child_that_ignores_its_start_loses_its_spec<R: Runtime>(bench: Bench<R>) {
+async fn c04_a_temporary_child_that_ignores_its_start_loses_its_spec(bench: Bench) {
     bench.next_openings("a", [Opening::Ignore]);
     bench.next_openings("b", [Opening::Ignore]);
     let temporary = |name| bench.worker(name).restart(Restart::Temporary);
@@ -110,7 +107,7 @@ async fn c04_a_temporary_child_that_ignores_its_start_loses_its_spec<R: Runtime>
     same(&bench, &started, &Ok(()));
 }
 
-async fn c04_a_dynamic_child_that_ignores_its_start_is_dropped<R: Runtime>(bench: Bench<R>) {
+async fn c04_a_dynamic_child_that_ignores_its_start_is_dropped(bench: Bench) {
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     for restart in [Restart::Permanent, Restart::Transient, Restart::Temporary] {
         bench.next_openings("a", [Opening::Ignore]);
@@ -124,7 +121,7 @@ async fn c04_a_dynamic_child_that_ignores_its_start_is_dropped<R: Runtime>(bench
     same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
 }
 
-async fn c05_what_a_child_hands_over_reaches_whoever_started_it<R: Runtime>(bench: Bench<R>) {
+async fn c05_what_a_child_hands_over_reaches_whoever_started_it(bench: Bench) {
     let numbers = [Opening::UpWith(1), Opening::UpWith(2), Opening::UpWith(3)];
     bench.next_openings("a", numbers);
     let top = bench.supervise(empty()).await;
@@ -148,7 +145,7 @@ async fn c05_what_a_child_hands_over_reaches_whoever_started_it<R: Runtime>(benc
     same(&bench, &started.ok().as_ref().and_then(number), &Some(4));
 }
 
-async fn c06_a_child_that_fails_to_start_leaves_no_spec<R: Runtime>(bench: Bench<R>) {
+async fn c06_a_child_that_fails_to_start_leaves_no_spec(bench: Bench) {
     let top = bench.supervise(empty()).await;
     let dynamic = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     let late = ExitReason::failed("the start was not acknowledged in time");
@@ -172,7 +169,7 @@ async fn c06_a_child_that_fails_to_start_leaves_no_spec<R: Runtime>(bench: Bench
     same(&bench, &started, &Ok(()));
 }
 
-async fn c06_a_failed_restart_on_request_keeps_the_spec<R: Runtime>(bench: Bench<R>) {
+async fn c06_a_failed_restart_on_request_keeps_the_spec(bench: Bench) {
     let top = bench.supervise(empty().child(bench.worker("a"))).await;
     same(&bench, &top.terminate_child("a").await, &Ok(()));
     for (opening, reason) in [
@@ -193,7 +190,7 @@ async fn c06_a_failed_restart_on_request_keeps_the_spec<R: Runtime>(bench: Bench
     same(&bench, &top.restart_child("a").await.map(|_| ()), &Ok(()));
 }
 
-async fn c07_an_id_in_use_is_refused<R: Runtime>(bench: Bench<R>) {
+async fn c07_an_id_in_use_is_refused(bench: Bench) {
     let top = bench.supervise(empty().child(bench.worker("a"))).await;
     let running = top.which_child("a").await.expect("it is there").process;
     let running = running.expect("it runs");
@@ -216,7 +213,7 @@ async fn c07_an_id_in_use_is_refused<R: Runtime>(bench: Bench<R>) {
     same(&bench, &started, &Ok(()));
 }
 
-async fn c09_a_restart_on_request_names_what_is_in_its_way<R: Runtime>(bench: Bench<R>) {
+async fn c09_a_restart_on_request_names_what_is_in_its_way(bench: Bench) {
     let spec = empty()
         .backoff(LONG_BACKOFF)
         .child(bench.worker("a"))
@@ -241,7 +238,7 @@ async fn c09_a_restart_on_request_names_what_is_in_its_way<R: Runtime>(bench: Be
     same(&bench, &error(top.restart_child("t").await), &unknown);
 }
 
-async fn c10_a_child_is_stopped_once_and_again_without_complaint<R: Runtime>(bench: Bench<R>) {
+async fn c10_a_child_is_stopped_once_and_again_without_complaint(bench: Bench) {
     let spec = empty()
         .backoff(LONG_BACKOFF)
         .child(bench.worker("a"))
@@ -283,9 +280,7 @@ async fn c10_a_child_is_stopped_once_and_again_without_complaint<R: Runtime>(ben
     same(&bench, &top.terminate_child("t").await, &unknown);
 }
 
-async fn c10_a_dynamic_child_is_stopped_even_while_it_is_being_restarted<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c10_a_dynamic_child_is_stopped_even_while_it_is_being_restarted(bench: Bench) {
     let spec = DynamicSupervisorSpec::new().backoff(LONG_BACKOFF);
     let top = bench.supervise_dynamic(spec).await;
     let a = top.start_child(bench.worker("a")).await.expect("it starts");
@@ -308,13 +303,11 @@ async fn c10_a_dynamic_child_is_stopped_even_while_it_is_being_restarted<R: Runt
     same(&bench, &count.specs, &0);
 }
 
-async fn c54_a_child_that_calls_the_supervisor_that_awaits_it_is_refused_at_once<R: Runtime>(
-    bench: Bench<R>,
-) {
-    let above = Arc::new(OnceLock::<SupervisorRef<R>>::new());
+async fn c54_a_child_that_calls_the_supervisor_that_awaits_it_is_refused_at_once(bench: Bench) {
+    let above = Arc::new(OnceLock::<SupervisorRef>::new());
     let told = Ledger::default();
     let (place, answers) = (above.clone(), told.clone());
-    let asks = ChildSpec::worker("asks", move |context: Context<R>| {
+    let asks = ChildSpec::worker("asks", move |context: Context| {
         let (above, answers) = (place.clone(), answers.clone());
         async move {
             let idle = |id| ChildSpec::worker(id, |_context| std::future::pending::<()>());

@@ -1,6 +1,5 @@
 //! Restart strategies: which siblings restart after a failure, and in which order.
 
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{Strategy, SupervisorSpec};
 
 use super::harness::{Cue, LONG, Mark, Opening};
@@ -22,7 +21,7 @@ cases_on_threads! {
 }
 
 /// Three children under a supervisor that allows enough restarts for a case.
-fn three<R: Runtime>(bench: &Bench<R>, strategy: Strategy) -> SupervisorSpec<R> {
+fn three(bench: &Bench, strategy: Strategy) -> SupervisorSpec {
     SupervisorSpec::new(strategy)
         .intensity(10, LONG)
         .child(bench.worker("a"))
@@ -30,7 +29,7 @@ fn three<R: Runtime>(bench: &Bench<R>, strategy: Strategy) -> SupervisorSpec<R> 
         .child(bench.worker("c"))
 }
 
-async fn c15_under_one_for_one_only_the_failed_child_is_new<R: Runtime>(bench: Bench<R>) {
+async fn c15_under_one_for_one_only_the_failed_child_is_new(bench: Bench) {
     let top = bench.supervise(three(&bench, Strategy::OneForOne)).await;
     let began = ["start a", "start b", "start c"];
     bench.told(top.id(), Mark::default(), &began).await;
@@ -41,9 +40,7 @@ async fn c15_under_one_for_one_only_the_failed_child_is_new<R: Runtime>(bench: B
         .await;
 }
 
-async fn c16_under_one_for_all_all_are_stopped_in_reverse_and_started_in_order<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c16_under_one_for_all_all_are_stopped_in_reverse_and_started_in_order(bench: Bench) {
     let top = bench.supervise(three(&bench, Strategy::OneForAll)).await;
     for (failed, others) in [("a", ["c", "b"]), ("b", ["c", "a"]), ("c", ["b", "a"])] {
         let mark = bench.mark();
@@ -55,9 +52,7 @@ async fn c16_under_one_for_all_all_are_stopped_in_reverse_and_started_in_order<R
     }
 }
 
-async fn c17_a_failed_start_within_a_restart_of_all_starts_the_whole_set_again<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c17_a_failed_start_within_a_restart_of_all_starts_the_whole_set_again(bench: Bench) {
     let top = bench.supervise(three(&bench, Strategy::OneForAll)).await;
     let mark = bench.mark();
     bench.next_openings("b", [Opening::Fail("no"), Opening::Panic("no!")]);
@@ -80,10 +75,8 @@ async fn c17_a_failed_start_within_a_restart_of_all_starts_the_whole_set_again<R
     bench.told(top.id(), mark, &story).await;
 }
 
-async fn under_rest_for_one_the_later_ones_are_stopped_in_reverse_and_started_in_order<
-    R: Runtime,
->(
-    bench: Bench<R>,
+async fn under_rest_for_one_the_later_ones_are_stopped_in_reverse_and_started_in_order(
+    bench: Bench,
 ) {
     let spec = three(&bench, Strategy::RestForOne).child(bench.worker("d"));
     let top = bench.supervise(spec).await;
@@ -105,9 +98,7 @@ async fn under_rest_for_one_the_later_ones_are_stopped_in_reverse_and_started_in
         .await;
 }
 
-async fn c19_a_failed_start_within_a_restart_of_the_rest_does_not_touch_earlier_ones<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c19_a_failed_start_within_a_restart_of_the_rest_does_not_touch_earlier_ones(bench: Bench) {
     let spec = three(&bench, Strategy::RestForOne).child(bench.worker("d"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
-use steadfast::runtime::Runtime;
+use steadfast::runtime::Clock as _;
 use steadfast::supervision::tasks::{
     OnTimeout, StreamError, StreamOptions, StreamOptionsError, TaskError,
 };
@@ -34,7 +34,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const STEP: Duration = Duration::from_millis(1);
 
 /// Works for that many seconds.
-async fn work<R: Runtime>(own: Context<R>, seconds: u32) -> u32 {
+async fn work(own: Context, seconds: u32) -> u32 {
     own.runtime().sleep(seconds * SECOND).await;
     seconds
 }
@@ -44,7 +44,7 @@ fn options<I>(max_concurrency: usize) -> StreamOptions<I> {
 }
 
 /// Returns the peak number of concurrent tasks according to the journal.
-fn most<R: Runtime>(bench: &Bench<R>, mark: Mark) -> usize {
+fn most(bench: &Bench, mark: Mark) -> usize {
     bench.since(mark, |facts| {
         let (mut present, mut most) = (0_usize, 0);
         for fact in facts {
@@ -60,13 +60,13 @@ fn most<R: Runtime>(bench: &Bench<R>, mark: Mark) -> usize {
     })
 }
 
-async fn d10_never_more_tasks_run_than_allowed<R: Runtime>(bench: Bench<R>) {
+async fn d10_never_more_tasks_run_than_allowed(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let mark = bench.mark();
     bench
         .perform(|context| async move {
             let running = Arc::new(AtomicUsize::new(0));
-            let work = move |own: Context<R>, seconds: u32| {
+            let work = move |own: Context, seconds: u32| {
                 let running = running.clone();
                 async move {
                     let others = running.fetch_add(1, Ordering::Relaxed);
@@ -90,9 +90,7 @@ async fn d10_never_more_tasks_run_than_allowed<R: Runtime>(bench: Bench<R>) {
     same(&bench, &most(&bench, mark), &4);
 }
 
-async fn d10_an_ordered_stream_keeps_the_order_though_the_slowest_is_first<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn d10_an_ordered_stream_keeps_the_order_though_the_slowest_is_first(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let watched = bench.clone();
     bench
@@ -114,7 +112,7 @@ async fn d10_an_ordered_stream_keeps_the_order_though_the_slowest_is_first<R: Ru
         .await;
 }
 
-async fn d10_an_unordered_stream_gives_what_is_done_first<R: Runtime>(bench: Bench<R>) {
+async fn d10_an_unordered_stream_gives_what_is_done_first(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let watched = bench.clone();
     bench
@@ -133,13 +131,13 @@ async fn d10_an_unordered_stream_gives_what_is_done_first<R: Runtime>(bench: Ben
         .await;
 }
 
-async fn d10_results_that_wait_for_their_turn_are_bounded<R: Runtime>(bench: Bench<R>) {
+async fn d10_results_that_wait_for_their_turn_are_bounded(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let started = Arc::new(AtomicUsize::new(0));
     let (counted, count) = (started.clone(), started);
     bench
         .perform(|context| async move {
-            let work = move |own: Context<R>, seconds: u32| {
+            let work = move |own: Context, seconds: u32| {
                 counted.fetch_add(1, Ordering::Relaxed);
                 work(own, seconds)
             };
@@ -160,9 +158,7 @@ async fn d10_results_that_wait_for_their_turn_are_bounded<R: Runtime>(bench: Ben
         .await;
 }
 
-async fn d11_a_consumer_that_stops_early_ends_the_rest_and_hears_nothing_more<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn d11_a_consumer_that_stops_early_ends_the_rest_and_hears_nothing_more(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let watched = bench.clone();
     let mark = bench.mark();
@@ -187,7 +183,7 @@ async fn d11_a_consumer_that_stops_early_ends_the_rest_and_hears_nothing_more<R:
     same(&bench, &bench.incidents(mark), &Vec::new());
 }
 
-async fn d11_a_consumer_that_crashes_ends_the_rest<R: Runtime>(bench: Bench<R>) {
+async fn d11_a_consumer_that_crashes_ends_the_rest(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let (streaming, count) = (tasks.clone(), Ledger::default());
     let told = count.clone();
@@ -206,7 +202,7 @@ async fn d11_a_consumer_that_crashes_ends_the_rest<R: Runtime>(bench: Bench<R>) 
     same(&bench, &tasks.task_count(), &0);
 }
 
-async fn d11_a_stream_that_is_read_to_its_end_leaves_nothing<R: Runtime>(bench: Bench<R>) {
+async fn d11_a_stream_that_is_read_to_its_end_leaves_nothing(bench: Bench) {
     let tasks = task_supervisor(&bench);
     bench
         .perform(|context| async move {
@@ -227,9 +223,7 @@ async fn d11_a_stream_that_is_read_to_its_end_leaves_nothing<R: Runtime>(bench: 
         .await;
 }
 
-async fn d12_a_late_task_is_killed_and_its_place_says_so_with_its_input<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn d12_a_late_task_is_killed_and_its_place_says_so_with_its_input(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let mark = bench.mark();
     bench
@@ -268,7 +262,7 @@ async fn d12_a_late_task_is_killed_and_its_place_says_so_with_its_input<R: Runti
     same(&bench, &bench.incidents(mark), &Vec::new());
 }
 
-async fn d12_a_late_task_ends_the_stream_and_its_caller_if_told_to<R: Runtime>(bench: Bench<R>) {
+async fn d12_a_late_task_ends_the_stream_and_its_caller_if_told_to(bench: Bench) {
     let tasks = task_supervisor(&bench);
     // The default, as in Elixir: five seconds, then the caller exits.
     let streaming = tasks.clone();
@@ -313,9 +307,9 @@ async fn d12_a_late_task_ends_the_stream_and_its_caller_if_told_to<R: Runtime>(b
         .await;
 }
 
-async fn d12_a_failure_takes_its_place_or_fails_the_caller<R: Runtime>(bench: Bench<R>) {
+async fn d12_a_failure_takes_its_place_or_fails_the_caller(bench: Bench) {
     /// The second of three tasks fails.
-    async fn picky<R: Runtime>(own: Context<R>, number: u32) -> (ProcessId, u32) {
+    async fn picky(own: Context, number: u32) -> (ProcessId, u32) {
         assert!(number != 2, "not two");
         (own.id(), number)
     }
@@ -350,7 +344,7 @@ async fn d12_a_failure_takes_its_place_or_fails_the_caller<R: Runtime>(bench: Be
     same(&bench, &bench.exit_of(caller).await, &reason);
 }
 
-async fn d14_wrong_options_are_refused_and_start_nothing<R: Runtime>(bench: Bench<R>) {
+async fn d14_wrong_options_are_refused_and_start_nothing(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let mark = bench.mark();
     bench

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason, ProcessSpec};
-use steadfast::runtime::Runtime;
+use steadfast::runtime::{AnyRuntime, Clock as _};
 use steadfast::supervision::ShutdownPolicy;
 use steadfast::supervision::tasks::{
     LateTasks, Task, TaskError, TaskSupervisorRef, WaitMany, Waited, wait_many,
@@ -33,11 +33,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const STEP: Duration = Duration::from_millis(1);
 
 /// Spawns a task that returns `number` after that many seconds.
-fn after<R: Runtime>(
-    tasks: &TaskSupervisorRef<R>,
-    caller: &Context<R>,
-    number: u32,
-) -> Task<R, u32> {
+fn after(tasks: &TaskSupervisorRef, caller: &Context, number: u32) -> Task<AnyRuntime, u32> {
     let task = tasks.spawn_async(caller, "slow", move |own| async move {
         own.runtime().sleep(number * SECOND).await;
         number
@@ -45,7 +41,7 @@ fn after<R: Runtime>(
     task.expect("it starts")
 }
 
-async fn d04_a_wait_that_is_over_leaves_nothing_behind<R: Runtime>(bench: Bench<R>) {
+async fn d04_a_wait_that_is_over_leaves_nothing_behind(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let watched = bench.clone();
     bench
@@ -73,7 +69,7 @@ async fn d04_a_wait_that_is_over_leaves_nothing_behind<R: Runtime>(bench: Bench<
     same(&bench, &bench.incidents(Mark::default()), &Vec::new());
 }
 
-async fn d04_a_late_answer_is_discarded<R: Runtime>(bench: Bench<R>) {
+async fn d04_a_late_answer_is_discarded(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let watched = bench.clone();
     bench
@@ -100,7 +96,7 @@ async fn d04_a_late_answer_is_discarded<R: Runtime>(bench: Bench<R>) {
     same(&bench, &bench.incidents(Mark::default()), &Vec::new());
 }
 
-async fn d04_an_answer_at_the_last_instant_is_taken<R: Runtime>(bench: Bench<R>) {
+async fn d04_an_answer_at_the_last_instant_is_taken(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let watched = bench.clone();
     bench
@@ -113,7 +109,7 @@ async fn d04_an_answer_at_the_last_instant_is_taken<R: Runtime>(bench: Bench<R>)
         .await;
 }
 
-async fn d05_a_poll_that_finds_nothing_leaves_the_answer_for_later<R: Runtime>(bench: Bench<R>) {
+async fn d05_a_poll_that_finds_nothing_leaves_the_answer_for_later(bench: Bench) {
     let tasks = task_supervisor(&bench);
     bench
         .perform(|context| async move {
@@ -135,7 +131,7 @@ async fn d05_a_poll_that_finds_nothing_leaves_the_answer_for_later<R: Runtime>(b
         .await;
 }
 
-async fn d05_an_answer_and_an_end_that_are_both_there_are_one_answer<R: Runtime>(bench: Bench<R>) {
+async fn d05_an_answer_and_an_end_that_are_both_there_are_one_answer(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let watched = bench.clone();
     bench
@@ -164,7 +160,7 @@ async fn d05_an_answer_and_an_end_that_are_both_there_are_one_answer<R: Runtime>
         .await;
 }
 
-async fn d06_a_stop_gives_the_answer_that_is_there<R: Runtime>(bench: Bench<R>) {
+async fn d06_a_stop_gives_the_answer_that_is_there(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let watched = bench.clone();
     bench
@@ -193,7 +189,7 @@ async fn d06_a_stop_gives_the_answer_that_is_there<R: Runtime>(bench: Bench<R>) 
         .await;
 }
 
-async fn d06_a_stop_of_a_task_without_an_answer_gives_none<R: Runtime>(bench: Bench<R>) {
+async fn d06_a_stop_of_a_task_without_an_answer_gives_none(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let watched = bench.clone();
     bench
@@ -218,13 +214,13 @@ async fn d06_a_stop_of_a_task_without_an_answer_gives_none<R: Runtime>(bench: Be
     same(&bench, &bench.incidents(Mark::default()), &Vec::new());
 }
 
-async fn d06_a_stop_of_a_task_that_fails_gives_its_failure<R: Runtime>(bench: Bench<R>) {
+async fn d06_a_stop_of_a_task_that_fails_gives_its_failure(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let watched = bench.clone();
     bench
         .perform(|context| async move {
             let task = tasks.spawn_async_nolink(&context, "bad", |_| async { panic!("boom") });
-            let task: Task<R, ()> = task.expect("it starts");
+            let task: Task<AnyRuntime, ()> = task.expect("it starts");
             let (name, process) = (task.name().clone(), task.id());
             watched.quiet().await;
             let answer = task.shutdown(ShutdownPolicy::Infinite).await;
@@ -258,7 +254,7 @@ async fn d06_a_stop_of_a_task_that_fails_gives_its_failure<R: Runtime>(bench: Be
     same(&bench, &bench.incidents(Mark::default()), &Vec::new());
 }
 
-async fn d06_a_stop_that_takes_too_long_kills<R: Runtime>(bench: Bench<R>) {
+async fn d06_a_stop_that_takes_too_long_kills(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let watched = bench.clone();
     bench
@@ -298,9 +294,9 @@ struct Cloneable;
 impl<T> Single<()> for T {}
 impl<T: Clone> Single<Cloneable> for T {}
 
-async fn d07_a_task_has_one_owner_who_can_pass_it_on<R: Runtime>(bench: Bench<R>) {
+async fn d07_a_task_has_one_owner_who_can_pass_it_on(bench: Bench) {
     // Ambiguous, and so an error, if a task could be cloned.
-    let () = <Task<R, u32> as Single<_>>::PROVED;
+    let () = <Task<AnyRuntime, u32> as Single<_>>::PROVED;
     let tasks = task_supervisor(&bench);
     let (answers, handles) = (Ledger::default(), Ledger::default());
     let (given, handed) = (answers.clone(), handles.clone());
@@ -309,7 +305,7 @@ async fn d07_a_task_has_one_owner_who_can_pass_it_on<R: Runtime>(bench: Bench<R>
         forever().await;
     });
     bench.quiet().await;
-    let task: Task<R, u32> = handles.take_one();
+    let task: Task<AnyRuntime, u32> = handles.take_one();
     // The holder of the handle owns the task, and waiting consumes the handle.
     let second = bench.start(ProcessSpec::new("second"), |_| async move {
         given.write(task.wait(LONG).await);
@@ -320,7 +316,7 @@ async fn d07_a_task_has_one_owner_who_can_pass_it_on<R: Runtime>(bench: Bench<R>
 }
 
 /// Returns a short description of each task's outcome.
-fn words<R: Runtime>(waited: &[Waited<R, u32>]) -> Vec<String> {
+fn words(waited: &[Waited<AnyRuntime, u32>]) -> Vec<String> {
     let words = waited.iter().map(|waited| match waited {
         Waited::Done(Ok(number)) => number.to_string(),
         Waited::Done(Err(error)) => error.to_string(),
@@ -332,7 +328,7 @@ fn words<R: Runtime>(waited: &[Waited<R, u32>]) -> Vec<String> {
     words.collect()
 }
 
-async fn d09_enough_answers_are_enough<R: Runtime>(bench: Bench<R>) {
+async fn d09_enough_answers_are_enough(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let watched = bench.clone();
     bench
@@ -353,12 +349,16 @@ async fn d09_enough_answers_are_enough<R: Runtime>(bench: Bench<R>) {
             assert_eq!(words(&waited), ["9", "7"]);
             let took = watched.now().since(began);
             assert!(took >= 9 * SECOND && took < 9 * SECOND + STEP, "{took:?}");
-            assert!(wait_many::<R, u32>(Vec::new(), options).await.is_empty());
+            assert!(
+                wait_many::<AnyRuntime, u32>(Vec::new(), options)
+                    .await
+                    .is_empty()
+            );
         })
         .await;
 }
 
-async fn d09_late_tasks_are_kept_ignored_or_killed_as_told<R: Runtime>(bench: Bench<R>) {
+async fn d09_late_tasks_are_kept_ignored_or_killed_as_told(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let watched = bench.clone();
     bench

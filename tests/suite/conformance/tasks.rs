@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use steadfast::failure::Severity;
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
-use steadfast::runtime::Runtime;
+use steadfast::runtime::Clock as _;
 use steadfast::supervision::tasks::{
     StreamOptions, TaskError, TaskSupervisor, TaskSupervisorOptions, TaskSupervisorRef,
 };
@@ -36,7 +36,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const STEP: Duration = Duration::from_millis(1);
 
 /// A task supervisor at the top of the node.
-pub(super) fn task_supervisor<R: Runtime>(bench: &Bench<R>) -> TaskSupervisorRef<R> {
+pub(super) fn task_supervisor(bench: &Bench) -> TaskSupervisorRef {
     let options = TaskSupervisorOptions::default();
     let started = TaskSupervisor::start(bench.node(), "tasks", options);
     started.expect("it starts")
@@ -50,9 +50,7 @@ fn boom() -> ExitReason {
     ExitReason::Panic("boom".into())
 }
 
-async fn d01_an_awaited_task_gives_its_value_and_is_a_child_of_the_supervisor<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn d01_an_awaited_task_gives_its_value_and_is_a_child_of_the_supervisor(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let journal = bench.clone();
     bench
@@ -75,7 +73,7 @@ async fn d01_an_awaited_task_gives_its_value_and_is_a_child_of_the_supervisor<R:
         .await;
 }
 
-async fn d01_a_task_is_linked_to_its_caller<R: Runtime>(bench: Bench<R>) {
+async fn d01_a_task_is_linked_to_its_caller(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let (processes, started) = (Ledger::default(), tasks.clone());
     let told = processes.clone();
@@ -104,9 +102,7 @@ async fn d01_a_task_is_linked_to_its_caller<R: Runtime>(bench: Bench<R>) {
     same(&bench, &tasks.task_count(), &1);
 }
 
-async fn d02_a_linked_task_that_panics_fails_its_caller_with_the_reason<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn d02_a_linked_task_that_panics_fails_its_caller_with_the_reason(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let mark = bench.mark();
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
@@ -120,9 +116,7 @@ async fn d02_a_linked_task_that_panics_fails_its_caller_with_the_reason<R: Runti
     same(&bench, &bench.incidents(mark), &Vec::new());
 }
 
-async fn d02_a_linked_task_that_panics_is_a_signal_for_a_caller_that_traps_exits<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn d02_a_linked_task_that_panics_is_a_signal_for_a_caller_that_traps_exits(bench: Bench) {
     let tasks = task_supervisor(&bench);
     bench
         .perform(|context| async move {
@@ -146,9 +140,7 @@ async fn d02_a_linked_task_that_panics_is_a_signal_for_a_caller_that_traps_exits
         .await;
 }
 
-async fn d02_an_unlinked_task_that_panics_is_an_error_for_its_caller_only<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn d02_an_unlinked_task_that_panics_is_an_error_for_its_caller_only(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let mark = bench.mark();
     bench
@@ -192,11 +184,11 @@ async fn d02_an_unlinked_task_that_panics_is_an_error_for_its_caller_only<R: Run
 }
 
 /// What a task sees of its callers, nearest first.
-fn ancestry<R: Runtime>(own: &Context<R>) -> Vec<ProcessId> {
+fn ancestry(own: &Context) -> Vec<ProcessId> {
     own.callers().to_vec()
 }
 
-async fn d16_a_task_knows_on_whose_behalf_it_works<R: Runtime>(bench: Bench<R>) {
+async fn d16_a_task_knows_on_whose_behalf_it_works(bench: Bench) {
     let tasks = task_supervisor(&bench);
     bench
         .perform(|context| async move {
@@ -221,7 +213,7 @@ async fn d16_a_task_knows_on_whose_behalf_it_works<R: Runtime>(bench: Bench<R>) 
             });
             context.node().exited(child.expect("it starts")).await;
             let options = StreamOptions::new(2);
-            let work = |own: Context<R>, _: u32| async move { ancestry(&own) };
+            let work = |own: Context, _: u32| async move { ancestry(&own) };
             let mut stream = tasks
                 .stream(&context, 0..3, options, work)
                 .expect("the options are right");
@@ -233,7 +225,7 @@ async fn d16_a_task_knows_on_whose_behalf_it_works<R: Runtime>(bench: Bench<R>) 
         .await;
 }
 
-async fn d17_a_supervisor_that_is_killed_takes_all_its_tasks_along<R: Runtime>(bench: Bench<R>) {
+async fn d17_a_supervisor_that_is_killed_takes_all_its_tasks_along(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let supervisor = tasks.id().expect("it runs");
     let (started, answers) = (tasks.clone(), Ledger::default());
@@ -273,7 +265,7 @@ async fn d17_a_supervisor_that_is_killed_takes_all_its_tasks_along<R: Runtime>(b
     same(&bench, &tasks.task_count(), &0);
 }
 
-async fn d17_a_supervisor_that_is_stopped_takes_all_its_tasks_along<R: Runtime>(bench: Bench<R>) {
+async fn d17_a_supervisor_that_is_stopped_takes_all_its_tasks_along(bench: Bench) {
     let options = TaskSupervisorOptions::default();
     let (child, tasks) = TaskSupervisor::child_spec("tasks", options);
     let top = bench

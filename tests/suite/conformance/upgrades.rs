@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use steadfast::event::SupervisionEvent;
 use steadfast::process::{ExitReason, ProcessId};
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{
     AutoShutdown, Backoff, ChildSpec, ChildStatus, DynamicSupervisorSpec, ReconfigureError,
     Restart, RestartLimit, ShutdownPolicy, SpecError, StartChildError, Strategy, SupervisorFlags,
@@ -31,7 +30,7 @@ cases! {
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn any<R: Runtime>(bench: &Bench<R>) -> SupervisorSpec<R> {
+fn any(bench: &Bench) -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne)
         .intensity(10, LONG)
         .child(bench.worker("a"))
@@ -40,14 +39,14 @@ fn any<R: Runtime>(bench: &Bench<R>) -> SupervisorSpec<R> {
 }
 
 /// Crashes `b` and asserts the supervisor's reaction.
-async fn crash_of_b<R: Runtime>(bench: &Bench<R>, top: &SupervisorRef<R>, story: &[&str]) {
+async fn crash_of_b(bench: &Bench, top: &SupervisorRef, story: &[&str]) {
     let mark = bench.mark();
     bench.cue("b", Cue::Panic("boom"));
     bench.told(top.id(), mark, story).await;
 }
 
 /// Counts the settings events since `mark`.
-fn taken_over<R: Runtime>(bench: &Bench<R>, mark: Mark) -> usize {
+fn taken_over(bench: &Bench, mark: Mark) -> usize {
     bench.since(mark, |facts| {
         let events = facts.iter().filter_map(Fact::supervision);
         events
@@ -57,12 +56,12 @@ fn taken_over<R: Runtime>(bench: &Bench<R>, mark: Mark) -> usize {
 }
 
 /// The processes of all children, newest first.
-async fn processes<R: Runtime>(top: &SupervisorRef<R>) -> Vec<Option<ProcessId>> {
+async fn processes(top: &SupervisorRef) -> Vec<Option<ProcessId>> {
     let children = top.which_children().await.expect("it answers");
     children.iter().map(|child| child.process).collect()
 }
 
-async fn c66_a_new_strategy_applies_to_later_failures<R: Runtime>(bench: Bench<R>) {
+async fn c66_a_new_strategy_applies_to_later_failures(bench: Bench) {
     let top = bench.supervise(any(&bench)).await;
     crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
     let before = processes(&top).await;
@@ -95,7 +94,7 @@ async fn c66_a_new_strategy_applies_to_later_failures<R: Runtime>(bench: Bench<R
     crash_of_b(&bench, &top, &rest).await;
 }
 
-async fn c66_a_new_intensity_counts_what_was_before<R: Runtime>(bench: Bench<R>) {
+async fn c66_a_new_intensity_counts_what_was_before(bench: Bench) {
     let top = bench.supervise(any(&bench)).await;
     for _ in 0..3 {
         crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
@@ -112,7 +111,7 @@ async fn c66_a_new_intensity_counts_what_was_before<R: Runtime>(bench: Bench<R>)
     );
 }
 
-async fn c66_new_child_specs_apply_to_later_ends_and_stops<R: Runtime>(bench: Bench<R>) {
+async fn c66_new_child_specs_apply_to_later_ends_and_stops(bench: Bench) {
     let top = bench.supervise(any(&bench)).await;
     let before = processes(&top).await;
     let slow = bench.player("c", Manner::Linger(3 * SECOND));
@@ -143,7 +142,7 @@ async fn c66_new_child_specs_apply_to_later_ends_and_stops<R: Runtime>(bench: Be
     same(&bench, &exits.len(), &4);
 }
 
-async fn c66_new_children_come_without_a_process_and_others_stay<R: Runtime>(bench: Bench<R>) {
+async fn c66_new_children_come_without_a_process_and_others_stay(bench: Bench) {
     let top = bench.supervise(any(&bench)).await;
     let before = processes(&top).await;
     let upgrade = SupervisorSpec::new(Strategy::OneForAll)
@@ -174,18 +173,13 @@ async fn c66_new_children_come_without_a_process_and_others_stay<R: Runtime>(ben
 }
 
 /// Asserts that the supervisor's processes and strategy are unchanged.
-async fn unharmed<R: Runtime>(
-    bench: &Bench<R>,
-    top: &SupervisorRef<R>,
-    mark: Mark,
-    before: &Vec<Option<ProcessId>>,
-) {
+async fn unharmed(bench: &Bench, top: &SupervisorRef, mark: Mark, before: &Vec<Option<ProcessId>>) {
     same(bench, &taken_over(bench, mark), &0);
     same(bench, &processes(top).await, before);
     same(bench, &bench.exits(mark), &Vec::new());
 }
 
-async fn c66_wrong_settings_are_refused_without_damage<R: Runtime>(bench: Bench<R>) {
+async fn c66_wrong_settings_are_refused_without_damage(bench: Bench) {
     let top = bench.supervise(any(&bench)).await;
     let (mark, before) = (bench.mark(), processes(&top).await);
     let good = SupervisorFlags {
@@ -237,7 +231,7 @@ async fn c66_wrong_settings_are_refused_without_damage<R: Runtime>(bench: Bench<
     crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
 }
 
-async fn c66_an_upgrade_with_a_wrong_child_is_refused_without_damage<R: Runtime>(bench: Bench<R>) {
+async fn c66_an_upgrade_with_a_wrong_child_is_refused_without_damage(bench: Bench) {
     let top = bench.supervise(any(&bench)).await;
     let (mark, before) = (bench.mark(), processes(&top).await);
     let inner = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker(""));
@@ -270,7 +264,7 @@ async fn c66_an_upgrade_with_a_wrong_child_is_refused_without_damage<R: Runtime>
     crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
 }
 
-async fn c66_a_dynamic_supervisor_takes_over_new_settings<R: Runtime>(bench: Bench<R>) {
+async fn c66_a_dynamic_supervisor_takes_over_new_settings(bench: Bench) {
     let spec = DynamicSupervisorSpec::new().intensity(10, LONG);
     let mut flags = spec.flags();
     let top = bench.supervise_dynamic(spec).await;
@@ -305,12 +299,12 @@ async fn c66_a_dynamic_supervisor_takes_over_new_settings<R: Runtime>(bench: Ben
     );
 }
 
-fn significant<R: Runtime>(bench: &Bench<R>, name: &'static str) -> ChildSpec<R> {
+fn significant(bench: &Bench, name: &'static str) -> ChildSpec {
     let child = bench.worker(name).restart(Restart::Transient);
     child.significant(true)
 }
 
-fn family<R: Runtime>(bench: &Bench<R>, auto_shutdown: AutoShutdown) -> SupervisorSpec<R> {
+fn family(bench: &Bench, auto_shutdown: AutoShutdown) -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne)
         .auto_shutdown(auto_shutdown)
         .child(significant(bench, "s1"))
@@ -320,11 +314,7 @@ fn family<R: Runtime>(bench: &Bench<R>, auto_shutdown: AutoShutdown) -> Supervis
 }
 
 /// Makes `name` exit normally. Returns whether its supervisor exited too.
-async fn ends_with<R: Runtime>(
-    bench: &Bench<R>,
-    top: &SupervisorRef<R>,
-    name: &'static str,
-) -> bool {
+async fn ends_with(bench: &Bench, top: &SupervisorRef, name: &'static str) -> bool {
     bench.cue(name, Cue::End(ExitReason::Normal));
     bench.quiet().await;
     let ended = !bench.node().is_alive(top.id());
@@ -335,16 +325,13 @@ async fn ends_with<R: Runtime>(
     ended
 }
 
-async fn set<R: Runtime>(
-    top: &SupervisorRef<R>,
-    auto_shutdown: AutoShutdown,
-) -> Result<(), ReconfigureError> {
+async fn set(top: &SupervisorRef, auto_shutdown: AutoShutdown) -> Result<(), ReconfigureError> {
     let mut flags = SupervisorFlags::new(Strategy::OneForOne);
     flags.auto_shutdown = auto_shutdown;
     top.reconfigure(flags).await
 }
 
-async fn c77_auto_shutdown_that_is_turned_on_applies_to_later_exits<R: Runtime>(bench: Bench<R>) {
+async fn c77_auto_shutdown_that_is_turned_on_applies_to_later_exits(bench: Bench) {
     for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
         let transient = |name| bench.worker(name).restart(Restart::Transient);
         let spec = SupervisorSpec::new(Strategy::OneForOne)
@@ -365,7 +352,7 @@ async fn c77_auto_shutdown_that_is_turned_on_applies_to_later_exits<R: Runtime>(
     }
 }
 
-async fn c77_auto_shutdown_that_is_turned_off_applies_to_later_exits<R: Runtime>(bench: Bench<R>) {
+async fn c77_auto_shutdown_that_is_turned_off_applies_to_later_exits(bench: Bench) {
     for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
         let top = bench.supervise(family(&bench, auto_shutdown)).await;
         let upgrade = SupervisorSpec::new(Strategy::OneForOne)
@@ -381,7 +368,7 @@ async fn c77_auto_shutdown_that_is_turned_off_applies_to_later_exits<R: Runtime>
     }
 }
 
-async fn c77_auto_shutdown_from_any_to_all_and_back<R: Runtime>(bench: Bench<R>) {
+async fn c77_auto_shutdown_from_any_to_all_and_back(bench: Bench) {
     let (any, all) = (AutoShutdown::AnySignificant, AutoShutdown::AllSignificant);
     let top = bench.supervise(family(&bench, any)).await;
     same(&bench, &set(&top, all).await, &Ok(()));
@@ -398,7 +385,7 @@ async fn c77_auto_shutdown_from_any_to_all_and_back<R: Runtime>(bench: Bench<R>)
     assert!(ends_with(&bench, &top, "s2").await);
 }
 
-async fn c77_significance_that_is_changed_applies_to_later_exits<R: Runtime>(bench: Bench<R>) {
+async fn c77_significance_that_is_changed_applies_to_later_exits(bench: Bench) {
     let any = AutoShutdown::AnySignificant;
     let top = bench.supervise(family(&bench, any)).await;
     let upgrade = SupervisorSpec::new(Strategy::OneForOne)
@@ -415,9 +402,7 @@ async fn c77_significance_that_is_changed_applies_to_later_exits<R: Runtime>(ben
     assert!(ends_with(&bench, &top, "last").await);
 }
 
-async fn c77_auto_shutdown_never_is_refused_while_a_child_is_significant<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn c77_auto_shutdown_never_is_refused_while_a_child_is_significant(bench: Bench) {
     let any = AutoShutdown::AnySignificant;
     let top = bench.supervise(family(&bench, any)).await;
     let (mark, before) = (bench.mark(), processes(&top).await);

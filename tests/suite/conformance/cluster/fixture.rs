@@ -1,9 +1,7 @@
 //! A cluster with a replicated registry, and helpers for cases.
 
 use std::collections::BTreeMap;
-use std::future::Future;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use steadfast::membership::{Membership, MembershipConfig};
@@ -13,9 +11,9 @@ use steadfast::registry::{Keys, Registered, Registration, Registry, RegistryErro
 use steadfast::runtime::{Identity as _, NodeId};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
-use steadfast_sim::{BoxFuture, Plan, Scenario, SimRuntime, World};
+use steadfast_sim::{SimRuntime, World};
 
-use crate::conformance::harness::passes_in_simulation;
+use crate::conformance::harness::{Case, Cluster, SCHEDULES};
 
 /// Generates tests that run the named cases in simulation under several schedules.
 macro_rules! cluster_cases {
@@ -26,7 +24,8 @@ macro_rules! cluster_cases {
             $(
                 #[test]
                 fn $case() {
-                    $crate::conformance::cluster::fixture::passes(&$setting, super::$case);
+                    let case = $crate::conformance::harness::boxed(super::$case);
+                    $crate::conformance::cluster::fixture::passes($setting, case);
                 }
             )+
         }
@@ -276,7 +275,7 @@ impl Fixture {
     }
 }
 
-async fn boot(node: Node<SimRuntime>, world: Arc<Offices>, setting: Setting) -> Result<(), String> {
+async fn boot(node: Node<SimRuntime>, setting: Setting) -> Result<(), String> {
     let runtime = node.runtime();
     let config = MembershipConfig::fast("fixture").seeds((1..=setting.nodes.min(3)).map(NodeId));
     let membership = Membership::new(runtime, config).map_err(|e| e.to_string())?;
@@ -309,80 +308,27 @@ async fn boot(node: Node<SimRuntime>, world: Arc<Offices>, setting: Setting) -> 
         membership,
         top,
     };
-    let mut offices = world.0.lock().unwrap_or_else(PoisonError::into_inner);
+    let offices = runtime.shared_state::<Offices>();
+    let mut offices = offices.0.lock().unwrap_or_else(PoisonError::into_inner);
     offices.insert(runtime.node(), office);
     Ok(())
 }
 
-/// A case as a scenario.
-struct Case<C> {
-    setting: Setting,
-    case: C,
-    /// Whether the case ran to completion.
-    finished: Arc<AtomicBool>,
-}
-
-/// Runs a case in simulation under several schedules, with the standard checks on.
-pub(super) fn passes<C, F>(setting: &Setting, case: C)
-where
-    C: Fn(Fixture) -> F + Clone + Send + Sync + 'static,
-    F: Future<Output = ()> + Send + 'static,
-{
-    passes_in_simulation(|| Case {
-        setting: setting.clone(),
-        case: case.clone(),
-        finished: Arc::default(),
-    });
-}
-
-impl<C, F> Scenario for Case<C>
-where
-    C: Fn(Fixture) -> F + Clone + Send + Sync + 'static,
-    F: Future<Output = ()> + Send + 'static,
-{
-    fn name(&self) -> &'static str {
-        "conformance_cluster"
-    }
-
-    fn story(&self) -> &'static str {
-        "one case of the conformance suite on a cluster with a shared registry"
-    }
-
-    fn plan(&self, seed: u64) -> Plan {
-        let mut plan = Plan::new(self.name(), seed, self.setting.nodes);
-        plan.limits.safety = Duration::from_secs(150);
-        plan.episodes.clone_from(&self.setting.faults);
-        plan
-    }
-
-    fn boot(
-        &self,
-        node: Node<SimRuntime>,
-        _plan: Arc<Plan>,
-    ) -> BoxFuture<'static, Result<(), String>> {
-        let offices = node.runtime().shared_state::<Offices>();
-        Box::pin(boot(node, offices, self.setting.clone()))
-    }
-
-    fn drive(&self, world: World) -> BoxFuture<'static, Result<(), String>> {
-        let (case, finished) = (self.case.clone(), self.finished.clone());
-        let nodes = self.setting.nodes;
-        Box::pin(async move {
-            let fixture = Fixture { world, nodes };
-            fixture.all_meet().await;
-            case(fixture).await;
-            finished.store(true, Ordering::Release);
-            Ok(())
+/// Runs a case in simulation under several schedules, with the standard checkers.
+pub(super) fn passes(setting: Setting, case: Case<Fixture>) {
+    let nodes = setting.nodes;
+    Cluster::new(nodes)
+        .length(Duration::from_secs(150))
+        .episodes(setting.faults.clone())
+        .boot(move |node| boot(node, setting.clone()))
+        .drive(move |world| {
+            let case = case.clone();
+            async move {
+                let fixture = Fixture { world, nodes };
+                fixture.all_meet().await;
+                case(fixture).await;
+                Ok(())
+            }
         })
-    }
-
-    fn settle(&self, world: World) -> BoxFuture<'static, Result<(), String>> {
-        let finished = self.finished.load(Ordering::Acquire);
-        let unfinished = "the case takes longer than the run";
-        Box::pin(async move {
-            // Permanently crashed nodes restart here, and must boot before they can stop.
-            world.sleep(Duration::from_secs(1)).await;
-            finished.then_some(()).ok_or_else(|| unfinished.to_owned())
-        })
-    }
+        .passes(SCHEDULES);
 }

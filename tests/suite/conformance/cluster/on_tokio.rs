@@ -18,6 +18,7 @@ use steadfast::runtime::tokio::{LocalNetwork, TokioRuntime};
 use steadfast::runtime::{Clock as _, NodeId, timeout};
 
 use super::fixture::{GROUPS, NAMES};
+use crate::conformance::harness::paused_executor;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -67,12 +68,7 @@ impl Site {
 }
 
 fn play<F: Future<Output = ()>>(case: impl FnOnce(LocalNetwork) -> F) {
-    let executor = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .build()
-        .expect("an executor needs only memory");
-    executor.block_on(case(LocalNetwork::new()));
+    paused_executor().block_on(case(LocalNetwork::new()));
 }
 
 async fn finish(sites: [Site; 2]) {

@@ -1,7 +1,6 @@
 //! Agreement on one value.
 
 use steadfast::coordination::Consensus;
-use steadfast::runtime::Runtime;
 
 use super::coordination_cases;
 use super::fixture::{Fixture, LONG};
@@ -11,7 +10,7 @@ coordination_cases! {
     a_value_that_was_agreed_on_stays,
 }
 
-async fn all_proposers_learn_one_value_that_one_of_them_proposed<R: Runtime>(fixture: Fixture<R>) {
+async fn all_proposers_learn_one_value_that_one_of_them_proposed(fixture: Fixture) {
     let instance = Consensus::new(&fixture.coordinator, "plan");
     assert_eq!(instance.learn(LONG).await, Ok(None));
     let proposers = ["a", "b", "c", "d"].map(|value| {
@@ -29,7 +28,7 @@ async fn all_proposers_learn_one_value_that_one_of_them_proposed<R: Runtime>(fix
     assert_eq!(instance.learn(LONG).await, Ok(Some(decisions.remove(0))));
 }
 
-async fn a_value_that_was_agreed_on_stays<R: Runtime>(fixture: Fixture<R>) {
+async fn a_value_that_was_agreed_on_stays(fixture: Fixture) {
     let instance = Consensus::new(&fixture.coordinator, "plan");
     let first = instance
         .propose("a", LONG)

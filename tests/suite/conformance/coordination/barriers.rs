@@ -1,7 +1,6 @@
 //! Barriers that a session holds.
 
 use steadfast::coordination::{Barrier, BarrierError};
-use steadfast::runtime::Runtime;
 use steadfast::store::{KeyRange, Operation, Transaction};
 
 use super::coordination_cases;
@@ -16,14 +15,12 @@ coordination_cases! {
 }
 
 /// Starts a waiter at the barrier.
-async fn waits<R: Runtime>(fixture: &Fixture<R>) -> Later<Result<(), BarrierError>> {
+async fn waits(fixture: &Fixture) -> Later<Result<(), BarrierError>> {
     let barrier = Barrier::new(&fixture.session().await, "x");
     fixture.beside(async move { barrier.wait(LONG).await })
 }
 
-async fn g01_those_who_wait_are_blocked_until_the_release_and_then_all_pass<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn g01_those_who_wait_are_blocked_until_the_release_and_then_all_pass(fixture: Fixture) {
     let holder = fixture.session().await;
     let held = Barrier::new(&holder, "x")
         .hold()
@@ -51,9 +48,7 @@ async fn g01_those_who_wait_are_blocked_until_the_release_and_then_all_pass<R: R
     assert!(passed.iter().all(Result::is_ok), "{passed:?}");
 }
 
-async fn g01_a_holder_that_dies_blocks_nobody_longer_than_its_session_lasts<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn g01_a_holder_that_dies_blocks_nobody_longer_than_its_session_lasts(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = Barrier::new(&a, "x").hold().await.expect("nobody holds it");
     a.orphan();
@@ -62,7 +57,7 @@ async fn g01_a_holder_that_dies_blocks_nobody_longer_than_its_session_lasts<R: R
     assert!(!held.is_held());
 }
 
-async fn g02_a_barrier_that_is_held_is_not_held_again<R: Runtime>(fixture: Fixture<R>) {
+async fn g02_a_barrier_that_is_held_is_not_held_again(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = Barrier::new(&a, "x").hold().await.expect("nobody holds it");
     let barrier = "x".into();
@@ -74,7 +69,7 @@ async fn g02_a_barrier_that_is_held_is_not_held_again<R: Runtime>(fixture: Fixtu
     assert!(Barrier::new(&b, "x").hold().await.is_ok());
 }
 
-async fn g07_a_change_that_lifts_nothing_lets_nobody_pass<R: Runtime>(fixture: Fixture<R>) {
+async fn g07_a_change_that_lifts_nothing_lets_nobody_pass(fixture: Fixture) {
     let holder = fixture.session().await;
     let held = Barrier::new(&holder, "x")
         .hold()
@@ -113,7 +108,7 @@ async fn g07_a_change_that_lifts_nothing_lets_nobody_pass<R: Runtime>(fixture: F
     assert_eq!(fixture.all([waiting]).await, [Ok(())]);
 }
 
-async fn g11_of_two_who_would_hold_it_one_does<R: Runtime>(fixture: Fixture<R>) {
+async fn g11_of_two_who_would_hold_it_one_does(fixture: Fixture) {
     let holders = fixture.sessions::<2>().await.map(|session| {
         let barrier = Barrier::new(&session, "x");
         fixture.beside(async move { barrier.hold().await })

@@ -7,7 +7,6 @@ use steadfast::coordination::{
     SessionError, SessionOptions,
 };
 use steadfast::event::{CoordinationEvent, ElectionEvent, Event};
-use steadfast::runtime::Runtime;
 use steadfast::store::LeaseId;
 
 use super::coordination_cases;
@@ -24,9 +23,7 @@ coordination_cases! {
     f21_terms_grow_over_restarts_of_the_store,
 }
 
-async fn f02_the_next_in_line_follows_and_a_second_resignation_harms_nobody<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn f02_the_next_in_line_follows_and_a_second_resignation_harms_nobody(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     let first = Election::new(&a, "x")
         .campaign("a", LONG)
@@ -50,9 +47,7 @@ async fn f02_the_next_in_line_follows_and_a_second_resignation_harms_nobody<R: R
     assert!(second.is_leading() && !waiting[1].is_done());
 }
 
-async fn f05_a_candidate_that_comes_back_waits_for_its_former_self<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn f05_a_candidate_that_comes_back_waits_for_its_former_self(fixture: Fixture) {
     let [before, after] = fixture.sessions().await;
     let first = Election::new(&before, "x").campaign("me", LONG).await;
     let first = first.expect("nobody leads");
@@ -69,9 +64,9 @@ async fn f05_a_candidate_that_comes_back_waits_for_its_former_self<R: Runtime>(
 }
 
 /// Lets the candidates lead in turn for several rounds, and returns their results.
-async fn take_turns<R: Runtime>(
-    fixture: &Fixture<R>,
-    sessions: [Session<R>; 3],
+async fn take_turns(
+    fixture: &Fixture,
+    sessions: [Session; 3],
     rounds: usize,
 ) -> Vec<Vec<FencingToken>> {
     let mut candidates = Vec::new();
@@ -90,7 +85,7 @@ async fn take_turns<R: Runtime>(
     fixture.all(candidates).await
 }
 
-async fn f16_of_candidates_that_come_and_go_none_is_stuck<R: Runtime>(fixture: Fixture<R>) {
+async fn f16_of_candidates_that_come_and_go_none_is_stuck(fixture: Fixture) {
     let sessions = fixture.sessions().await;
     let terms = take_turns(&fixture, sessions, 5).await;
     let mut all: Vec<_> = terms.iter().flatten().collect();
@@ -101,7 +96,7 @@ async fn f16_of_candidates_that_come_and_go_none_is_stuck<R: Runtime>(fixture: F
     fixture.empty().await;
 }
 
-async fn f17_those_ahead_may_go_while_one_looks_whom_to_wait_for<R: Runtime>(fixture: Fixture<R>) {
+async fn f17_those_ahead_may_go_while_one_looks_whom_to_wait_for(fixture: Fixture) {
     for _ in 0..3 {
         let [a, b, last] = fixture.sessions().await;
         let ahead = [&a, &b].map(|session| {
@@ -126,7 +121,7 @@ async fn f17_those_ahead_may_go_while_one_looks_whom_to_wait_for<R: Runtime>(fix
     }
 }
 
-async fn f19_what_never_reached_a_store_ends_cleanly<R: Runtime>(fixture: Fixture<R>) {
+async fn f19_what_never_reached_a_store_ends_cleanly(fixture: Fixture) {
     // A second store that is never started.
     let (_never_started, store) = Engine::Local.store(&fixture.bench);
     let node = fixture.bench.node();
@@ -140,7 +135,7 @@ async fn f19_what_never_reached_a_store_ends_cleanly<R: Runtime>(fixture: Fixtur
 }
 
 /// Returns the coordination events emitted so far.
-fn facts<R: Runtime>(fixture: &Fixture<R>) -> Vec<CoordinationEvent> {
+fn facts(fixture: &Fixture) -> Vec<CoordinationEvent> {
     fixture.bench.since(Default::default(), |facts| {
         let facts = facts.iter().filter_map(|fact| match &fact.event {
             Event::Coordination(event) => Some(event.clone()),
@@ -156,7 +151,7 @@ fn facts<R: Runtime>(fixture: &Fixture<R>) -> Vec<CoordinationEvent> {
     })
 }
 
-async fn f20_elected_and_not_any_more_alternate<R: Runtime>(fixture: Fixture<R>) {
+async fn f20_elected_and_not_any_more_alternate(fixture: Fixture) {
     let sessions = fixture.sessions().await;
     take_turns(&fixture, sessions, 3).await;
     let [dying, next] = fixture.sessions().await;
@@ -203,7 +198,7 @@ async fn f20_elected_and_not_any_more_alternate<R: Runtime>(fixture: Fixture<R>)
     assert_eq!((elected, leading.len()), (11, 0));
 }
 
-async fn f21_terms_grow_over_restarts_of_the_store<R: Runtime>(fixture: Fixture<R>) {
+async fn f21_terms_grow_over_restarts_of_the_store(fixture: Fixture) {
     let mut terms = Vec::new();
     for _ in 0..3 {
         let session = fixture.session().await;

@@ -1,7 +1,6 @@
 //! Linearizable counters.
 
 use steadfast::coordination::{Counter, CounterError};
-use steadfast::runtime::Runtime;
 
 use super::coordination_cases;
 use super::fixture::{Fixture, LONG};
@@ -12,11 +11,11 @@ coordination_cases! {
     g17_what_is_no_number_and_what_does_not_fit_are_errors,
 }
 
-fn hits<R: Runtime>(fixture: &Fixture<R>) -> Counter<R> {
+fn hits(fixture: &Fixture) -> Counter {
     Counter::new(&fixture.coordinator, "hits")
 }
 
-async fn g15_every_increment_of_many_clients_counts_once<R: Runtime>(fixture: Fixture<R>) {
+async fn g15_every_increment_of_many_clients_counts_once(fixture: Fixture) {
     let clients = [(); 4].map(|()| {
         let counter = hits(&fixture);
         fixture.beside(async move {
@@ -35,8 +34,8 @@ async fn g15_every_increment_of_many_clients_counts_once<R: Runtime>(fixture: Fi
     assert_eq!(hits(&fixture).load(LONG).await, Ok(20));
 }
 
-async fn g16_a_value_is_set_only_if_it_is_the_expected_one_and_stored_in_any_case<R: Runtime>(
-    fixture: Fixture<R>,
+async fn g16_a_value_is_set_only_if_it_is_the_expected_one_and_stored_in_any_case(
+    fixture: Fixture,
 ) {
     let counter = hits(&fixture);
     let early = counter.compare_and_set(5, 6, LONG).await;
@@ -55,7 +54,7 @@ async fn g16_a_value_is_set_only_if_it_is_the_expected_one_and_stored_in_any_cas
     assert_eq!(counter.load(LONG).await, Ok(-3));
 }
 
-async fn g17_what_is_no_number_and_what_does_not_fit_are_errors<R: Runtime>(fixture: Fixture<R>) {
+async fn g17_what_is_no_number_and_what_does_not_fit_are_errors(fixture: Fixture) {
     let counter = hits(&fixture);
     assert_eq!(counter.store(i64::MAX, LONG).await, Ok(None));
     let full = counter.add(1, LONG).await;

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use steadfast::coordination::{BarrierError, DoubleBarrier, DoubleBarrierGuard};
-use steadfast::runtime::Runtime;
 
 use super::coordination_cases;
 use super::fixture::{Fixture, LONG, Later, TTL};
@@ -21,16 +20,16 @@ coordination_cases! {
     those_who_expect_another_number_are_refused,
 }
 
-type Entered<R> = Result<DoubleBarrierGuard<R>, BarrierError>;
+type Entered = Result<DoubleBarrierGuard, BarrierError>;
 
 /// Starts a participant of a barrier of size `expected`.
-async fn comes<R: Runtime>(fixture: &Fixture<R>, expected: u64) -> Later<Entered<R>> {
+async fn comes(fixture: &Fixture, expected: u64) -> Later<Entered> {
     let barrier = DoubleBarrier::new(&fixture.session().await, "x", expected);
     fixture.beside(async move { barrier.enter(LONG).await })
 }
 
 /// Enters the barrier with `expected` participants.
-async fn all_inside<R: Runtime>(fixture: &Fixture<R>, expected: u64) -> Vec<DoubleBarrierGuard<R>> {
+async fn all_inside(fixture: &Fixture, expected: u64) -> Vec<DoubleBarrierGuard> {
     let mut all = Vec::new();
     for _ in 0..expected {
         all.push(comes(fixture, expected).await);
@@ -39,14 +38,11 @@ async fn all_inside<R: Runtime>(fixture: &Fixture<R>, expected: u64) -> Vec<Doub
     all.map(|one| one.expect("all are there")).collect()
 }
 
-fn leaves<R: Runtime>(
-    fixture: &Fixture<R>,
-    inside: DoubleBarrierGuard<R>,
-) -> Later<Result<(), BarrierError>> {
+fn leaves(fixture: &Fixture, inside: DoubleBarrierGuard) -> Later<Result<(), BarrierError>> {
     fixture.beside(async move { inside.leave(LONG).await })
 }
 
-async fn g04_none_enters_before_all_are_there<R: Runtime>(fixture: Fixture<R>) {
+async fn g04_none_enters_before_all_are_there(fixture: Fixture) {
     let waiting = [comes(&fixture, 3).await, comes(&fixture, 3).await];
     fixture.pass(TTL * 2).await;
     assert!(!waiting.iter().any(Later::is_done));
@@ -62,7 +58,7 @@ async fn g04_none_enters_before_all_are_there<R: Runtime>(fixture: Fixture<R>) {
     assert_eq!(generations.len(), 1);
 }
 
-async fn g04_none_leaves_before_all_want_to<R: Runtime>(fixture: Fixture<R>) {
+async fn g04_none_leaves_before_all_want_to(fixture: Fixture) {
     let mut all = all_inside(&fixture, 3).await;
     let stays = all.pop().expect("three are inside");
     let waiting: Vec<_> = all.into_iter().map(|one| leaves(&fixture, one)).collect();
@@ -74,7 +70,7 @@ async fn g04_none_leaves_before_all_want_to<R: Runtime>(fixture: Fixture<R>) {
     fixture.empty().await;
 }
 
-async fn g05_one_too_many_is_refused_and_leaves_no_key<R: Runtime>(fixture: Fixture<R>) {
+async fn g05_one_too_many_is_refused_and_leaves_no_key(fixture: Fixture) {
     let inside = all_inside(&fixture, 2).await;
     let keys = fixture.places().await;
     let extra = DoubleBarrier::new(&fixture.session().await, "x", 2);
@@ -86,7 +82,7 @@ async fn g05_one_too_many_is_refused_and_leaves_no_key<R: Runtime>(fixture: Fixt
     drop(inside);
 }
 
-async fn g06_one_who_dies_before_all_are_there_is_not_counted<R: Runtime>(fixture: Fixture<R>) {
+async fn g06_one_who_dies_before_all_are_there_is_not_counted(fixture: Fixture) {
     let dying = fixture.session().await;
     let barrier = DoubleBarrier::new(&dying, "x", 3);
     let dead = fixture.beside(async move { barrier.enter(LONG).await });
@@ -107,8 +103,8 @@ async fn g06_one_who_dies_before_all_are_there_is_not_counted<R: Runtime>(fixtur
     assert!(entered.iter().all(Result::is_ok));
 }
 
-async fn g06_one_who_dies_inside_holds_the_others_no_longer_than_its_session_lasts<R: Runtime>(
-    fixture: Fixture<R>,
+async fn g06_one_who_dies_inside_holds_the_others_no_longer_than_its_session_lasts(
+    fixture: Fixture,
 ) {
     let mut all = all_inside(&fixture, 3).await;
     let dead = all.pop().expect("three are inside");
@@ -124,7 +120,7 @@ async fn g06_one_who_dies_inside_holds_the_others_no_longer_than_its_session_las
     fixture.empty().await;
 }
 
-async fn g09_a_barrier_that_is_used_again_at_once_counts_afresh<R: Runtime>(fixture: Fixture<R>) {
+async fn g09_a_barrier_that_is_used_again_at_once_counts_afresh(fixture: Fixture) {
     let mut players = Vec::new();
     for session in fixture.sessions::<3>().await {
         let barrier = DoubleBarrier::new(&session, "x", 3);
@@ -144,7 +140,7 @@ async fn g09_a_barrier_that_is_used_again_at_once_counts_afresh<R: Runtime>(fixt
     fixture.empty().await;
 }
 
-async fn g10_a_reset_answers_those_who_wait<R: Runtime>(fixture: Fixture<R>) {
+async fn g10_a_reset_answers_those_who_wait(fixture: Fixture) {
     let operator = DoubleBarrier::new(&fixture.session().await, "x", 3);
     assert_eq!(operator.reset().await, Ok(None));
     let waiting = [comes(&fixture, 3).await, comes(&fixture, 3).await];
@@ -164,7 +160,7 @@ async fn g10_a_reset_answers_those_who_wait<R: Runtime>(fixture: Fixture<R>) {
     assert!(entered.iter().all(Result::is_ok));
 }
 
-async fn g11_of_two_who_begin_at_once_both_are_in_one_generation<R: Runtime>(fixture: Fixture<R>) {
+async fn g11_of_two_who_begin_at_once_both_are_in_one_generation(fixture: Fixture) {
     let both = fixture.sessions::<2>().await.map(|session| {
         let barrier = DoubleBarrier::new(&session, "x", 2);
         fixture.beside(async move { barrier.enter(LONG).await })
@@ -174,7 +170,7 @@ async fn g11_of_two_who_begin_at_once_both_are_in_one_generation<R: Runtime>(fix
     assert_eq!(both[0].generation(), both[1].generation());
 }
 
-async fn g12_one_whose_time_has_run_out_is_not_counted<R: Runtime>(fixture: Fixture<R>) {
+async fn g12_one_whose_time_has_run_out_is_not_counted(fixture: Fixture) {
     let impatient = DoubleBarrier::new(&fixture.session().await, "x", 3);
     let waiting = comes(&fixture, 3).await;
     fixture.quiet().await;
@@ -197,7 +193,7 @@ async fn g12_one_whose_time_has_run_out_is_not_counted<R: Runtime>(fixture: Fixt
     assert!(entered.iter().all(Result::is_ok));
 }
 
-async fn those_who_expect_another_number_are_refused<R: Runtime>(fixture: Fixture<R>) {
+async fn those_who_expect_another_number_are_refused(fixture: Fixture) {
     let waiting = comes(&fixture, 3).await;
     fixture.quiet().await;
     let other = DoubleBarrier::new(&fixture.session().await, "x", 2);

@@ -3,7 +3,6 @@
 use steadfast::coordination::{
     Election, ElectionError, FencingToken, LossCause, ReleaseError, SessionEnd,
 };
-use steadfast::runtime::Runtime;
 
 use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
@@ -19,7 +18,7 @@ coordination_cases! {
     f14_a_leadership_ends_with_its_session_and_its_leader_is_told,
 }
 
-async fn f01_of_many_candidates_one_leads_and_all_agree_who<R: Runtime>(fixture: Fixture<R>) {
+async fn f01_of_many_candidates_one_leads_and_all_agree_who(fixture: Fixture) {
     let sessions = fixture.sessions::<3>().await;
     let mut campaigns = Vec::new();
     for (number, session) in sessions.iter().enumerate() {
@@ -50,9 +49,7 @@ async fn f01_of_many_candidates_one_leads_and_all_agree_who<R: Runtime>(fixture:
     }
 }
 
-async fn f04_a_leader_that_campaigns_again_says_something_new_in_the_same_term<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn f04_a_leader_that_campaigns_again_says_something_new_in_the_same_term(fixture: Fixture) {
     let session = fixture.session().await;
     let election = Election::new(&session, "x");
     let first = election.campaign("a", LONG).await.expect("nobody leads");
@@ -63,9 +60,7 @@ async fn f04_a_leader_that_campaigns_again_says_something_new_in_the_same_term<R
     assert_eq!(leader.value, "b".into());
 }
 
-async fn f06_a_leadership_that_was_saved_goes_on_under_another_session<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn f06_a_leadership_that_was_saved_goes_on_under_another_session(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     let first = Election::new(&a, "x")
         .campaign("a", LONG)
@@ -90,9 +85,7 @@ async fn f06_a_leadership_that_was_saved_goes_on_under_another_session<R: Runtim
     fixture.empty().await;
 }
 
-async fn f07_an_observer_sees_the_leader_of_now_and_every_change_in_order<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn f07_an_observer_sees_the_leader_of_now_and_every_change_in_order(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     let mut early = Election::new(&c, "x").observe();
     assert_eq!(early.next().await.expect("the store answers").leader, None);
@@ -125,7 +118,7 @@ async fn f07_an_observer_sees_the_leader_of_now_and_every_change_in_order<R: Run
     }
 }
 
-async fn f09_without_a_leader_there_is_none_to_be_told<R: Runtime>(fixture: Fixture<R>) {
+async fn f09_without_a_leader_there_is_none_to_be_told(fixture: Fixture) {
     let election = Election::new(&fixture.session().await, "x");
     let none = election.leader().await;
     assert!(
@@ -141,7 +134,7 @@ async fn f09_without_a_leader_there_is_none_to_be_told<R: Runtime>(fixture: Fixt
     );
 }
 
-async fn f10_whoever_does_not_lead_cannot_proclaim<R: Runtime>(fixture: Fixture<R>) {
+async fn f10_whoever_does_not_lead_cannot_proclaim(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let first = Election::new(&a, "x")
         .campaign("a", LONG)
@@ -159,9 +152,7 @@ async fn f10_whoever_does_not_lead_cannot_proclaim<R: Runtime>(fixture: Fixture<
     assert_eq!((leader.term, leader.value), (second.term(), "b".into()));
 }
 
-async fn f11_elections_of_which_one_name_begins_with_the_other_are_independent<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn f11_elections_of_which_one_name_begins_with_the_other_are_independent(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let mut leaders = Vec::new();
     for (session, name) in [(&a, "x"), (&b, "x/"), (&b, "x/1"), (&a, "xy")] {
@@ -177,9 +168,7 @@ async fn f11_elections_of_which_one_name_begins_with_the_other_are_independent<R
     }
 }
 
-async fn f14_a_leadership_ends_with_its_session_and_its_leader_is_told<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn f14_a_leadership_ends_with_its_session_and_its_leader_is_told(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let first = Election::new(&a, "x")
         .campaign("a", LONG)

@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use steadfast::runtime::{NodeId, Port, Runtime};
+use steadfast::runtime::{AnyRuntime, Identity as _, NodeId, Port};
 use steadfast::store::etcd::{EtcdOptions, EtcdStore};
 use steadfast::store::{LocalOptions, LocalStore, RaftOptions, RaftStore, Store};
 use steadfast::supervision::{ChildSpec, Strategy, SupervisorSpec};
 use steadfast_sim::etcd::{Member, MemberWire};
 
+use super::fixture::Fixture;
 pub(super) use crate::conformance::harness::Bench;
+use crate::conformance::harness::{Case, boxed};
 
 /// An engine of the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,8 +25,16 @@ pub(crate) enum Engine {
 }
 
 impl Engine {
+    /// Wraps `case` so that it runs on a fixture with this engine.
+    pub(crate) fn case(self, case: Case<Fixture>) -> Case {
+        boxed(move |bench| {
+            let case = case.clone();
+            async move { case(Fixture::open(bench, self).await).await }
+        })
+    }
+
     /// A store on the node of a bench, as a child of a supervisor.
-    pub(super) fn store<R: Runtime>(self, bench: &Bench<R>) -> (ChildSpec<R>, Store) {
+    pub(super) fn store(self, bench: &Bench) -> (ChildSpec, Store) {
         let runtime = bench.node().runtime();
         match self {
             Self::Local => LocalStore::child_spec(runtime, "store", LocalOptions::default()),
@@ -42,7 +52,7 @@ const MEMBER: Port = Port(2_379);
 const ANSWERS: Port = Port(2_378);
 
 /// Returns a simulated etcd member with its backing store, and a client store.
-fn over_etcd<R: Runtime>(runtime: &R) -> (ChildSpec<R>, Store) {
+fn over_etcd(runtime: &AnyRuntime) -> (ChildSpec, Store) {
     let (behind, held) = LocalStore::child_spec(runtime, "held", LocalOptions::default());
     let member = Member::child_spec(runtime, "member", held, MEMBER);
     let both = SupervisorSpec::new(Strategy::RestForOne)
@@ -79,7 +89,7 @@ macro_rules! coordination_cases_on {
     ($module:ident $engine:ident $schedules:literal; $($case:ident),+) => {
         mod $module {
             use $crate::conformance::coordination::engines::Engine;
-            use $crate::conformance::coordination::fixture::Fixture;
+            use $crate::conformance::harness;
 
             mod tokio {
                 use super::*;
@@ -87,9 +97,8 @@ macro_rules! coordination_cases_on {
                 $(
                     #[test]
                     fn $case() {
-                        $crate::conformance::harness::on_tokio(|bench| async {
-                            super::super::$case(Fixture::open(bench, Engine::$engine).await).await;
-                        });
+                        let case = harness::boxed(super::super::$case);
+                        harness::on_tokio(&Engine::$engine.case(case));
                     }
                 )+
             }
@@ -100,9 +109,8 @@ macro_rules! coordination_cases_on {
                 $(
                     #[test]
                     fn $case() {
-                        $crate::conformance::harness::in_simulation_under($schedules, |bench| async {
-                            super::super::$case(Fixture::open(bench, Engine::$engine).await).await;
-                        });
+                        let case = harness::boxed(super::super::$case);
+                        harness::in_simulation_under($schedules, &Engine::$engine.case(case));
                     }
                 )+
             }

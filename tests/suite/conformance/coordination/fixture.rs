@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use steadfast::coordination::{Coordinator, CoordinatorOptions, Session, SessionOptions};
 use steadfast::process::ProcessSpec;
-use steadfast::runtime::{Elapsed, Runtime, timeout};
+use steadfast::runtime::{Elapsed, timeout};
 use steadfast::store::{KeyRange, Read, Store};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 
@@ -21,27 +21,17 @@ pub(super) const LONG: Duration = Duration::from_secs(60);
 
 /// A bench with a store, whose engine is under test, and a coordinator over it. Cheap to
 /// clone.
-pub(crate) struct Fixture<R: Runtime> {
-    pub(super) bench: Bench<R>,
+#[derive(Clone)]
+pub(crate) struct Fixture {
+    pub(super) bench: Bench,
     pub(super) store: Store,
-    pub(super) coordinator: Coordinator<R>,
-    pub(super) supervisor: SupervisorRef<R>,
+    pub(super) coordinator: Coordinator,
+    pub(super) supervisor: SupervisorRef,
 }
 
-impl<R: Runtime> Clone for Fixture<R> {
-    fn clone(&self) -> Self {
-        Self {
-            bench: self.bench.clone(),
-            store: self.store.clone(),
-            coordinator: self.coordinator.clone(),
-            supervisor: self.supervisor.clone(),
-        }
-    }
-}
-
-impl<R: Runtime> Fixture<R> {
+impl Fixture {
     /// Creates a fixture and waits until its store is available.
-    pub(crate) async fn open(bench: Bench<R>, engine: Engine) -> Self {
+    pub(crate) async fn open(bench: Bench, engine: Engine) -> Self {
         let (spec, store) = engine.store(&bench);
         let options = CoordinatorOptions::default();
         let coordinator = Coordinator::new(bench.node(), "coordination", store.clone(), options);
@@ -72,13 +62,13 @@ impl<R: Runtime> Fixture<R> {
     }
 
     /// Opens a session.
-    pub(super) async fn session(&self) -> Session<R> {
+    pub(super) async fn session(&self) -> Session {
         let session = self.coordinator.session(SessionOptions::ttl(TTL)).await;
         session.expect("the store gives sessions")
     }
 
     /// Opens `N` sessions.
-    pub(super) async fn sessions<const N: usize>(&self) -> [Session<R>; N] {
+    pub(super) async fn sessions<const N: usize>(&self) -> [Session; N] {
         let mut sessions = Vec::new();
         for _ in 0..N {
             sessions.push(self.session().await);

@@ -5,7 +5,6 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 
 use steadfast::coordination::{DoubleBarrier, Election, LockError, Mutex};
-use steadfast::runtime::Runtime;
 
 use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
@@ -22,7 +21,7 @@ coordination_cases! {
 const STEPS: usize = 6;
 
 /// Polls a future `steps` times, then drops it.
-async fn steps_and_drop<R: Runtime, F: Future>(fixture: &Fixture<R>, work: F, steps: usize) {
+async fn steps_and_drop<F: Future>(fixture: &Fixture, work: F, steps: usize) {
     let mut work: Pin<Box<F>> = Box::pin(work);
     for _ in 0..steps {
         let polled = work.as_mut().poll(&mut Context::from_waker(Waker::noop()));
@@ -33,9 +32,7 @@ async fn steps_and_drop<R: Runtime, F: Future>(fixture: &Fixture<R>, work: F, st
     }
 }
 
-async fn e10_a_request_that_is_dropped_delays_nobody_until_a_session_ends<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn e10_a_request_that_is_dropped_delays_nobody_until_a_session_ends(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     for steps in 0..STEPS {
         let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
@@ -49,9 +46,7 @@ async fn e10_a_request_that_is_dropped_delays_nobody_until_a_session_ends<R: Run
     fixture.empty().await;
 }
 
-async fn e11_a_request_that_nobody_drives_does_not_stay_as_a_ghost<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn e11_a_request_that_nobody_drives_does_not_stay_as_a_ghost(fixture: Fixture) {
     for steps in 0..STEPS {
         let [ghost, next] = fixture.sessions().await;
         let lock = Mutex::new(&ghost, "x");
@@ -75,7 +70,7 @@ async fn e11_a_request_that_nobody_drives_does_not_stay_as_a_ghost<R: Runtime>(
     fixture.empty().await;
 }
 
-async fn e10_a_wait_ends_by_its_limit_and_leaves_nothing<R: Runtime>(fixture: Fixture<R>) {
+async fn e10_a_wait_ends_by_its_limit_and_leaves_nothing(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
     let within = Duration::from_millis(100);
@@ -88,7 +83,7 @@ async fn e10_a_wait_ends_by_its_limit_and_leaves_nothing<R: Runtime>(fixture: Fi
     fixture.empty().await;
 }
 
-async fn f12_a_candidate_that_is_dropped_at_any_point_never_leads<R: Runtime>(fixture: Fixture<R>) {
+async fn f12_a_candidate_that_is_dropped_at_any_point_never_leads(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     for steps in 0..STEPS {
         let first = Election::new(&a, "x").campaign("a", LONG).await;
@@ -105,7 +100,7 @@ async fn f12_a_candidate_that_is_dropped_at_any_point_never_leads<R: Runtime>(fi
     fixture.empty().await;
 }
 
-async fn g12_one_who_is_dropped_at_any_point_is_not_counted<R: Runtime>(fixture: Fixture<R>) {
+async fn g12_one_who_is_dropped_at_any_point_is_not_counted(fixture: Fixture) {
     for steps in 0..STEPS {
         let [gone, a, b] = fixture.sessions().await;
         steps_and_drop(

@@ -7,7 +7,6 @@ use std::time::Duration;
 use steadfast::coordination::{
     FencingToken, LockError, LossCause, Mutex, ReleaseError, SessionEnd,
 };
-use steadfast::runtime::Runtime;
 
 use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
@@ -26,9 +25,7 @@ coordination_cases! {
     e19_a_holder_that_is_asked_to_let_go_learns_that_and_may,
 }
 
-async fn e01_of_many_who_come_and_go_one_holds_at_a_time_and_all_finish<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn e01_of_many_who_come_and_go_one_holds_at_a_time_and_all_finish(fixture: Fixture) {
     let inside = Arc::new(AtomicUsize::new(0));
     let mut players = Vec::new();
     for session in fixture.sessions::<3>().await {
@@ -55,9 +52,7 @@ async fn e01_of_many_who_come_and_go_one_holds_at_a_time_and_all_finish<R: Runti
     fixture.empty().await;
 }
 
-async fn e02_trying_a_lock_that_is_held_answers_at_once_and_leaves_nothing<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn e02_trying_a_lock_that_is_held_answers_at_once_and_leaves_nothing(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
     let refused = Mutex::new(&b, "x").try_lock().await;
@@ -69,7 +64,7 @@ async fn e02_trying_a_lock_that_is_held_answers_at_once_and_leaves_nothing<R: Ru
     assert!(had.is_ok(), "{had:?}");
 }
 
-async fn e03_a_session_that_would_wait_for_itself_is_told<R: Runtime>(fixture: Fixture<R>) {
+async fn e03_a_session_that_would_wait_for_itself_is_told(fixture: Fixture) {
     let session = fixture.session().await;
     let held = Mutex::new(&session, "x")
         .lock(LONG)
@@ -84,7 +79,7 @@ async fn e03_a_session_that_would_wait_for_itself_is_told<R: Runtime>(fixture: F
     assert!(again.is_ok(), "{again:?}");
 }
 
-async fn e04_one_who_gives_up_lets_nobody_past_the_holder<R: Runtime>(fixture: Fixture<R>) {
+async fn e04_one_who_gives_up_lets_nobody_past_the_holder(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
     let (on_b, on_c) = (Mutex::new(&b, "x"), Mutex::new(&c, "x"));
@@ -102,7 +97,7 @@ async fn e04_one_who_gives_up_lets_nobody_past_the_holder<R: Runtime>(fixture: F
     assert!(next.expect("its turn has come").is_held());
 }
 
-async fn e05_a_session_that_ends_while_it_waits_has_no_lock<R: Runtime>(fixture: Fixture<R>) {
+async fn e05_a_session_that_ends_while_it_waits_has_no_lock(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
     let on_b = Mutex::new(&b, "x");
@@ -124,7 +119,7 @@ async fn e05_a_session_that_ends_while_it_waits_has_no_lock<R: Runtime>(fixture:
     fixture.empty().await;
 }
 
-async fn e06_a_lock_is_released_once<R: Runtime>(fixture: Fixture<R>) {
+async fn e06_a_lock_is_released_once(fixture: Fixture) {
     let session = fixture.session().await;
     let held = Mutex::new(&session, "x")
         .lock(LONG)
@@ -135,9 +130,7 @@ async fn e06_a_lock_is_released_once<R: Runtime>(fixture: Fixture<R>) {
     assert!(!held.is_held());
 }
 
-async fn e07_a_release_that_comes_late_takes_nothing_from_the_successor<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn e07_a_release_that_comes_late_takes_nothing_from_the_successor(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
     a.orphan();
@@ -153,7 +146,7 @@ async fn e07_a_release_that_comes_late_takes_nothing_from_the_successor<R: Runti
     assert!(third.is_err(), "{third:?}");
 }
 
-async fn e09_those_who_wait_are_let_in_as_they_came<R: Runtime>(fixture: Fixture<R>) {
+async fn e09_those_who_wait_are_let_in_as_they_came(fixture: Fixture) {
     let order = Arc::new(std::sync::Mutex::new(Vec::new()));
     let first = Mutex::new(&fixture.session().await, "x").lock(LONG).await;
     let first = first.expect("it is free");
@@ -183,9 +176,7 @@ async fn e09_those_who_wait_are_let_in_as_they_came<R: Runtime>(fixture: Fixture
     );
 }
 
-async fn e14_names_of_which_one_begins_with_the_other_are_independent<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn e14_names_of_which_one_begins_with_the_other_are_independent(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let mut held = Vec::new();
     for (session, name) in [(&a, "x"), (&b, "x/"), (&b, "x/1"), (&a, "xy")] {
@@ -195,7 +186,7 @@ async fn e14_names_of_which_one_begins_with_the_other_are_independent<R: Runtime
     assert_eq!(fixture.places().await.len(), 4);
 }
 
-async fn e15_locks_of_different_names_are_held_at_once<R: Runtime>(fixture: Fixture<R>) {
+async fn e15_locks_of_different_names_are_held_at_once(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let first = Mutex::new(&a, "r1").try_lock().await.expect("it is free");
     let second = Mutex::new(&b, "r2")
@@ -212,7 +203,7 @@ async fn e15_locks_of_different_names_are_held_at_once<R: Runtime>(fixture: Fixt
     }
 }
 
-async fn e19_a_holder_that_is_asked_to_let_go_learns_that_and_may<R: Runtime>(fixture: Fixture<R>) {
+async fn e19_a_holder_that_is_asked_to_let_go_learns_that_and_may(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let other = Mutex::new(&b, "x");
     assert_eq!(other.request_revocation().await, Ok(0));

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use steadfast::coordination::{LockError, Semaphore};
-use steadfast::runtime::Runtime;
 
 use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
@@ -13,7 +12,7 @@ coordination_cases! {
     g14_whoever_closes_or_dies_gives_its_permits_back,
 }
 
-async fn g14_permits_are_had_all_or_none<R: Runtime>(fixture: Fixture<R>) {
+async fn g14_permits_are_had_all_or_none(fixture: Fixture) {
     let [a, b] = fixture
         .sessions()
         .await
@@ -47,7 +46,7 @@ async fn g14_permits_are_had_all_or_none<R: Runtime>(fixture: Fixture<R>) {
     assert!(all.is_ok(), "{all:?}");
 }
 
-async fn g14_whoever_closes_or_dies_gives_its_permits_back<R: Runtime>(fixture: Fixture<R>) {
+async fn g14_whoever_closes_or_dies_gives_its_permits_back(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     let closing = Semaphore::new(&a, "x", 3).acquire(2, LONG).await;
     let dying = Semaphore::new(&b, "x", 3).acquire(1, LONG).await;

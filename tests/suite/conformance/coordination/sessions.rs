@@ -1,7 +1,6 @@
 //! Sessions, under which everything is held.
 
 use steadfast::coordination::{Mutex, SessionEnd, SessionOptions};
-use steadfast::runtime::Runtime;
 
 use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
@@ -13,10 +12,8 @@ coordination_cases! {
     a_session_is_closed_when_nobody_uses_it_any_more,
 }
 
-async fn e30_a_closed_session_is_gone_at_once_and_an_orphan_when_its_time_has_run_out<
-    R: Runtime,
->(
-    fixture: Fixture<R>,
+async fn e30_a_closed_session_is_gone_at_once_and_an_orphan_when_its_time_has_run_out(
+    fixture: Fixture,
 ) {
     let [a, b] = fixture.sessions().await;
     let held = (
@@ -35,7 +32,7 @@ async fn e30_a_closed_session_is_gone_at_once_and_an_orphan_when_its_time_has_ru
     assert!(!held.0.is_held() && !held.1.is_held());
 }
 
-async fn e20_a_session_that_is_renewed_outlives_its_time<R: Runtime>(fixture: Fixture<R>) {
+async fn e20_a_session_that_is_renewed_outlives_its_time(fixture: Fixture) {
     let session = fixture.session().await;
     let held = Mutex::new(&session, "x")
         .lock(LONG)
@@ -46,9 +43,7 @@ async fn e20_a_session_that_is_renewed_outlives_its_time<R: Runtime>(fixture: Fi
     assert_eq!(held.release().await, Ok(()));
 }
 
-async fn e31_nobody_is_let_in_for_a_while_after_a_holder_had_to_give_up<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn e31_nobody_is_let_in_for_a_while_after_a_holder_had_to_give_up(fixture: Fixture) {
     let options = SessionOptions::ttl(TTL).delay(TTL);
     let a = fixture.coordinator.session(options).await;
     let a = a.expect("the store gives sessions");
@@ -64,7 +59,7 @@ async fn e31_nobody_is_let_in_for_a_while_after_a_holder_had_to_give_up<R: Runti
     assert!(had.is_ok(), "{had:?}");
 }
 
-async fn a_session_is_closed_when_nobody_uses_it_any_more<R: Runtime>(fixture: Fixture<R>) {
+async fn a_session_is_closed_when_nobody_uses_it_any_more(fixture: Fixture) {
     let session = fixture.coordinator.session(SessionOptions::ttl(LONG)).await;
     let session = session.expect("the store gives sessions");
     let held = Mutex::new(&session, "x")

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use steadfast::coordination::{LockError, MultiLock, Mutex, ReadWriteLock};
-use steadfast::runtime::Runtime;
 
 use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
@@ -16,7 +15,7 @@ coordination_cases! {
     several_locks_are_had_at_once_or_not_at_all,
 }
 
-async fn e16_readers_share_and_a_writer_excludes<R: Runtime>(fixture: Fixture<R>) {
+async fn e16_readers_share_and_a_writer_excludes(fixture: Fixture) {
     let locks = fixture
         .sessions::<3>()
         .await
@@ -37,7 +36,7 @@ async fn e16_readers_share_and_a_writer_excludes<R: Runtime>(fixture: Fixture<R>
     fixture.empty().await;
 }
 
-async fn e16_a_writer_that_waits_is_not_passed_by_later_readers<R: Runtime>(fixture: Fixture<R>) {
+async fn e16_a_writer_that_waits_is_not_passed_by_later_readers(fixture: Fixture) {
     let locks = fixture
         .sessions::<3>()
         .await
@@ -58,7 +57,7 @@ async fn e16_a_writer_that_waits_is_not_passed_by_later_readers<R: Runtime>(fixt
     assert!(fixture.all([reads]).await.remove(0).is_ok());
 }
 
-async fn e17_a_reader_cannot_upgrade<R: Runtime>(fixture: Fixture<R>) {
+async fn e17_a_reader_cannot_upgrade(fixture: Fixture) {
     let lock = ReadWriteLock::new(&fixture.session().await, "x");
     let reading = lock.read(LONG).await.expect("nobody writes");
     for upgraded in [lock.write(LONG).await, lock.try_write().await] {
@@ -68,9 +67,7 @@ async fn e17_a_reader_cannot_upgrade<R: Runtime>(fixture: Fixture<R>) {
     assert!(reading.is_held());
 }
 
-async fn e17_a_writer_that_downgrades_lets_readers_in_and_writers_not<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn e17_a_writer_that_downgrades_lets_readers_in_and_writers_not(fixture: Fixture) {
     let locks = fixture
         .sessions::<3>()
         .await
@@ -90,7 +87,7 @@ async fn e17_a_writer_that_downgrades_lets_readers_in_and_writers_not<R: Runtime
     );
 }
 
-async fn several_locks_are_had_at_once_or_not_at_all<R: Runtime>(fixture: Fixture<R>) {
+async fn several_locks_are_had_at_once_or_not_at_all(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = Mutex::new(&a, "y").lock(LONG).await.expect("it is free");
     let all = MultiLock::new(&b, ["z", "y", "x"]);

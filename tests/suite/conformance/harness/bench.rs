@@ -5,35 +5,25 @@ use std::time::Duration;
 
 use steadfast::event::Event;
 use steadfast::process::{ExitReason, Node, ProcessId};
-use steadfast::runtime::{Runtime, Timestamp, timeout};
+use steadfast::runtime::{AnyRuntime, Clock as _, Timestamp, timeout};
 use steadfast_sim::trace::Record;
 
 use super::child_control::{ChildControl, Cue, Opening};
 use super::journal::{Fact, Journal, Mark};
 
 /// One node, its event journal and the control of its scripted children. Cheap to clone.
-pub(crate) struct Bench<R: Runtime> {
-    node: Node<R>,
+#[derive(Clone)]
+pub(crate) struct Bench {
+    node: Node,
     journal: Journal,
     control: ChildControl,
     patience: Duration,
 }
 
-impl<R: Runtime> Clone for Bench<R> {
-    fn clone(&self) -> Self {
-        Self {
-            node: self.node.clone(),
-            journal: self.journal.clone(),
-            control: self.control.clone(),
-            patience: self.patience,
-        }
-    }
-}
-
-impl<R: Runtime> Bench<R> {
+impl Bench {
     /// Creates a bench on a fresh runtime that writes to `journal`. `patience` is the
     /// timeout for awaiting an event, on the runtime's clock.
-    pub(crate) fn new(runtime: R, journal: Journal, patience: Duration) -> Self {
+    pub(crate) fn new(runtime: AnyRuntime, journal: Journal, patience: Duration) -> Self {
         Self {
             node: Node::new(runtime),
             journal,
@@ -43,7 +33,7 @@ impl<R: Runtime> Bench<R> {
     }
 
     /// The node under test.
-    pub(crate) const fn node(&self) -> &Node<R> {
+    pub(crate) const fn node(&self) -> &Node {
         &self.node
     }
 
@@ -180,7 +170,7 @@ impl<R: Runtime> Bench<R> {
 
 /// Asserts equality, printing the journal on failure.
 #[track_caller]
-pub(crate) fn same<R: Runtime, T: PartialEq + Debug>(bench: &Bench<R>, found: &T, expected: &T) {
+pub(crate) fn same<T: PartialEq + Debug>(bench: &Bench, found: &T, expected: &T) {
     assert!(
         found == expected,
         "found    {found:?}\nexpected {expected:?}\n{}",

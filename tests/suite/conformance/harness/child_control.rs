@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use steadfast::Label;
 use steadfast::process::{Context, ExitReason, Signal, StartInfo};
-use steadfast::runtime::Runtime;
+use steadfast::runtime::Clock as _;
 
 /// The startup behaviour of a scripted child.
 #[derive(Debug, Clone)]
@@ -111,12 +111,7 @@ impl ChildControl {
     }
 
     /// The body of the scripted child `name`.
-    pub(crate) async fn play<R: Runtime>(
-        self,
-        name: Label,
-        manner: Manner,
-        context: Context<R>,
-    ) -> ExitReason {
+    pub(crate) async fn play(self, name: Label, manner: Manner, context: Context) -> ExitReason {
         match self.opening(&name) {
             Opening::Up => context.ready(),
             Opening::UpWith(number) => context.ready_with(StartInfo::new(number)),
@@ -150,12 +145,7 @@ impl ChildControl {
         part.openings.pop_front().unwrap_or(Opening::Up)
     }
 
-    async fn moment<R: Runtime>(
-        &self,
-        name: &Label,
-        manner: &Manner,
-        context: &Context<R>,
-    ) -> Moment {
+    async fn moment(&self, name: &Label, manner: &Manner, context: &Context) -> Moment {
         std::future::poll_fn(|task| {
             {
                 let mut parts = self.lock();

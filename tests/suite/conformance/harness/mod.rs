@@ -6,6 +6,7 @@ mod child_control;
 mod cluster;
 mod journal;
 mod ledger;
+mod membership;
 mod peer;
 mod processes;
 mod task;
@@ -14,12 +15,13 @@ mod worlds;
 
 pub(crate) use bench::{Bench, same};
 pub(crate) use child_control::{Cue, Manner, Opening};
-pub(crate) use cluster::{Cluster, DRIVER, History, Saying, Views, agree};
+pub(crate) use cluster::{Cluster, SCHEDULES};
 pub(crate) use journal::{Fact, Mark};
 pub(crate) use ledger::Ledger;
+pub(crate) use membership::{DRIVER, History, Saying, Views, agree};
 pub(crate) use peer::{Peer, cases_with_a_peer, in_simulation_with_a_peer, on_tokio_with_a_peer};
 pub(crate) use processes::{LONG, LONG_BACKOFF, STOP_LIMIT};
 pub(crate) use worlds::{
-    cases, cases_on_threads, in_simulation, in_simulation_under, on_threads, on_tokio,
-    on_tokio_counting, passes_in_simulation,
+    Case, boxed, cases, cases_on_threads, in_simulation, in_simulation_under, on_threads, on_tokio,
+    on_tokio_counting, paused_executor,
 };

@@ -7,7 +7,6 @@ use std::time::Duration;
 use steadfast::event::{Event, FailureEvent, ProcessEvent, SupervisionEvent};
 use steadfast::failure::Severity;
 use steadfast::process::{Context, ExitReason, IntoExit, ProcessId, ProcessSpec};
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{
     Backoff, ChildSpec, DynamicSupervisor, DynamicSupervisorRef, DynamicSupervisorSpec, Supervisor,
     SupervisorRef, SupervisorSpec,
@@ -35,10 +34,10 @@ pub(crate) const LONG_BACKOFF: Backoff = Backoff {
     reset_after: Duration::MAX,
 };
 
-impl<R: Runtime> Bench<R> {
+impl Bench {
     /// Returns a scripted child with default settings. It acknowledges its start, as OTP
     /// children do.
-    pub(crate) fn player(&self, name: &'static str, manner: Manner) -> ChildSpec<R> {
+    pub(crate) fn player(&self, name: &'static str, manner: Manner) -> ChildSpec {
         let control = self.control().clone();
         let trap = manner.traps_exits();
         let body = move |context| control.clone().play(name.into(), manner.clone(), context);
@@ -48,12 +47,12 @@ impl<R: Runtime> Bench<R> {
     }
 
     /// Returns a scripted child that exits immediately on a stop request.
-    pub(crate) fn worker(&self, name: &'static str) -> ChildSpec<R> {
+    pub(crate) fn worker(&self, name: &'static str) -> ChildSpec {
         self.player(name, Manner::Plain)
     }
 
     /// Starts a supervisor at the top of the node.
-    pub(crate) async fn supervise(&self, spec: SupervisorSpec<R>) -> SupervisorRef<R> {
+    pub(crate) async fn supervise(&self, spec: SupervisorSpec) -> SupervisorRef {
         let started = Supervisor::start(self.node(), "top", spec).await;
         started.expect("the supervisor starts")
     }
@@ -61,8 +60,8 @@ impl<R: Runtime> Bench<R> {
     /// Starts a dynamic supervisor at the top of the node.
     pub(crate) async fn supervise_dynamic(
         &self,
-        spec: DynamicSupervisorSpec<R>,
-    ) -> DynamicSupervisorRef<R> {
+        spec: DynamicSupervisorSpec,
+    ) -> DynamicSupervisorRef {
         let started = DynamicSupervisor::start(self.node(), "dynamic", spec).await;
         started.expect("the supervisor starts")
     }
@@ -87,11 +86,11 @@ impl<R: Runtime> Bench<R> {
     }
 }
 
-impl<R: Runtime> Bench<R> {
+impl Bench {
     /// Starts a process without a supervisor.
     pub(crate) fn start<B, F>(&self, spec: ProcessSpec, body: B) -> ProcessId
     where
-        B: FnOnce(Context<R>) -> F,
+        B: FnOnce(Context) -> F,
         F: Future + Send + 'static,
         F::Output: IntoExit,
     {
@@ -102,7 +101,7 @@ impl<R: Runtime> Bench<R> {
     /// Runs `body` as a process, which must exit normally.
     pub(crate) async fn perform<B, F>(&self, body: B)
     where
-        B: FnOnce(Context<R>) -> F,
+        B: FnOnce(Context) -> F,
         F: Future<Output = ()> + Send + 'static,
     {
         let process = self.start(ProcessSpec::new("actor"), body);
@@ -251,7 +250,7 @@ fn line(
     (*supervisor == teller).then_some(line)
 }
 
-impl<R: Runtime> Bench<R> {
+impl Bench {
     /// Waits until the event log of `supervisor` since `mark` is as long as `expected` and
     /// the node is idle, then asserts that they are equal.
     pub(crate) async fn told(&self, supervisor: ProcessId, mark: Mark, expected: &[&str]) {

@@ -8,9 +8,9 @@ use steadfast::Label;
 use steadfast::event::Event;
 use steadfast::runtime::audit::Evidence;
 use steadfast::runtime::{
-    BindError, Clock, Entropy, EntropyStream, FileName, Identity, Inbox, Incarnation, Network,
-    NodeId, Observer, Port, Runtime, SendError, Spawner, Storage, StorageError, TaskHandle,
-    Timestamp,
+    AnyRuntime, BindError, Clock, Entropy, EntropyStream, FileName, Identity, Inbox, Incarnation,
+    Network, NodeId, Observer, Port, Runtime, SendError, Spawner, Storage, StorageError,
+    TaskHandle, Timestamp,
 };
 
 use super::journal::Journal;
@@ -24,8 +24,9 @@ pub(crate) struct Witness<R> {
 }
 
 impl<R: Runtime> Witness<R> {
-    pub(crate) const fn new(runtime: R, journal: Journal) -> Self {
-        Self { runtime, journal }
+    /// Wraps `runtime` and erases its type, so that every case is compiled once.
+    pub(crate) fn wrap(runtime: R, journal: Journal) -> AnyRuntime {
+        AnyRuntime::new(Self { runtime, journal })
     }
 }
 

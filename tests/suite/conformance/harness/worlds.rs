@@ -1,18 +1,18 @@
-//! The two runtimes ("worlds") that every case runs on: tokio and the simulator.
+//! Runs a case on tokio and in simulation.
 
 use std::future::Future;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 use steadfast::runtime::tokio::{LocalNetwork, TokioRuntime};
 use steadfast_sim::check::{Findings, standard};
-use steadfast_sim::trace::{Capture, Record};
-use steadfast_sim::{BoxFuture, Outcome, Plan, Run, Scenario, SimRuntime, World, run_plan};
+use steadfast_sim::trace::Record;
+use steadfast_sim::{BoxFuture, World};
 
 use super::bench::Bench;
+use super::cluster::{Cluster, SCHEDULES};
 use super::journal::{Journal, last_lines};
 use super::witness::Witness;
 
@@ -23,7 +23,8 @@ macro_rules! cases {
             $(
                 #[test]
                 fn $case() {
-                    $crate::conformance::harness::on_tokio(super::$case);
+                    let case = $crate::conformance::harness::boxed(super::$case);
+                    $crate::conformance::harness::on_tokio(&case);
                 }
             )+
         }
@@ -32,7 +33,8 @@ macro_rules! cases {
             $(
                 #[test]
                 fn $case() {
-                    $crate::conformance::harness::in_simulation(super::$case);
+                    let case = $crate::conformance::harness::boxed(super::$case);
+                    $crate::conformance::harness::in_simulation(&case);
                 }
             )+
         }
@@ -48,7 +50,8 @@ macro_rules! cases_on_threads {
             $(
                 #[test]
                 fn $case() {
-                    $crate::conformance::harness::on_threads(super::$case);
+                    let case = $crate::conformance::harness::boxed(super::$case);
+                    $crate::conformance::harness::on_threads(&case);
                 }
             )+
         }
@@ -59,36 +62,35 @@ pub(crate) use cases_on_threads;
 /// Timeout for awaiting an event in virtual time.
 pub(super) const PATIENCE: Duration = Duration::from_secs(3600);
 
-/// Runs a case on tokio, on one thread, with time that moves only when nothing can run.
-pub(crate) fn on_tokio<C, F>(case: C)
+/// A case with its type erased, so that the code that runs it is compiled once.
+pub(crate) type Case<T = Bench> = Arc<dyn Fn(T) -> BoxFuture<'static, ()> + Send + Sync>;
+
+/// Erases the type of a case.
+pub(crate) fn boxed<T, F>(case: impl Fn(T) -> F + Send + Sync + 'static) -> Case<T>
 where
-    C: FnOnce(Bench<Witness<TokioRuntime>>) -> F,
-    F: Future<Output = ()>,
+    F: Future<Output = ()> + Send + 'static,
 {
-    on_tokio_with(Journal::default(), case);
+    Arc::new(move |input| Box::pin(case(input)))
 }
 
-/// As [`on_tokio`], with a journal that only counts, which checks cannot use.
-pub(crate) fn on_tokio_counting<C, F>(case: C)
-where
-    C: FnOnce(Bench<Witness<TokioRuntime>>) -> F,
-    F: Future<Output = ()>,
-{
-    on_tokio_with(Journal::only_counts(), case);
-}
-
-fn on_tokio_with<C, F>(journal: Journal, case: C)
-where
-    C: FnOnce(Bench<Witness<TokioRuntime>>) -> F,
-    F: Future<Output = ()>,
-{
-    let executor = tokio::runtime::Builder::new_current_thread()
+/// Returns a single-threaded tokio executor whose clock advances only when no task can run.
+pub(crate) fn paused_executor() -> tokio::runtime::Runtime {
+    tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
         .build()
-        .expect("an executor needs only memory");
-    let records = executor.block_on(on_executor(journal, case, PATIENCE));
-    judge(&records);
+        .expect("the executor starts")
+}
+
+/// Runs a case on tokio, on one thread with paused time.
+pub(crate) fn on_tokio(case: &Case) {
+    let journal = Journal::default();
+    judge(&on_executor(&paused_executor(), &journal, case, PATIENCE));
+}
+
+/// Like [`on_tokio`], but only counts events, so the checkers do not run.
+pub(crate) fn on_tokio_counting(case: &Case) {
+    on_executor(&paused_executor(), &Journal::only_counts(), case, PATIENCE);
 }
 
 /// Runs the standard checkers on a trace recorded on tokio.
@@ -111,151 +113,70 @@ pub(super) fn judge(records: &[Record]) {
 
 /// Runs a case on two tokio threads in real time. Absence of events is checked only
 /// briefly, so false negatives are possible but false positives are not.
-pub(crate) fn on_threads<C, F>(case: C)
-where
-    C: FnOnce(Bench<Witness<TokioRuntime>>) -> F,
-    F: Future<Output = ()>,
-{
+pub(crate) fn on_threads(case: &Case) {
     let executor = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_time()
         .build()
-        .expect("two threads can be started");
-    // Events from different threads may be recorded out of order, which the standard
-    // checkers would report.
-    let _unjudged = executor.block_on(on_executor(
-        Journal::default(),
-        case,
-        Duration::from_secs(60),
-    ));
+        .expect("the executor starts");
+    // The checkers do not run, because events from different threads may be recorded out of
+    // order.
+    let patience = Duration::from_secs(60);
+    on_executor(&executor, &Journal::default(), case, patience);
 }
 
-async fn on_executor<C, F>(journal: Journal, case: C, patience: Duration) -> Vec<Record>
-where
-    C: FnOnce(Bench<Witness<TokioRuntime>>) -> F,
-    F: Future<Output = ()>,
-{
-    let network = LocalNetwork::new();
-    let files = tempfile::tempdir().expect("a folder can be made");
-    let runtime = TokioRuntime::builder(NodeId(1))
-        .local_network(&network)
-        .storage(files.path())
-        .build()
-        .expect("a runtime with an empty folder can be made");
-    let bench = Bench::new(Witness::new(runtime, journal.clone()), journal, patience);
-    case(bench.clone()).await;
-    bench.finish().await
+fn on_executor(
+    executor: &tokio::runtime::Runtime,
+    journal: &Journal,
+    case: &Case,
+    patience: Duration,
+) -> Vec<Record> {
+    block_on(executor, journal, async {
+        let network = LocalNetwork::new();
+        let files = tempfile::tempdir().expect("a temporary directory can be created");
+        let runtime = TokioRuntime::builder(NodeId(1))
+            .local_network(&network)
+            .storage(files.path())
+            .build()
+            .expect("the runtime starts");
+        let runtime = Witness::wrap(runtime, journal.clone());
+        let bench = Bench::new(runtime, journal.clone(), patience);
+        case(bench.clone()).await;
+        bench.finish().await
+    })
 }
 
-/// Number of schedules per case.
-const SCHEDULES: u64 = 10;
+/// Runs `work` to completion, and prints the journal if it panics.
+pub(super) fn block_on<F: Future>(
+    executor: &tokio::runtime::Runtime,
+    journal: &Journal,
+    work: F,
+) -> F::Output {
+    let result = catch_unwind(AssertUnwindSafe(|| executor.block_on(work)));
+    result.unwrap_or_else(|_| panic!("the case failed\n{journal}"))
+}
 
-/// Runs a case in simulation under several schedules, with the standard checks on.
-pub(crate) fn in_simulation<C, F>(case: C)
-where
-    C: Fn(Bench<Witness<SimRuntime>>) -> F + Clone + Send + Sync + 'static,
-    F: Future<Output = ()> + Send + 'static,
-{
+/// Runs a case in simulation under several schedules, with the standard checkers.
+pub(crate) fn in_simulation(case: &Case) {
     in_simulation_under(SCHEDULES, case);
 }
 
 /// Like [`in_simulation`], with the given number of schedules.
-pub(crate) fn in_simulation_under<C, F>(schedules: u64, case: C)
-where
-    C: Fn(Bench<Witness<SimRuntime>>) -> F + Clone + Send + Sync + 'static,
-    F: Future<Output = ()> + Send + 'static,
-{
-    passes_under(schedules, || Case::new(case.clone()));
+pub(crate) fn in_simulation_under(schedules: u64, case: &Case) {
+    let case = case.clone();
+    Cluster::new(1)
+        .drive(move |world| on_first_node(world, case.clone()))
+        .passes(schedules);
 }
 
-/// Runs a scenario under several schedules; every run must pass.
-pub(crate) fn passes_in_simulation<S: Scenario>(scenario: impl Fn() -> S) {
-    passes_under(SCHEDULES, scenario);
-}
-
-fn passes_under<S: Scenario>(schedules: u64, scenario: impl Fn() -> S) {
-    for seed in 0..schedules {
-        let scenario = scenario();
-        let plan = scenario.plan(seed);
-        // A fresh thread, since the standard library seeds its maps once per thread.
-        let run = std::thread::scope(|scope| {
-            let run = scope.spawn(|| run_plan(&scenario, &plan, Capture::Tail(1000)));
-            run.join().expect("a run never panics")
-        });
-        let Run { report, trace, .. } = run;
-        if report.outcome != Outcome::Passed {
-            panic!(
-                "schedule {seed}: {:?}\n{}",
-                report.outcome,
-                last_lines(&trace)
-            );
-        }
-    }
-}
-
-/// A case as a scenario with one node and no faults. The whole case runs in the drive
-/// phase.
-struct Case<C> {
-    case: C,
-    /// Whether the case ran to completion. Unfinished work is dropped when a phase ends.
-    finished: Arc<AtomicBool>,
-}
-
-impl<C> Case<C> {
-    fn new(case: C) -> Self {
-        Self {
-            case,
-            finished: Arc::default(),
-        }
-    }
-}
-
-impl<C, F> Scenario for Case<C>
-where
-    C: Fn(Bench<Witness<SimRuntime>>) -> F + Clone + Send + Sync + 'static,
-    F: Future<Output = ()> + Send + 'static,
-{
-    fn name(&self) -> &'static str {
-        "conformance"
-    }
-
-    fn story(&self) -> &'static str {
-        "one case of the conformance suite"
-    }
-
-    fn plan(&self, seed: u64) -> Plan {
-        let mut plan = Plan::new(self.name(), seed, 1);
-        // Longer than any case takes. Time in which nothing happens costs nothing.
-        plan.limits.safety = Duration::from_secs(24 * 3600);
-        plan
-    }
-
-    fn boot(
-        &self,
-        _node: Node<SimRuntime>,
-        _plan: Arc<Plan>,
-    ) -> BoxFuture<'static, Result<(), String>> {
-        Box::pin(async { Ok(()) })
-    }
-
-    fn drive(&self, world: World) -> BoxFuture<'static, Result<(), String>> {
-        let (case, finished) = (self.case.clone(), self.finished.clone());
-        Box::pin(async move {
-            let node = world.node(NodeId(1)).ok_or("the node is not up")?;
-            let journal = Journal::default();
-            let runtime = Witness::new(node.runtime().clone(), journal.clone());
-            let bench = Bench::new(runtime, journal, PATIENCE);
-            case(bench.clone()).await;
-            // The simulator checks its own, more complete trace.
-            let _unjudged = bench.finish().await;
-            finished.store(true, Ordering::Release);
-            Ok(())
-        })
-    }
-
-    fn settle(&self, _world: World) -> BoxFuture<'static, Result<(), String>> {
-        let finished = self.finished.load(Ordering::Acquire);
-        let unfinished = "the case takes longer than the run";
-        Box::pin(async move { finished.then_some(()).ok_or_else(|| unfinished.to_owned()) })
-    }
+/// Runs a case on a bench on the simulated node `n1`.
+pub(super) async fn on_first_node(world: World, case: Case) -> Result<(), String> {
+    let node = world.node(NodeId(1)).ok_or("n1 is down")?;
+    let journal = Journal::default();
+    let runtime = Witness::wrap(node.runtime().clone(), journal.clone());
+    let bench = Bench::new(runtime, journal, PATIENCE);
+    case(bench.clone()).await;
+    // The simulator checks its own, more complete trace.
+    bench.finish().await;
+    Ok(())
 }

@@ -4,10 +4,10 @@ use steadfast::membership::MembershipConfig;
 use steadfast::registry::consistent::ConsistentConfig;
 use steadfast::registry::replicated::ReplicatedConfig;
 use steadfast::registry::{BackendConfig, Keys, Registry, RegistryConfig};
-use steadfast::runtime::{Port, Runtime};
+use steadfast::runtime::Port;
 
-use super::fixture::{GROUPS, NAMES};
-use crate::conformance::harness::Bench;
+use super::fixture::{Fixture, GROUPS, NAMES};
+use crate::conformance::harness::{Bench, Case, boxed};
 
 /// A kind of backend.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,9 +21,17 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
+    /// Wraps `case` so that it runs on a fixture with this backend.
+    pub(crate) fn case(self, case: Case<Fixture>) -> Case {
+        boxed(move |bench| {
+            let case = case.clone();
+            async move { case(Fixture::new(bench, self).await).await }
+        })
+    }
+
     /// A registry of this kind on the node of a bench, with both scopes open and some
     /// fields indexed.
-    pub(super) async fn start<R: Runtime>(self, bench: &Bench<R>, owner_only: bool) -> Registry<R> {
+    pub(super) async fn start(self, bench: &Bench, owner_only: bool) -> Registry {
         let backend = match self {
             Self::Memory => BackendConfig::memory(),
             Self::Partitioned => BackendConfig::partitioned(8),
@@ -83,7 +91,7 @@ macro_rules! registry_cases_on {
     ($module:ident $kind:ident; $($case:ident),+) => {
         mod $module {
             use $crate::conformance::registry::backends::Kind;
-            use $crate::conformance::registry::fixture::Fixture;
+            use $crate::conformance::harness;
 
             mod tokio {
                 use super::*;
@@ -91,9 +99,8 @@ macro_rules! registry_cases_on {
                 $(
                     #[test]
                     fn $case() {
-                        $crate::conformance::harness::on_tokio(|bench| async {
-                            super::super::$case(Fixture::new(bench, Kind::$kind).await).await;
-                        });
+                        let case = harness::boxed(super::super::$case);
+                        harness::on_tokio(&Kind::$kind.case(case));
                     }
                 )+
             }
@@ -104,9 +111,8 @@ macro_rules! registry_cases_on {
                 $(
                     #[test]
                     fn $case() {
-                        $crate::conformance::harness::in_simulation(|bench| async {
-                            super::super::$case(Fixture::new(bench, Kind::$kind).await).await;
-                        });
+                        let case = harness::boxed(super::super::$case);
+                        harness::in_simulation(&Kind::$kind.case(case));
                     }
                 )+
             }

@@ -9,7 +9,6 @@ use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec};
 use steadfast::registry::{
     Keys, Metadata, Query, Registration, Registry, RegistryEntry, RegistryError,
 };
-use steadfast::runtime::Runtime;
 
 use super::backends::Kind;
 use crate::conformance::harness::{Bench, Cue, Manner, Mark, same};
@@ -21,25 +20,16 @@ pub(super) const NAMES: &str = "names";
 pub(super) const GROUPS: &str = "groups";
 
 /// A bench with a registry whose backend is under test. Cheap to clone.
-pub(crate) struct Fixture<R: Runtime> {
-    pub(super) bench: Bench<R>,
-    pub(super) registry: Registry<R>,
+#[derive(Clone)]
+pub(crate) struct Fixture {
+    pub(super) bench: Bench,
+    pub(super) registry: Registry,
     pub(super) kind: Kind,
 }
 
-impl<R: Runtime> Clone for Fixture<R> {
-    fn clone(&self) -> Self {
-        Self {
-            bench: self.bench.clone(),
-            registry: self.registry.clone(),
-            kind: self.kind,
-        }
-    }
-}
-
-impl<R: Runtime> Fixture<R> {
+impl Fixture {
     /// A fixture with both scopes open.
-    pub(crate) async fn new(bench: Bench<R>, kind: Kind) -> Self {
+    pub(crate) async fn new(bench: Bench, kind: Kind) -> Self {
         let registry = kind.start(&bench, false).await;
         Self {
             bench,
@@ -160,7 +150,7 @@ impl<R: Runtime> Fixture<R> {
     pub(super) async fn race<F, T>(
         &self,
         count: usize,
-        act: impl Fn(Context<R>, Registry<R>) -> F + Send + Sync + Clone + 'static,
+        act: impl Fn(Context, Registry) -> F + Send + Sync + Clone + 'static,
     ) -> Vec<T>
     where
         F: Future<Output = T> + Send + 'static,

@@ -2,7 +2,6 @@
 
 use steadfast::process::{Context, ExitReason, ProcessId};
 use steadfast::registry::{Query, Registration, RegistryError, RegistryKey, Removal};
-use steadfast::runtime::Runtime;
 
 use super::fixture::{Fixture, GROUPS};
 use super::registry_cases;
@@ -15,22 +14,18 @@ registry_cases! {
     b41_a_group_without_members_leaves_no_shell,
 }
 
-fn members<R: Runtime>(fixture: &Fixture<R>, group: &str) -> Vec<ProcessId> {
+fn members(fixture: &Fixture, group: &str) -> Vec<ProcessId> {
     let members = fixture.registry.members(GROUPS, group);
     let members = members.expect("the scope is open");
     members.iter().map(|entry| entry.process).collect()
 }
 
-async fn leave<R: Runtime>(
-    fixture: &Fixture<R>,
-    group: &str,
-    process: ProcessId,
-) -> Option<RegistryError> {
+async fn leave(fixture: &Fixture, group: &str, process: ProcessId) -> Option<RegistryError> {
     let removal = Removal::new(GROUPS, group).of(process);
     fixture.registry.unregister(removal).await.err()
 }
 
-async fn a17_each_join_is_listed_and_one_leave_ends_one<R: Runtime>(fixture: Fixture<R>) {
+async fn a17_each_join_is_listed_and_one_leave_ends_one(fixture: Fixture) {
     let (p, q) = (fixture.player("p"), fixture.player("q"));
     fixture.join("g", p).await;
     fixture.join("g", q).await;
@@ -57,10 +52,10 @@ async fn a17_each_join_is_listed_and_one_leave_ends_one<R: Runtime>(fixture: Fix
     fixture.sound();
 }
 
-async fn a49_concurrent_joins_and_leaves_leave_no_row_twice<R: Runtime>(fixture: Fixture<R>) {
+async fn a49_concurrent_joins_and_leaves_leave_no_row_twice(fixture: Fixture) {
     let p = fixture.player("p");
     let answers = fixture
-        .race(20, move |_context: Context<R>, registry| async move {
+        .race(20, move |_context: Context, registry| async move {
             let joined = registry.register(Registration::new(GROUPS, "g", p)).await;
             let left = registry.unregister(Removal::new(GROUPS, "g").of(p)).await;
             (joined.is_ok(), left.is_ok())
@@ -74,7 +69,7 @@ async fn a49_concurrent_joins_and_leaves_leave_no_row_twice<R: Runtime>(fixture:
     fixture.gone(p);
 }
 
-async fn a55_who_is_no_member_cannot_leave<R: Runtime>(fixture: Fixture<R>) {
+async fn a55_who_is_no_member_cannot_leave(fixture: Fixture) {
     let (p, q) = (fixture.player("p"), fixture.player("q"));
     fixture.join("g", p).await;
     fixture.join("g", p).await;
@@ -99,7 +94,7 @@ async fn a55_who_is_no_member_cannot_leave<R: Runtime>(fixture: Fixture<R>) {
     fixture.gone(p);
 }
 
-async fn b41_a_group_without_members_leaves_no_shell<R: Runtime>(fixture: Fixture<R>) {
+async fn b41_a_group_without_members_leaves_no_shell(fixture: Fixture) {
     let empty = fixture.registry.stats();
     let p = fixture.player("p");
     fixture.join("g", p).await;

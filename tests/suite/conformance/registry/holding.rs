@@ -8,7 +8,6 @@ use steadfast::registry::{
     Keys, Metadata, Query, Registration, Registry, RegistryEntry, RegistryError, RegistryKey,
     Removal,
 };
-use steadfast::runtime::Runtime;
 
 use super::fixture::{Fixture, GROUPS, NAMES, taken};
 use super::registry_cases;
@@ -30,7 +29,7 @@ registry_cases! {
     a_process_that_registers_its_name_again_replaces_its_metadata,
 }
 
-async fn a01_who_registers_a_free_name_holds_it<R: Runtime>(fixture: Fixture<R>) {
+async fn a01_who_registers_a_free_name_holds_it(fixture: Fixture) {
     let p = fixture.player("p");
     let wanted = Registration::new(NAMES, "k", p);
     let given = fixture.registry.register(wanted).await.expect("k is free");
@@ -45,7 +44,7 @@ async fn a01_who_registers_a_free_name_holds_it<R: Runtime>(fixture: Fixture<R>)
     fixture.sound();
 }
 
-async fn a02_a_name_that_is_held_is_refused_and_nothing_changes<R: Runtime>(fixture: Fixture<R>) {
+async fn a02_a_name_that_is_held_is_refused_and_nothing_changes(fixture: Fixture) {
     let (p, q) = (fixture.player("p"), fixture.player("q"));
     fixture
         .give_with("k", p, Metadata::new().with("of", "p"))
@@ -57,16 +56,14 @@ async fn a02_a_name_that_is_held_is_refused_and_nothing_changes<R: Runtime>(fixt
     fixture.gone(q);
 }
 
-async fn a04_of_many_racers_exactly_one_wins_and_all_others_learn_who<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn a04_of_many_racers_exactly_one_wins_and_all_others_learn_who(fixture: Fixture) {
     let stay = Arc::new(Mutex::new(Vec::new()));
     let mut racers = Vec::new();
     for _ in 0..20 {
         let (registry, results) = (fixture.registry.clone(), stay.clone());
         racers.push(fixture.bench.start(
             ProcessSpec::new("racer"),
-            |context: Context<R>| async move {
+            |context: Context| async move {
                 let wanted = Registration::new(NAMES, "k", context.id());
                 let result = registry.register(wanted).await;
                 results
@@ -94,15 +91,15 @@ async fn a04_of_many_racers_exactly_one_wins_and_all_others_learn_who<R: Runtime
     same(&fixture.bench, &fixture.holder("k"), &Some(*winner));
 }
 
-async fn a05_a_dead_holder_never_blocks_a_successor<R: Runtime>(fixture: Fixture<R>) {
+async fn a05_a_dead_holder_never_blocks_a_successor(fixture: Fixture) {
     let p = fixture.player("p");
     fixture.give("k", p).await;
     let registry = fixture.registry.clone();
     let result = Arc::new(Mutex::new(None));
     let seen = result.clone();
-    let q = fixture.bench.start(
-        ProcessSpec::new("q"),
-        move |context: Context<R>| async move {
+    let q = fixture
+        .bench
+        .start(ProcessSpec::new("q"), move |context: Context| async move {
             context.monitor(p);
             while !matches!(context.signal().await, Signal::Down { .. }) {}
             // Register as soon as the exit is observable.
@@ -110,8 +107,7 @@ async fn a05_a_dead_holder_never_blocks_a_successor<R: Runtime>(fixture: Fixture
             let answer = registry.register(wanted).await;
             *seen.lock().expect("no holder panics") = Some(answer.map(|given| given.fresh));
             std::future::pending::<()>().await;
-        },
-    );
+        });
     fixture.bench.quiet().await;
     fixture.end("p", p, ExitReason::failed("gone")).await;
     fixture.bench.quiet().await;
@@ -124,7 +120,7 @@ async fn a05_a_dead_holder_never_blocks_a_successor<R: Runtime>(fixture: Fixture
     fixture.gone(p);
 }
 
-async fn a06_refusals_leave_nothing_behind<R: Runtime>(fixture: Fixture<R>) {
+async fn a06_refusals_leave_nothing_behind(fixture: Fixture) {
     let (p, q) = (fixture.player("p"), fixture.player("q"));
     fixture.give("k", p).await;
     let before = fixture.registry.stats();
@@ -138,7 +134,7 @@ async fn a06_refusals_leave_nothing_behind<R: Runtime>(fixture: Fixture<R>) {
     fixture.gone(q);
 }
 
-async fn a07_nothing_is_left_of_a_process_however_it_ends<R: Runtime>(fixture: Fixture<R>) {
+async fn a07_nothing_is_left_of_a_process_however_it_ends(fixture: Fixture) {
     let bystander = fixture.player("bystander");
     fixture
         .give_with("other", bystander, Metadata::new().with("tier", 1))
@@ -162,13 +158,13 @@ async fn a07_nothing_is_left_of_a_process_however_it_ends<R: Runtime>(fixture: F
     let left = fixture.select(&Query::all().is("tier", 1));
     same(
         &fixture.bench,
-        &Fixture::<R>::names_of(&left),
+        &Fixture::names_of(&left),
         &vec!["other".to_owned()],
     );
 }
 
 /// Many names and memberships for one process.
-async fn hold_much<R: Runtime>(fixture: &Fixture<R>) -> ProcessId {
+async fn hold_much(fixture: &Fixture) -> ProcessId {
     let p = fixture.player("p");
     for number in 0..50 {
         let metadata = Metadata::new().with("tier", number % 3);
@@ -179,14 +175,12 @@ async fn hold_much<R: Runtime>(fixture: &Fixture<R>) -> ProcessId {
     p
 }
 
-async fn a09_a_process_that_is_killed_right_after_it_registered_leaves_nothing<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn a09_a_process_that_is_killed_right_after_it_registered_leaves_nothing(fixture: Fixture) {
     for number in 0..50 {
         let registry = fixture.registry.clone();
-        let p = fixture.bench.start(
-            ProcessSpec::new("p"),
-            move |context: Context<R>| async move {
+        let p = fixture
+            .bench
+            .start(ProcessSpec::new("p"), move |context: Context| async move {
                 let name = format!("k{number}");
                 let given = registry
                     .register(Registration::new(NAMES, name, context.id()))
@@ -194,8 +188,7 @@ async fn a09_a_process_that_is_killed_right_after_it_registered_leaves_nothing<R
                 assert!(given.is_ok(), "{given:?}");
                 context.node().kill(context.id());
                 std::future::pending::<()>().await;
-            },
-        );
+            });
         same(
             &fixture.bench,
             &fixture.bench.exit_of(p).await,
@@ -211,13 +204,13 @@ async fn a09_a_process_that_is_killed_right_after_it_registered_leaves_nothing<R
 }
 
 /// Registers its parent when it is dropped, which is while the parent is ending.
-struct LastWish<R: Runtime> {
-    registry: Registry<R>,
+struct LastWish {
+    registry: Registry,
     parent: ProcessId,
     answer: Arc<Mutex<Option<RegistryError>>>,
 }
 
-impl<R: Runtime> Drop for LastWish<R> {
+impl Drop for LastWish {
     fn drop(&mut self) {
         let wanted = Registration::new(NAMES, "late", self.parent);
         let answer = now(self.registry.register(wanted));
@@ -238,12 +231,12 @@ fn now<T>(future: impl Future<Output = T>) -> Option<T> {
     }
 }
 
-async fn a10_a_process_that_is_ending_is_refused<R: Runtime>(fixture: Fixture<R>) {
+async fn a10_a_process_that_is_ending_is_refused(fixture: Fixture) {
     let answer = Arc::new(Mutex::new(None));
     let wish = (fixture.registry.clone(), answer.clone());
     let p = fixture
         .bench
-        .start(ProcessSpec::new("p"), |context: Context<R>| async move {
+        .start(ProcessSpec::new("p"), |context: Context| async move {
             let (registry, answer) = wish;
             let wish = LastWish {
                 registry,
@@ -270,7 +263,7 @@ async fn a10_a_process_that_is_ending_is_refused<R: Runtime>(fixture: Fixture<R>
     same(&fixture.bench, &fixture.holder("late"), &None);
 }
 
-async fn a10_a_process_that_has_ended_is_refused<R: Runtime>(fixture: Fixture<R>) {
+async fn a10_a_process_that_has_ended_is_refused(fixture: Fixture) {
     let p = fixture.player("p");
     fixture.end("p", p, ExitReason::Normal).await;
     for scope in [NAMES, GROUPS] {
@@ -287,13 +280,11 @@ async fn a10_a_process_that_has_ended_is_refused<R: Runtime>(fixture: Fixture<R>
     fixture.gone(p);
 }
 
-async fn a11_a_process_that_gives_up_on_a_taken_name_is_in_no_table<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn a11_a_process_that_gives_up_on_a_taken_name_is_in_no_table(fixture: Fixture) {
     let p = fixture.player("p");
     fixture.give("k", p).await;
     let refused = fixture
-        .race(1, |context: Context<R>, registry| async move {
+        .race(1, |context: Context, registry| async move {
             let wanted = Registration::new(NAMES, "k", context.id());
             (context.id(), registry.register(wanted).await)
         })
@@ -306,9 +297,7 @@ async fn a11_a_process_that_gives_up_on_a_taken_name_is_in_no_table<R: Runtime>(
     same(&fixture.bench, &fixture.holder("k"), &Some(p));
 }
 
-async fn a46_entries_outlive_the_process_that_first_used_the_registry<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn a46_entries_outlive_the_process_that_first_used_the_registry(fixture: Fixture) {
     let first = fixture.player("first");
     fixture.open("young", Keys::Unique).await;
     let wanted = Registration::new("young", "first", first);
@@ -326,13 +315,13 @@ async fn a46_entries_outlive_the_process_that_first_used_the_registry<R: Runtime
     fixture.gone(first);
 }
 
-async fn a54_a_process_may_let_go_while_it_is_ending<R: Runtime>(fixture: Fixture<R>) {
+async fn a54_a_process_may_let_go_while_it_is_ending(fixture: Fixture) {
     let mark = fixture.bench.mark();
     for _ in 0..20 {
         let registry = fixture.registry.clone();
-        let p = fixture.bench.start(
-            ProcessSpec::new("p"),
-            move |context: Context<R>| async move {
+        let p = fixture
+            .bench
+            .start(ProcessSpec::new("p"), move |context: Context| async move {
                 let given = registry
                     .register(Registration::new(NAMES, "k", context.id()))
                     .await;
@@ -341,8 +330,7 @@ async fn a54_a_process_may_let_go_while_it_is_ending<R: Runtime>(fixture: Fixtur
                 let removal = Removal::new(NAMES, "k").of(context.id());
                 let gone = registry.unregister(removal).await;
                 assert!(gone.is_ok(), "{gone:?}");
-            },
-        );
+            });
         fixture.bench.exit_of(p).await;
         fixture.gone(p);
     }
@@ -360,9 +348,7 @@ async fn a54_a_process_may_let_go_while_it_is_ending<R: Runtime>(fixture: Fixtur
     same(&fixture.bench, &gone, &20);
 }
 
-async fn a_process_that_registers_its_name_again_replaces_its_metadata<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn a_process_that_registers_its_name_again_replaces_its_metadata(fixture: Fixture) {
     let p = fixture.player("p");
     fixture
         .give_with("k", p, Metadata::new().with("old", 1))

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason, FullPolicy, ProcessId, ProcessSpec, mailbox};
 use steadfast::registry::{Outcome, Registration, RegistryError, RegistryKey, ViaError};
-use steadfast::runtime::Runtime;
+use steadfast::runtime::Clock as _;
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
@@ -22,8 +22,8 @@ registry_cases! {
 }
 
 /// A process with a mailbox that holds one message, and what it registers with.
-fn receiver<R: Runtime>(
-    fixture: &Fixture<R>,
+fn receiver(
+    fixture: &Fixture,
     name: &'static str,
     scope: &str,
     key: &str,
@@ -34,9 +34,7 @@ fn receiver<R: Runtime>(
     (process, mailbox, wanted)
 }
 
-async fn a36_a_member_that_is_full_or_gone_keeps_nothing_from_the_others<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn a36_a_member_that_is_full_or_gone_keeps_nothing_from_the_others(fixture: Fixture) {
     let (full, mut full_mailbox, wanted) = receiver(&fixture, "full", GROUPS, "g");
     assert!(fixture.registry.register(wanted).await.is_ok());
     same(
@@ -76,9 +74,7 @@ async fn a36_a_member_that_is_full_or_gone_keeps_nothing_from_the_others<R: Runt
     same(&fixture.bench, &nobody, &Ok(Vec::new()));
 }
 
-async fn a36_an_act_that_panics_for_one_member_goes_on_with_the_rest<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn a36_an_act_that_panics_for_one_member_goes_on_with_the_rest(fixture: Fixture) {
     let members = [
         fixture.player("a"),
         fixture.player("b"),
@@ -100,7 +96,7 @@ async fn a36_an_act_that_panics_for_one_member_goes_on_with_the_rest<R: Runtime>
     same(&fixture.bench, &done, &expected);
 }
 
-async fn a37_a_name_without_a_holder_is_an_error_and_not_silence<R: Runtime>(fixture: Fixture<R>) {
+async fn a37_a_name_without_a_holder_is_an_error_and_not_silence(fixture: Fixture) {
     let via = fixture.registry.via::<u32>(NAMES, "k");
     let nobody = RegistryError::NotRegistered {
         key: RegistryKey::new(NAMES, "k"),
@@ -123,7 +119,7 @@ async fn a37_a_name_without_a_holder_is_an_error_and_not_silence<R: Runtime>(fix
     );
 }
 
-async fn a37_a_name_is_looked_up_at_each_use<R: Runtime>(fixture: Fixture<R>) {
+async fn a37_a_name_is_looked_up_at_each_use(fixture: Fixture) {
     let via = fixture.registry.via::<u32>(NAMES, "k");
     let (p, mut first, wanted) = receiver(&fixture, "p", NAMES, "k");
     assert!(fixture.registry.register(wanted).await.is_ok());
@@ -138,7 +134,7 @@ async fn a37_a_name_is_looked_up_at_each_use<R: Runtime>(fixture: Fixture<R>) {
     same(&fixture.bench, &first.try_receive(), &None);
 }
 
-async fn a39_a_group_is_no_name_to_send_to<R: Runtime>(fixture: Fixture<R>) {
+async fn a39_a_group_is_no_name_to_send_to(fixture: Fixture) {
     let (_p, mut mailbox, wanted) = receiver(&fixture, "p", GROUPS, "g");
     assert!(fixture.registry.register(wanted).await.is_ok());
     let refused = fixture.registry.via::<u32>(GROUPS, "g").try_send(1);
@@ -153,16 +149,14 @@ async fn a39_a_group_is_no_name_to_send_to<R: Runtime>(fixture: Fixture<R>) {
     same(&fixture.bench, &mailbox.try_receive(), &None);
 }
 
-async fn a42_a_key_is_locked_by_one_at_a_time_and_other_keys_are_free<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn a42_a_key_is_locked_by_one_at_a_time_and_other_keys_are_free(fixture: Fixture) {
     let inside = Arc::new(Mutex::new(0_u32));
     let start = fixture.bench.now();
     let hold = Duration::from_secs(1);
     let same_key = {
         let inside = inside.clone();
         fixture
-            .race(5, move |context: Context<R>, registry| {
+            .race(5, move |context: Context, registry| {
                 let inside = inside.clone();
                 async move {
                     let guard = registry
@@ -185,7 +179,7 @@ async fn a42_a_key_is_locked_by_one_at_a_time_and_other_keys_are_free<R: Runtime
     assert!(fixture.bench.now().since(start) >= hold * 5);
     let start = fixture.bench.now();
     fixture
-        .race(5, move |context: Context<R>, registry| async move {
+        .race(5, move |context: Context, registry| async move {
             let name = format!("k{}", context.id().local);
             let _guard = registry.lock(NAMES, name, LONG).await.expect("it is free");
             context.runtime().sleep(hold).await;
@@ -194,14 +188,14 @@ async fn a42_a_key_is_locked_by_one_at_a_time_and_other_keys_are_free<R: Runtime
     assert!(fixture.bench.now().since(start) < hold * 2);
 }
 
-async fn a44_a_waiter_that_goes_away_lets_the_next_one_in<R: Runtime>(fixture: Fixture<R>) {
+async fn a44_a_waiter_that_goes_away_lets_the_next_one_in(fixture: Fixture) {
     let first = fixture
         .registry
         .lock(NAMES, "k", LONG)
         .await
         .expect("it is free");
-    let wait = |registry: steadfast::registry::Registry<R>| {
-        move |_context: Context<R>| async move {
+    let wait = |registry: steadfast::registry::Registry| {
+        move |_context: Context| async move {
             let guard = registry.lock(NAMES, "k", LONG).await;
             assert!(guard.is_ok());
         }

@@ -5,7 +5,6 @@ use steadfast::registry::{
     Condition, Keys, Metadata, MetadataUpdate, MetadataValue, Query, Registration, RegistryError,
     Removal, Update,
 };
-use steadfast::runtime::Runtime;
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
@@ -24,7 +23,7 @@ registry_cases! {
 }
 
 /// A process with names that differ in tier and roles.
-async fn crew<R: Runtime>(fixture: &Fixture<R>) -> steadfast::process::ProcessId {
+async fn crew(fixture: &Fixture) -> steadfast::process::ProcessId {
     let p = fixture.player("p");
     for number in 0..40 {
         let roles = match number % 4 {
@@ -43,7 +42,7 @@ async fn crew<R: Runtime>(fixture: &Fixture<R>) -> steadfast::process::ProcessId
     p
 }
 
-async fn a19_no_character_of_a_name_has_a_meaning_of_its_own<R: Runtime>(fixture: Fixture<R>) {
+async fn a19_no_character_of_a_name_has_a_meaning_of_its_own(fixture: Fixture) {
     let p = fixture.player("p");
     let names = [
         "*", "_", "$1", "%", ".*", "a b", "[a]", "\\", "ä", "names:k",
@@ -55,7 +54,7 @@ async fn a19_no_character_of_a_name_has_a_meaning_of_its_own<R: Runtime>(fixture
         let found = fixture.select(&Query::all().name(name));
         same(
             &fixture.bench,
-            &Fixture::<R>::names_of(&found),
+            &Fixture::names_of(&found),
             &vec![name.to_owned()],
         );
         same(&fixture.bench, &fixture.holder(name), &Some(p));
@@ -65,7 +64,7 @@ async fn a19_no_character_of_a_name_has_a_meaning_of_its_own<R: Runtime>(fixture
     }
 }
 
-async fn a20_exactly_what_passes_all_tests_is_found<R: Runtime>(fixture: Fixture<R>) {
+async fn a20_exactly_what_passes_all_tests_is_found(fixture: Fixture) {
     let p = crew(&fixture).await;
     let all = fixture.entries();
     same(&fixture.bench, &all.len(), &40);
@@ -99,7 +98,7 @@ async fn a20_exactly_what_passes_all_tests_is_found<R: Runtime>(fixture: Fixture
     }
 }
 
-async fn a21_a_count_is_the_length_of_the_list<R: Runtime>(fixture: Fixture<R>) {
+async fn a21_a_count_is_the_length_of_the_list(fixture: Fixture) {
     let p = crew(&fixture).await;
     for limit in [1, 7, 40, 100] {
         // `select` also compares the count with the list.
@@ -115,7 +114,7 @@ async fn a21_a_count_is_the_length_of_the_list<R: Runtime>(fixture: Fixture<R>) 
     same(&fixture.bench, &count, &Ok(2));
 }
 
-async fn a22_only_own_entries_that_match_are_taken_away<R: Runtime>(fixture: Fixture<R>) {
+async fn a22_only_own_entries_that_match_are_taken_away(fixture: Fixture) {
     let p = crew(&fixture).await;
     let q = fixture.player("q");
     fixture
@@ -132,13 +131,13 @@ async fn a22_only_own_entries_that_match_are_taken_away<R: Runtime>(fixture: Fix
     same(&fixture.bench, &fixture.entries().len(), &(40 - 13 + 1));
     same(
         &fixture.bench,
-        &Fixture::<R>::names_of(&fixture.select(&query)),
+        &Fixture::names_of(&fixture.select(&query)),
         &vec!["w/q".to_owned()],
     );
     fixture.sound();
 }
 
-async fn a25_a_query_that_makes_no_sense_is_a_typed_error<R: Runtime>(fixture: Fixture<R>) {
+async fn a25_a_query_that_makes_no_sense_is_a_typed_error(fixture: Fixture) {
     let p = crew(&fixture).await;
     let nonsense = [
         Query::all().limit(0),
@@ -166,7 +165,7 @@ async fn a25_a_query_that_makes_no_sense_is_a_typed_error<R: Runtime>(fixture: F
     same(&fixture.bench, &fixture.entries().len(), &40);
 }
 
-async fn a26_a_prefix_has_one_limit_for_all_partitions<R: Runtime>(fixture: Fixture<R>) {
+async fn a26_a_prefix_has_one_limit_for_all_partitions(fixture: Fixture) {
     crew(&fixture).await;
     let p = fixture.player("other");
     for name in ["w", "w0", "v/1", "x/1"] {
@@ -174,7 +173,7 @@ async fn a26_a_prefix_has_one_limit_for_all_partitions<R: Runtime>(fixture: Fixt
     }
     let found = fixture.select(&Query::all().prefix("w/").limit(5));
     let expected: Vec<_> = (0..5).map(|number| format!("w/{number:02}")).collect();
-    same(&fixture.bench, &Fixture::<R>::names_of(&found), &expected);
+    same(&fixture.bench, &Fixture::names_of(&found), &expected);
     let found = fixture.select(&Query::all().prefix("w/"));
     same(&fixture.bench, &found.len(), &40);
     same(
@@ -184,7 +183,7 @@ async fn a26_a_prefix_has_one_limit_for_all_partitions<R: Runtime>(fixture: Fixt
     );
 }
 
-async fn a40_every_call_names_the_scope_that_is_not_there<R: Runtime>(fixture: Fixture<R>) {
+async fn a40_every_call_names_the_scope_that_is_not_there(fixture: Fixture) {
     let p = fixture.player("p");
     let registry = &fixture.registry;
     let all = Query::all();
@@ -220,7 +219,7 @@ async fn a40_every_call_names_the_scope_that_is_not_there<R: Runtime>(fixture: F
     );
 }
 
-async fn a51_statistics_count_what_is_there_whatever_the_keys<R: Runtime>(fixture: Fixture<R>) {
+async fn a51_statistics_count_what_is_there_whatever_the_keys(fixture: Fixture) {
     let p = crew(&fixture).await;
     for name in ["*", "ä", "a b", "0"] {
         fixture.give(name, p).await;
@@ -247,7 +246,7 @@ async fn a51_statistics_count_what_is_there_whatever_the_keys<R: Runtime>(fixtur
     same(&fixture.bench, &removed, &52);
 }
 
-async fn an_index_answers_what_a_scan_would<R: Runtime>(fixture: Fixture<R>) {
+async fn an_index_answers_what_a_scan_would(fixture: Fixture) {
     let p = crew(&fixture).await;
     for number in (0..40).step_by(2) {
         let name = format!("w/{number:02}");

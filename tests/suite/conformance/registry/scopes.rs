@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason, ProcessSpec};
 use steadfast::registry::{Keys, Query, RegisterAllError, Registration, RegistryError};
-use steadfast::runtime::Runtime;
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
@@ -16,7 +15,7 @@ registry_cases! {
     a_closed_scope_takes_its_entries_along,
 }
 
-async fn a47_rows_are_registered_all_or_not_at_all<R: Runtime>(fixture: Fixture<R>) {
+async fn a47_rows_are_registered_all_or_not_at_all(fixture: Fixture) {
     let (p, q) = (fixture.player("p"), fixture.player("q"));
     fixture.give("taken", q).await;
     let before = fixture.entries();
@@ -53,16 +52,14 @@ async fn a47_rows_are_registered_all_or_not_at_all<R: Runtime>(fixture: Fixture<
     fixture.sound();
 }
 
-async fn a50_a_scope_is_cleared_within_its_bound_and_no_other_is_touched<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn a50_a_scope_is_cleared_within_its_bound_and_no_other_is_touched(fixture: Fixture) {
     let bystander = fixture.player("bystander");
     fixture.give("kept", bystander).await;
     fixture.open("test", Keys::Unique).await;
     let obedient = fixture.player("obedient");
     let stubborn = fixture.bench.start(
         ProcessSpec::new("stubborn").trap_exit(true),
-        |_context: Context<R>| std::future::pending::<()>(),
+        |_context: Context| std::future::pending::<()>(),
     );
     for (name, process) in [("a", obedient), ("b", stubborn), ("c", stubborn)] {
         let given = fixture
@@ -94,7 +91,7 @@ async fn a50_a_scope_is_cleared_within_its_bound_and_no_other_is_touched<R: Runt
     fixture.gone(stubborn);
 }
 
-async fn a_closed_scope_takes_its_entries_along<R: Runtime>(fixture: Fixture<R>) {
+async fn a_closed_scope_takes_its_entries_along(fixture: Fixture) {
     let p = fixture.player("p");
     fixture.open("test", Keys::Duplicate).await;
     for _ in 0..3 {

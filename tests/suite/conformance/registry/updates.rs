@@ -8,7 +8,6 @@ use steadfast::registry::{
     Caller, Metadata, MetadataUpdate, MetadataValue, Query, Registration, RegistryError,
     RegistryKey, Removal, Update,
 };
-use steadfast::runtime::Runtime;
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
@@ -32,7 +31,7 @@ fn tier(tier: i64) -> Metadata {
     Metadata::new().with("tier", tier)
 }
 
-async fn a14_only_the_owner_may_take_away_or_change<R: Runtime>(fixture: Fixture<R>) {
+async fn a14_only_the_owner_may_take_away_or_change(fixture: Fixture) {
     let fixture = fixture.owner_only().await;
     let (p, q) = (fixture.player("p"), fixture.player("q"));
     fixture.give_with("k", p, tier(1)).await;
@@ -79,7 +78,7 @@ async fn a14_only_the_owner_may_take_away_or_change<R: Runtime>(fixture: Fixture
     );
 }
 
-async fn a14_without_owner_only_mode_anyone_may<R: Runtime>(fixture: Fixture<R>) {
+async fn a14_without_owner_only_mode_anyone_may(fixture: Fixture) {
     let p = fixture.player("p");
     fixture.give_with("k", p, tier(1)).await;
     let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2)));
@@ -95,9 +94,7 @@ async fn a14_without_owner_only_mode_anyone_may<R: Runtime>(fixture: Fixture<R>)
     same(&fixture.bench, &again, &Err(nobody));
 }
 
-async fn a15_a_function_is_called_once_and_both_old_and_new_are_answered<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn a15_a_function_is_called_once_and_both_old_and_new_are_answered(fixture: Fixture) {
     let p = fixture.player("p");
     fixture.give_with("k", p, tier(1)).await;
     let calls = Arc::new(AtomicU64::new(0));
@@ -128,7 +125,7 @@ async fn a15_a_function_is_called_once_and_both_old_and_new_are_answered<R: Runt
     fixture.sound();
 }
 
-async fn a15_a_function_that_panics_changes_nothing<R: Runtime>(fixture: Fixture<R>) {
+async fn a15_a_function_that_panics_changes_nothing(fixture: Fixture) {
     let p = fixture.player("p");
     fixture.give_with("k", p, tier(1)).await;
     let before = fixture.entries();
@@ -158,11 +155,11 @@ async fn a15_a_function_that_panics_changes_nothing<R: Runtime>(fixture: Fixture
     fixture.sound();
 }
 
-async fn a15_concurrent_functions_lose_no_update<R: Runtime>(fixture: Fixture<R>) {
+async fn a15_concurrent_functions_lose_no_update(fixture: Fixture) {
     let p = fixture.player("p");
     fixture.give_with("k", p, tier(0)).await;
     let answers = fixture
-        .race(20, |_context: Context<R>, registry| async move {
+        .race(20, |_context: Context, registry| async move {
             let add = MetadataUpdate::With(Box::new(|before: &Metadata| {
                 let Some(MetadataValue::Int(tier)) = before.get("tier") else {
                     panic!("{before} has a tier");
@@ -176,7 +173,7 @@ async fn a15_concurrent_functions_lose_no_update<R: Runtime>(fixture: Fixture<R>
     same(&fixture.bench, &fixture.entries()[0].metadata, &tier(20));
 }
 
-async fn a15_compare_and_set_changes_only_what_was_expected<R: Runtime>(fixture: Fixture<R>) {
+async fn a15_compare_and_set_changes_only_what_was_expected(fixture: Fixture) {
     let p = fixture.player("p");
     fixture.give_with("k", p, tier(1)).await;
     let set = |from, to| {
@@ -201,7 +198,7 @@ async fn a15_compare_and_set_changes_only_what_was_expected<R: Runtime>(fixture:
     same(&fixture.bench, &fixture.entries()[0].metadata, &tier(2));
 }
 
-async fn a16_a_group_has_no_metadata_of_its_own<R: Runtime>(fixture: Fixture<R>) {
+async fn a16_a_group_has_no_metadata_of_its_own(fixture: Fixture) {
     let p = fixture.player("p");
     fixture.join("g", p).await;
     let answer = fixture
@@ -219,9 +216,7 @@ async fn a16_a_group_has_no_metadata_of_its_own<R: Runtime>(fixture: Fixture<R>)
     );
 }
 
-async fn a24_a_name_that_was_let_go_or_replaced_is_never_seen_again<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn a24_a_name_that_was_let_go_or_replaced_is_never_seen_again(fixture: Fixture) {
     let (p, q) = (fixture.player("p"), fixture.player("q"));
     for _ in 0..20 {
         fixture.give("k", p).await;
@@ -246,7 +241,7 @@ async fn a24_a_name_that_was_let_go_or_replaced_is_never_seen_again<R: Runtime>(
     same(&fixture.bench, &fixture.holder("k"), &None);
 }
 
-async fn a45_what_is_absent_is_not_null<R: Runtime>(fixture: Fixture<R>) {
+async fn a45_what_is_absent_is_not_null(fixture: Fixture) {
     same(&fixture.bench, &fixture.registry.meta("field"), &None);
     let put = fixture
         .registry
@@ -270,7 +265,7 @@ async fn a45_what_is_absent_is_not_null<R: Runtime>(fixture: Fixture<R>) {
     same(&fixture.bench, &fixture.registry.meta("field"), &None);
 }
 
-async fn a27_a_name_never_ends_like_a_prefix<R: Runtime>(fixture: Fixture<R>) {
+async fn a27_a_name_never_ends_like_a_prefix(fixture: Fixture) {
     let p = fixture.player("p");
     for scope in [NAMES, GROUPS] {
         let join = Registration::new(scope, "a/", p);
@@ -290,9 +285,7 @@ async fn a27_a_name_never_ends_like_a_prefix<R: Runtime>(fixture: Fixture<R>) {
     );
 }
 
-async fn bounds_of_keys_and_metadata_are_checked_before_anything_changes<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn bounds_of_keys_and_metadata_are_checked_before_anything_changes(fixture: Fixture) {
     let p = fixture.player("p");
     let long = "x".repeat(RegistryKey::LEN_MAX + 1);
     for name in ["", "prefix/", &long] {

@@ -7,7 +7,7 @@ use steadfast::registry::{
     Cause, Metadata, MetadataUpdate, Notice, Query, Registration, RegistryChange, RegistryEntry,
     RegistryError, RegistrySubscription, Removal, Update,
 };
-use steadfast::runtime::Runtime;
+use steadfast::runtime::Clock as _;
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
@@ -47,7 +47,7 @@ fn snapshot(subscription: &mut RegistrySubscription) -> Vec<RegistryEntry> {
 }
 
 /// A subscription to everything in the scope of names, which is empty.
-fn watch<R: Runtime>(fixture: &Fixture<R>) -> RegistrySubscription {
+fn watch(fixture: &Fixture) -> RegistrySubscription {
     let subscription = fixture.registry.watch(NAMES, Query::all());
     let mut subscription = subscription.expect("the scope is open");
     same(&fixture.bench, &snapshot(&mut subscription), &Vec::new());
@@ -69,7 +69,7 @@ fn words(batches: &[Vec<RegistryChange>]) -> Vec<String> {
     words.collect()
 }
 
-async fn let_go<R: Runtime>(fixture: &Fixture<R>, name: &str) {
+async fn let_go(fixture: &Fixture, name: &str) {
     let gone = fixture.registry.unregister(Removal::new(NAMES, name)).await;
     assert!(gone.is_ok(), "{gone:?}");
 }
@@ -78,7 +78,7 @@ fn tier(tier: i64) -> Metadata {
     Metadata::new().with("tier", tier)
 }
 
-async fn a12_letting_go_is_told_once_with_the_last_metadata<R: Runtime>(fixture: Fixture<R>) {
+async fn a12_letting_go_is_told_once_with_the_last_metadata(fixture: Fixture) {
     let p = fixture.player("p");
     fixture.give_with("k", p, tier(1)).await;
     let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2)));
@@ -104,9 +104,7 @@ async fn a12_letting_go_is_told_once_with_the_last_metadata<R: Runtime>(fixture:
     same(&fixture.bench, &batches(&mut subscription), &told);
 }
 
-async fn a29_every_change_is_told_in_order_with_name_holder_and_metadata<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn a29_every_change_is_told_in_order_with_name_holder_and_metadata(fixture: Fixture) {
     let mut subscription = watch(&fixture);
     let (p, q) = (fixture.player("p"), fixture.player("q"));
     fixture.give_with("a", p, tier(1)).await;
@@ -154,7 +152,7 @@ async fn a29_every_change_is_told_in_order_with_name_holder_and_metadata<R: Runt
     );
 }
 
-async fn a30_filters_that_overlap_tell_a_change_once<R: Runtime>(fixture: Fixture<R>) {
+async fn a30_filters_that_overlap_tell_a_change_once(fixture: Fixture) {
     let mut subscription = watch(&fixture);
     for query in [
         Query::all().name("k"),
@@ -173,7 +171,7 @@ async fn a30_filters_that_overlap_tell_a_change_once<R: Runtime>(fixture: Fixtur
     same(&fixture.bench, &told, &expected.map(str::to_owned).to_vec());
 }
 
-async fn a31_a_filter_added_twice_is_taken_away_once<R: Runtime>(fixture: Fixture<R>) {
+async fn a31_a_filter_added_twice_is_taken_away_once(fixture: Fixture) {
     let mut subscription = watch(&fixture);
     same(
         &fixture.bench,
@@ -190,9 +188,9 @@ async fn a31_a_filter_added_twice_is_taken_away_once<R: Runtime>(fixture: Fixtur
     same(&fixture.bench, &batches(&mut subscription), &Vec::new());
 }
 
-async fn a32_a_process_is_told_of_its_own_registration<R: Runtime>(fixture: Fixture<R>) {
+async fn a32_a_process_is_told_of_its_own_registration(fixture: Fixture) {
     let answers = fixture
-        .race(1, |context: Context<R>, registry| async move {
+        .race(1, |context: Context, registry| async move {
             let mut subscription = registry.watch(NAMES, Query::all()).expect("it is open");
             assert!(snapshot(&mut subscription).is_empty());
             let wanted = Registration::new(NAMES, "k", context.id());
@@ -209,7 +207,7 @@ async fn a32_a_process_is_told_of_its_own_registration<R: Runtime>(fixture: Fixt
     }
 }
 
-async fn a34_the_end_of_a_process_is_one_batch_per_partition<R: Runtime>(fixture: Fixture<R>) {
+async fn a34_the_end_of_a_process_is_one_batch_per_partition(fixture: Fixture) {
     let p = fixture.player("p");
     for number in 0..30 {
         fixture.give(&format!("k{number:02}"), p).await;
@@ -231,7 +229,7 @@ async fn a34_the_end_of_a_process_is_one_batch_per_partition<R: Runtime>(fixture
     same(&fixture.bench, &left, &expected);
 }
 
-async fn a35_one_change_is_a_batch_of_one<R: Runtime>(fixture: Fixture<R>) {
+async fn a35_one_change_is_a_batch_of_one(fixture: Fixture) {
     let mut subscription = watch(&fixture);
     let p = fixture.player("p");
     for number in 0..10 {
@@ -247,9 +245,7 @@ async fn a35_one_change_is_a_batch_of_one<R: Runtime>(fixture: Fixture<R>) {
     same(&fixture.bench, &sizes, &vec![1; 10]);
 }
 
-async fn a52_waiting_for_a_name_ends_when_it_comes_or_at_the_limit<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn a52_waiting_for_a_name_ends_when_it_comes_or_at_the_limit(fixture: Fixture) {
     let limit = Duration::from_secs(3);
     // Measure the backend's background work in that time, such as polling its peers.
     let polls = fixture.bench.polls();
@@ -277,7 +273,7 @@ async fn a52_waiting_for_a_name_ends_when_it_comes_or_at_the_limit<R: Runtime>(
     let registry = fixture.registry.clone();
     let waiter = fixture.bench.start(
         steadfast::process::ProcessSpec::new("waiter"),
-        move |_context: Context<R>| async move {
+        move |_context: Context| async move {
             let entry = registry.await_registered(NAMES, "k", LONG).await;
             assert!(entry.is_ok_and(|entry| entry.process == p));
         },
@@ -299,11 +295,9 @@ async fn a52_waiting_for_a_name_ends_when_it_comes_or_at_the_limit<R: Runtime>(
     same(&fixture.bench, &there.map(|entry| entry.process), &Ok(p));
 }
 
-async fn a_snapshot_and_what_follows_have_no_gap_and_nothing_twice<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn a_snapshot_and_what_follows_have_no_gap_and_nothing_twice(fixture: Fixture) {
     let told = fixture
-        .race(12, |context: Context<R>, registry| async move {
+        .race(12, |context: Context, registry| async move {
             let name = format!("k{}", context.id().local);
             let given = registry
                 .register(Registration::new(NAMES, name.clone(), context.id()))

@@ -1,0 +1,145 @@
+//! Simulated clusters that run the membership protocol.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use steadfast::event::{Event, MembershipEvent};
+use steadfast::membership::{Member, Membership, MembershipConfig, PeerState};
+use steadfast::process::Node;
+use steadfast::runtime::{Identity as _, Incarnation, NodeId};
+use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
+use steadfast_sim::trace::{Capture, Record, TraceEvent};
+use steadfast_sim::{Run, SimRuntime, World};
+
+use super::cluster::Cluster;
+
+/// The membership and supervisor handles of all nodes.
+#[derive(Default)]
+pub(crate) struct Views(Mutex<BTreeMap<NodeId, View>>);
+
+/// The handles of one node.
+#[derive(Clone)]
+pub(crate) struct View {
+    pub(crate) membership: Membership<SimRuntime>,
+    pub(crate) supervisor: SupervisorRef<SimRuntime>,
+}
+
+impl Views {
+    pub(crate) fn of(&self, node: u32) -> View {
+        let views = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        views
+            .get(&NodeId(node))
+            .expect("the node has booted")
+            .clone()
+    }
+
+    fn put(&self, node: NodeId, view: View) {
+        let mut views = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        views.insert(node, view);
+    }
+}
+
+/// The name under which the driver runs.
+pub(crate) const DRIVER: &str = "membership";
+
+impl Cluster {
+    /// Creates a cluster that runs membership with the fast preset and `n1` as its seed node.
+    pub(crate) fn membership(nodes: u32) -> Self {
+        Self::new(nodes)
+            .length(Duration::from_secs(10))
+            .configured(|_| MembershipConfig::fast("test").seeds([NodeId(1)]))
+    }
+
+    /// Runs membership on each node with this configuration.
+    pub(crate) fn configured(
+        self,
+        configure: impl Fn(NodeId) -> MembershipConfig + Send + Sync + 'static,
+    ) -> Self {
+        self.boot(move |node| {
+            let config = configure(node.runtime().node());
+            boot(node, config)
+        })
+    }
+
+    /// Runs one seed, which must pass, and returns its full trace.
+    #[track_caller]
+    pub(crate) fn run(&self, seed: u64) -> History {
+        History(self.run_with(seed, Capture::All))
+    }
+}
+
+async fn boot(node: Node<SimRuntime>, config: MembershipConfig) -> Result<(), String> {
+    let membership = Membership::new(node.runtime(), config).map_err(|error| error.to_string())?;
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(100, Duration::from_secs(1))
+        .child(membership.child_spec(DRIVER));
+    let supervisor = Supervisor::start(&node, "top", spec)
+        .await
+        .map_err(|error| error.to_string())?;
+    let own = membership.own().node;
+    let view = View {
+        membership,
+        supervisor,
+    };
+    node.runtime().shared_state::<Views>().put(own, view);
+    Ok(())
+}
+
+/// Returns whether each node sees exactly these nodes, alive and in their latest
+/// incarnations.
+pub(crate) fn agree(world: &World, nodes: &[u32]) -> bool {
+    let views = world.shared_state::<Views>();
+    let expected: Vec<_> = nodes
+        .iter()
+        .map(|node| {
+            let node = NodeId(*node);
+            let incarnation = world.incarnation(node).unwrap_or(Incarnation(0));
+            (Member { node, incarnation }, PeerState::Alive)
+        })
+        .collect();
+    nodes.iter().all(|node| {
+        let members = views.of(*node).membership.members();
+        let seen: Vec<_> = members
+            .iter()
+            .map(|peer| (peer.member, peer.state))
+            .collect();
+        seen == expected
+    })
+}
+
+/// The trace of one run.
+pub(crate) struct History(Run);
+
+/// A membership event with its observer and time.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Saying {
+    pub(crate) at: Duration,
+    pub(crate) observer: NodeId,
+    pub(crate) event: MembershipEvent,
+}
+
+impl History {
+    pub(crate) fn digest(&self) -> String {
+        format!("{:?}", self.0.report.digest)
+    }
+
+    pub(crate) fn trace(&self) -> &[Record] {
+        &self.0.trace
+    }
+
+    /// Returns all membership events in order.
+    pub(crate) fn sayings(&self) -> Vec<Saying> {
+        let said = self.0.trace.iter().filter_map(|record| {
+            let TraceEvent::Core(Event::Membership(event)) = &record.event else {
+                return None;
+            };
+            Some(Saying {
+                at: Duration::from_nanos(record.time),
+                observer: record.node.expect("a node says it"),
+                event: event.clone(),
+            })
+        });
+        said.collect()
+    }
+}
