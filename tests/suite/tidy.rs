@@ -499,3 +499,19 @@ fn the_documents_hold_no_path_of_a_machine() {
     }
     check(&complaints);
 }
+
+#[test]
+fn every_store_engine_runs_the_contract_on_tokio_and_in_simulation() {
+    let files = [
+        "core/src/store/local/tests/suite.rs",
+        "scenarios/src/catalogue/store_contract.rs",
+        "tests/raft/on_tokio.rs",
+        "tests/raft/contract.rs",
+        "core/tests/etcd/promises.rs",
+        "sim/tests/etcd_store.rs",
+    ];
+    for file in files {
+        let text = fs::read_to_string(root().join(file)).expect(file);
+        assert!(text.contains("store::contract"), "{file}");
+    }
+}

@@ -15,6 +15,5 @@ mod locks;
 mod semaphores;
 mod sessions;
 mod sharing;
-mod table;
 
 use engines::coordination_cases;

@@ -9,7 +9,6 @@ mod holding;
 mod messages;
 mod queries;
 mod scopes;
-mod table;
 mod updates;
 mod watching;
 
