@@ -9,7 +9,7 @@ use steadfast::supervision::{
     Backoff, DynamicSupervisorSpec, RestartChildError, Strategy, SupervisorRef, SupervisorSpec,
 };
 
-use super::harness::{Cue, Fact, LONG, LONG_BACKOFF, Mark, Opening, STOP_LIMIT, same};
+use super::harness::{Cue, Fact, LONG, LONG_BACKOFF, Mark, Opening, STOP_LIMIT};
 use super::{Bench, cases};
 
 cases! {
@@ -83,22 +83,22 @@ async fn waits(bench: &Bench, backoff: Backoff, times: usize) -> Vec<Duration> {
         waits.push(wait_of(bench).await);
     }
     let stopped = top.stop(STOP_LIMIT).await;
-    same(bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
     waits
 }
 
 async fn c62_waits_grow_by_the_factor_up_to_the_cap(bench: Bench) {
     let waits = waits(&bench, growing(2.0, 0.0), 6).await;
     let expected = [1, 2, 4, 8, 8, 8].map(|seconds| seconds * SECOND);
-    same(&bench, &waits, &expected.to_vec());
+    assert_eq!(waits, expected.to_vec());
 }
 
 async fn c62_waits_of_factor_one_and_zero(bench: Bench) {
     let constant = waits(&bench, growing(1.0, 0.0), 4).await;
-    same(&bench, &constant, &vec![SECOND; 4]);
+    assert_eq!(constant, [SECOND; 4]);
     let once = waits(&bench, growing(0.0, 0.0), 4).await;
     let zero = Duration::ZERO;
-    same(&bench, &once, &vec![SECOND, zero, zero, zero]);
+    assert_eq!(once, [SECOND, zero, zero, zero]);
 }
 
 async fn c62_jitter_takes_off_a_part_and_never_adds(bench: Bench) {
@@ -117,32 +117,32 @@ async fn c62_a_failed_start_waits_longer_and_a_healthy_time_resets(bench: Bench)
     let (mark, began) = (bench.mark(), bench.now());
     bench.cue("a", Cue::Panic("boom"));
     let (started, last) = next_start(&bench, mark).await;
-    same(&bench, &last, &(4 * SECOND));
+    assert_eq!(last, 4 * SECOND);
     let waited = started.since(began);
     assert!(
         waited >= 7 * SECOND && waited < 7 * SECOND + STEP,
         "{waited:?}"
     );
     bench.pass(60 * SECOND).await;
-    same(&bench, &wait_of(&bench).await, &SECOND);
-    same(&bench, &wait_of(&bench).await, &(2 * SECOND));
+    assert_eq!(wait_of(&bench).await, SECOND);
+    assert_eq!(wait_of(&bench).await, 2 * SECOND);
 }
 
 async fn c62_a_healthy_time_just_too_short_does_not_reset(bench: Bench) {
     let spec = patient(growing(2.0, 0.0)).child(bench.worker("a"));
     bench.supervise(spec).await;
-    same(&bench, &wait_of(&bench).await, &SECOND);
+    assert_eq!(wait_of(&bench).await, SECOND);
     bench.pass(60 * SECOND - STEP).await;
-    same(&bench, &wait_of(&bench).await, &(2 * SECOND));
+    assert_eq!(wait_of(&bench).await, 2 * SECOND);
     bench.pass(60 * SECOND).await;
-    same(&bench, &wait_of(&bench).await, &SECOND);
+    assert_eq!(wait_of(&bench).await, SECOND);
 }
 
 async fn c62_a_childs_own_back_off_goes_before_its_supervisors(bench: Bench) {
     let own = growing(2.0, 0.0);
     let spec = patient(LONG_BACKOFF).child(bench.worker("a").backoff(own));
     bench.supervise(spec).await;
-    same(&bench, &wait_of(&bench).await, &SECOND);
+    assert_eq!(wait_of(&bench).await, SECOND);
 }
 
 /// Waits until a restart is scheduled after `mark`.
@@ -159,9 +159,9 @@ async fn held_off(bench: &Bench, mark: Mark) {
 async fn stopped_at_once(bench: &Bench, top: &SupervisorRef) {
     let began = bench.now();
     let stopped = top.stop(STOP_LIMIT).await;
-    same(bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
     assert!(bench.now().since(began) < STEP);
-    same(bench, &bench.node().process_count(), &0);
+    assert_eq!(bench.node().process_count(), 0);
 }
 
 async fn c62_a_stop_interrupts_a_wait_at_once(bench: Bench) {
@@ -188,7 +188,7 @@ async fn c62_a_stop_interrupts_a_wait_at_once(bench: Bench) {
     held_off(&bench, mark).await;
     let began = bench.now();
     let stopped = top.stop(STOP_LIMIT).await;
-    same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
     assert!(bench.now().since(began) < STEP);
 }
 
@@ -202,8 +202,8 @@ async fn c62_a_child_that_waits_can_be_terminated_at_once(bench: Bench) {
     held_off(&bench, mark).await;
     let began = bench.now();
     let refused = top.restart_child("a").await;
-    same(&bench, &refused.err(), &Some(RestartChildError::Restarting));
-    same(&bench, &top.terminate_child("a").await, &Ok(()));
+    assert_eq!(refused.err(), Some(RestartChildError::Restarting));
+    assert_eq!(top.terminate_child("a").await, Ok(()));
     assert!(bench.now().since(began) < STEP);
     // It stays stopped after the backoff would have elapsed.
     bench.pass(2 * LONG).await;

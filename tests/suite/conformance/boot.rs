@@ -4,7 +4,7 @@ use steadfast::boot::{Boot, BootError, BootSpec, PlanError, ServiceSpec};
 use steadfast::event::{BootEvent, Event};
 use steadfast::process::ExitReason;
 
-use super::harness::{Cue, LONG, Mark, Opening, STOP_LIMIT, same};
+use super::harness::{Cue, LONG, Mark, Opening, STOP_LIMIT};
 use super::{Bench, cases};
 
 cases! {
@@ -71,11 +71,11 @@ fn words(text: &str) -> Vec<String> {
 
 /// Asserts that the spec is rejected with this error before anything starts.
 async fn refused(bench: &Bench, spec: BootSpec, error: PlanError, text: &str) {
-    same(bench, &error.to_string().as_str(), &text);
+    assert_eq!(error.to_string().as_str(), text);
     let answer = Boot::start(bench.node(), "shop", spec).await;
     let expected = BootError::Invalid(error.into());
-    same(bench, &answer.err(), &Some(expected));
-    same(bench, &bench.since(Mark::default(), <[_]>::len), &0);
+    assert_eq!(answer.err(), Some(expected));
+    assert_eq!(bench.since(Mark::default(), <[_]>::len), 0);
 }
 
 async fn c65_a_cycle_is_refused_and_named(bench: Bench) {
@@ -122,20 +122,16 @@ async fn c65_services_start_after_what_they_need_and_stop_before_it(bench: Bench
         let mark = bench.mark();
         let boot = Boot::start(bench.node(), "shop", shop(&bench)).await;
         let boot = boot.expect("it starts");
-        same(
-            &bench,
-            &boot.plan().order(),
-            &ORDER.map(Into::into).to_vec(),
-        );
+        assert_eq!(boot.plan().order(), ORDER.map(Into::into).to_vec());
         let started = "+mail +disk +store +clock +orders +search +web";
-        same(&bench, &script(&bench, mark), &words(started));
+        assert_eq!(script(&bench, mark), words(started));
 
         let mark = bench.mark();
         let stopped = boot.stop(STOP_LIMIT).await;
-        same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+        assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
         let stopped = "-web -search -orders -clock -store -disk -mail";
-        same(&bench, &script(&bench, mark), &words(stopped));
-        same(&bench, &bench.node().process_count(), &0);
+        assert_eq!(script(&bench, mark), words(stopped));
+        assert_eq!(bench.node().process_count(), 0);
     }
 }
 
@@ -152,12 +148,12 @@ async fn c65_the_order_is_that_of_the_declaration_where_nothing_else_decides(ben
         let boot = Boot::start(bench.node(), "flat", spec).await;
         let boot = boot.expect("it starts");
         let started = declared.map(|name| format!("+{name}")).to_vec();
-        same(&bench, &script(&bench, mark), &started);
+        assert_eq!(script(&bench, mark), started);
         let mark = bench.mark();
         boot.stop(STOP_LIMIT).await.expect("it stops");
         declared.reverse();
         let stopped = declared.map(|name| format!("-{name}")).to_vec();
-        same(&bench, &script(&bench, mark), &stopped);
+        assert_eq!(script(&bench, mark), stopped);
     }
 }
 
@@ -168,10 +164,10 @@ async fn c65_a_service_that_fails_to_start_stops_those_before_it_in_reverse(benc
         service: "orders".into(),
         reason: ExitReason::failed("no room"),
     };
-    same(&bench, &answer.err(), &Some(expected));
+    assert_eq!(answer.err(), Some(expected));
     let story = "+mail +disk +store +clock -clock -store -disk -mail";
-    same(&bench, &script(&bench, Mark::default()), &words(story));
-    same(&bench, &bench.node().process_count(), &0);
+    assert_eq!(script(&bench, Mark::default()), words(story));
+    assert_eq!(bench.node().process_count(), 0);
 }
 
 async fn c65_a_service_is_restarted_with_those_that_need_it_and_no_others(bench: Bench) {
@@ -181,6 +177,6 @@ async fn c65_a_service_is_restarted_with_those_that_need_it_and_no_others(bench:
     bench.cue("store", Cue::Panic("boom"));
     bench.quiet().await;
     let story = "-store -web -search -orders +store +orders +search +web";
-    same(&bench, &script(&bench, mark), &words(story));
+    assert_eq!(script(&bench, mark), words(story));
     boot.stop(STOP_LIMIT).await.expect("it stops");
 }

@@ -10,7 +10,7 @@ use steadfast::supervision::{
     SupervisorSpec,
 };
 
-use super::harness::{Cue, LONG, LONG_BACKOFF, Opening, same};
+use super::harness::{Cue, LONG, LONG_BACKOFF, Opening};
 use super::{Bench, cases};
 
 cases! {
@@ -37,17 +37,17 @@ async fn c34_the_counts_of_children_add_up(bench: Bench) {
         supervisors: 1,
         workers: 3,
     };
-    same(&bench, &count().await, &whole);
+    assert_eq!(count().await, whole);
 
     // A restarted child counts as before, one that stopped is no longer active, and
     // a temporary one is gone.
     bench.cue("a", Cue::Panic("boom"));
     bench.quiet().await;
-    same(&bench, &count().await, &whole);
+    assert_eq!(count().await, whole);
     bench.cue("b", Cue::End(ExitReason::Normal));
     bench.quiet().await;
     let active = 3;
-    same(&bench, &count().await, &ChildCount { active, ..whole });
+    assert_eq!(count().await, ChildCount { active, ..whole });
     bench.cue("t", Cue::Panic("boom"));
     bench.quiet().await;
     let rest = ChildCount {
@@ -56,10 +56,10 @@ async fn c34_the_counts_of_children_add_up(bench: Bench) {
         supervisors: 1,
         workers: 2,
     };
-    same(&bench, &count().await, &rest);
+    assert_eq!(count().await, rest);
     top.terminate_child("inner").await.expect("it stops");
     let active = 1;
-    same(&bench, &count().await, &ChildCount { active, ..rest });
+    assert_eq!(count().await, ChildCount { active, ..rest });
 }
 
 async fn c34_the_counts_of_dynamic_children_add_up(bench: Bench) {
@@ -80,11 +80,11 @@ async fn c34_the_counts_of_dynamic_children_add_up(bench: Bench) {
         supervisors: 1,
         workers: 2,
     };
-    same(&bench, &count().await, &whole);
+    assert_eq!(count().await, whole);
     bench.cue("a", Cue::Panic("boom"));
     bench.quiet().await;
     let active = 2;
-    same(&bench, &count().await, &ChildCount { active, ..whole });
+    assert_eq!(count().await, ChildCount { active, ..whole });
     bench.cue("t", Cue::End(ExitReason::Normal));
     bench.quiet().await;
     let rest = ChildCount {
@@ -93,10 +93,10 @@ async fn c34_the_counts_of_dynamic_children_add_up(bench: Bench) {
         supervisors: 1,
         workers: 1,
     };
-    same(&bench, &count().await, &rest);
+    assert_eq!(count().await, rest);
     bench.pass(LONG).await;
     let active = 2;
-    same(&bench, &count().await, &ChildCount { active, ..rest });
+    assert_eq!(count().await, ChildCount { active, ..rest });
 }
 
 /// A child that was started with `argument`, which it does not need once it is up.
@@ -124,7 +124,7 @@ async fn c35_what_a_temporary_child_was_started_with_is_not_kept(bench: Bench) {
         bench.quiet().await;
         // Ours, and one for each child that may be started again.
         let holders = if kept { 3 } else { 1 };
-        same(&bench, &Arc::strong_count(&argument), &holders);
+        assert_eq!(Arc::strong_count(&argument), holders);
         if restart == Restart::Temporary {
             top.terminate_child("a").await.expect("it stops");
         }
@@ -144,7 +144,7 @@ async fn c37_no_more_children_than_the_maximum_alive_or_restarting(bench: Bench)
             .expect("there is room");
     }
     let refused = top.start_child(bench.worker("c")).await.err();
-    same(&bench, &refused, &full);
+    assert_eq!(refused, full);
 
     // One that is being restarted takes its place still.
     bench.cue("a", Cue::Panic("boom"));
@@ -152,9 +152,9 @@ async fn c37_no_more_children_than_the_maximum_alive_or_restarting(bench: Bench)
     let children = top.which_children().await.expect("it answers");
     let restarting = |status| status == ChildStatus::Restarting;
     let waiting = children.iter().filter(|child| restarting(child.status));
-    same(&bench, &waiting.count(), &1);
+    assert_eq!(waiting.count(), 1);
     let refused = top.start_child(bench.worker("c")).await.err();
-    same(&bench, &refused, &full);
+    assert_eq!(refused, full);
 
     // One that has ended for good does not.
     let process = children.iter().find_map(|child| child.process);
@@ -164,7 +164,7 @@ async fn c37_no_more_children_than_the_maximum_alive_or_restarting(bench: Bench)
         .await
         .expect("there is room");
     let refused = top.start_child(bench.worker("d")).await.err();
-    same(&bench, &refused, &full);
+    assert_eq!(refused, full);
 }
 
 async fn c39_a_dynamic_child_that_ignores_its_restart_is_dropped(bench: Bench) {
@@ -185,7 +185,7 @@ async fn c39_a_dynamic_child_that_ignores_its_restart_is_dropped(bench: Bench) {
     let removed = removed.await;
     bench.pass(Duration::from_secs(60)).await;
     let children = top.which_children().await.expect("it answers");
-    same(&bench, &children.len(), &1);
+    assert_eq!(children.len(), 1);
     assert!(children[0].id != removed && children[0].status == ChildStatus::Running);
 }
 
@@ -204,15 +204,15 @@ async fn dynamic_child_can_be_stopped_in_every_backoff(bench: Bench) {
             bench.quiet().await;
         }
         let listed = top.which_children().await.expect("it responds").remove(0);
-        same(&bench, &listed.status, &ChildStatus::Restarting);
-        same(&bench, &listed.starts, &backoffs);
+        assert_eq!(listed.status, ChildStatus::Restarting);
+        assert_eq!(listed.starts, backoffs);
         let stopped = if by_id {
             top.terminate_child_by_id(listed.id).await
         } else {
             top.terminate_child(started.process).await
         };
-        same(&bench, &stopped, &Ok(()));
+        assert_eq!(stopped, Ok(()));
         bench.pass(LONG * 2).await;
-        same(&bench, &top.which_children().await, &Ok(Vec::new()));
+        assert_eq!(top.which_children().await, Ok(Vec::new()));
     }
 }

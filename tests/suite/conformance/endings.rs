@@ -14,9 +14,7 @@ use steadfast::supervision::{
     Strategy, SupervisorCallError, SupervisorRef, SupervisorSpec,
 };
 
-use super::harness::{
-    Cue, Fact, LONG, LONG_BACKOFF, Ledger, Manner, Mark, Opening, STOP_LIMIT, same,
-};
+use super::harness::{Cue, Fact, LONG, LONG_BACKOFF, Ledger, Manner, Mark, Opening, STOP_LIMIT};
 use super::{Bench, cases};
 
 cases! {
@@ -78,7 +76,7 @@ async fn grow(bench: &Bench) -> (SupervisorRef, TaskSupervisorRef) {
         .await;
     bench.quiet().await;
     // Five supervisors, five workers, three tasks.
-    same(bench, &bench.living().len(), &13);
+    assert_eq!(bench.living().len(), 13);
     (top, tasks)
 }
 
@@ -87,16 +85,16 @@ async fn c45_when_a_stop_returns_every_descendant_is_gone(bench: Bench) {
     let mark = bench.mark();
     let stopped = top.stop(STOP_LIMIT).await;
     // They are gone as soon as the stop returns.
-    same(&bench, &bench.node().process_count(), &0);
-    same(&bench, &bench.living().len(), &0);
-    same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+    assert_eq!(bench.node().process_count(), 0);
+    assert_eq!(bench.living().len(), 0);
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
     let ends = bench.exits(mark);
-    same(&bench, &ends.len(), &13);
+    assert_eq!(ends.len(), 13);
     let last = ends.last().map(|(process, _)| *process);
-    same(&bench, &last, &Some(top.id()));
+    assert_eq!(last, Some(top.id()));
     let orderly = ends.iter().all(|(_, why)| *why == ExitReason::SHUTDOWN);
     assert!(orderly, "{ends:?}");
-    same(&bench, &tasks.task_count(), &0);
+    assert_eq!(tasks.task_count(), 0);
 }
 
 async fn c45_when_a_nested_supervisor_was_terminated_its_descendants_are_gone_and_no_others(
@@ -105,13 +103,13 @@ async fn c45_when_a_nested_supervisor_was_terminated_its_descendants_are_gone_an
     let (top, _) = grow(&bench).await;
     let inner = top.child_supervisor("inner").await.expect("it runs");
     let mark = bench.mark();
-    same(&bench, &top.terminate_child("inner").await, &Ok(()));
+    assert_eq!(top.terminate_child("inner").await, Ok(()));
     let ends = bench.exits(mark);
     // Itself, `b`, the one below it, and its child.
-    same(&bench, &ends.len(), &4);
+    assert_eq!(ends.len(), 4);
     let last = ends.last().map(|(process, _)| *process);
-    same(&bench, &last, &Some(inner.id()));
-    same(&bench, &bench.living().len(), &9);
+    assert_eq!(last, Some(inner.id()));
+    assert_eq!(bench.living().len(), 9);
 }
 
 async fn c45_when_a_stop_had_to_kill_every_descendant_is_gone(bench: Bench) {
@@ -124,26 +122,26 @@ async fn c45_when_a_stop_had_to_kill_every_descendant_is_gone(bench: Bench) {
     let top = bench.supervise(spec).await;
     let began = bench.now();
     let stopped = top.stop(5 * SECOND).await;
-    same(&bench, &bench.node().process_count(), &0);
+    assert_eq!(bench.node().process_count(), 0);
     let limit = 5 * SECOND;
-    same(&bench, &stopped, &Err(StopError::Killed { limit }));
+    assert_eq!(stopped, Err(StopError::Killed { limit }));
     let took = bench.now().since(began);
     assert!(took >= limit && took < limit + STEP, "{took:?}");
-    same(&bench, &top.stop(STOP_LIMIT).await, &Err(StopError::Gone));
+    assert_eq!(top.stop(STOP_LIMIT).await, Err(StopError::Gone));
 }
 
 async fn c46_the_kill_of_a_supervisor_ends_all_below_it(bench: Bench) {
     let (top, _) = grow(&bench).await;
     let (mark, began) = (bench.mark(), bench.now());
     bench.node().kill(top.id());
-    same(&bench, &bench.exit_of(top.id()).await, &ExitReason::Killed);
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::Killed);
     // No descendant outlives it, not even those that are slow to stop.
-    same(&bench, &bench.node().process_count(), &0);
+    assert_eq!(bench.node().process_count(), 0);
     assert!(bench.now().since(began) < STEP);
     let ends = bench.exits(mark);
-    same(&bench, &ends.len(), &13);
+    assert_eq!(ends.len(), 13);
     let last = ends.last().map(|(process, _)| *process);
-    same(&bench, &last, &Some(top.id()));
+    assert_eq!(last, Some(top.id()));
     let killed = ends.iter().all(|(_, why)| *why == ExitReason::Killed);
     assert!(killed, "{ends:?}");
 }
@@ -159,8 +157,8 @@ async fn c46_the_kill_of_a_nested_supervisor_ends_all_below_it_before_it_is_rest
         .told(top.id(), mark, &["exit inner: killed", "start inner"])
         .await;
     let ends = bench.exits(mark);
-    same(&bench, &ends.len(), &4);
-    same(&bench, &bench.living().len(), &13);
+    assert_eq!(ends.len(), 4);
+    assert_eq!(bench.living().len(), 13);
     // Every exit precedes the first start.
     let order = bench.since(mark, |facts| {
         let ends_and_starts = facts.iter().filter_map(|fact| match fact.exited() {
@@ -172,7 +170,7 @@ async fn c46_the_kill_of_a_nested_supervisor_ends_all_below_it_before_it_is_rest
     let expected = [
         "end", "end", "end", "end", "start", "start", "start", "start",
     ];
-    same(&bench, &order, &expected.to_vec());
+    assert_eq!(order, expected.to_vec());
 }
 
 fn is_spawn(fact: &Fact) -> bool {
@@ -209,32 +207,28 @@ async fn c59_a_static_supervisor_that_stops_takes_no_children(bench: Bench) {
         .child(bench.worker("stopped"))
         .child(slow);
     let top = bench.supervise(spec).await;
-    same(&bench, &top.terminate_child("stopped").await, &Ok(()));
+    assert_eq!(top.terminate_child("stopped").await, Ok(()));
     bench.node().exit(top.id(), &ExitReason::SHUTDOWN);
     stopping(&bench, top.id()).await;
     let mark = bench.mark();
 
     let stopping = SupervisorCallError::Stopping;
     let started = top.start_child(bench.worker("new")).await;
-    same(&bench, &started.err(), &Some(stopping.into()));
+    assert_eq!(started.err(), Some(stopping.into()));
     let restarted = top.restart_child("stopped").await;
-    same(&bench, &restarted.err(), &Some(stopping.into()));
+    assert_eq!(restarted.err(), Some(stopping.into()));
     let deleted = top.delete_child("stopped").await;
-    same(&bench, &deleted, &Err(stopping.into()));
+    assert_eq!(deleted, Err(stopping.into()));
     let terminated = top.terminate_child("slow").await;
-    same(&bench, &terminated, &Err(stopping.into()));
+    assert_eq!(terminated, Err(stopping.into()));
     // Read-only calls are served until it exits.
     let children = top.which_children().await.expect("it answers");
-    same(&bench, &children.len(), &2);
+    assert_eq!(children.len(), 2);
 
-    same(
-        &bench,
-        &bench.exit_of(top.id()).await,
-        &ExitReason::SHUTDOWN,
-    );
-    same(&bench, &spawns(&bench, mark), &0);
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
+    assert_eq!(spawns(&bench, mark), 0);
     let late = top.start_child(bench.worker("late")).await;
-    same(&bench, &late.err(), &Some(SupervisorCallError::Gone.into()));
+    assert_eq!(late.err(), Some(SupervisorCallError::Gone.into()));
 }
 
 async fn c59_a_dynamic_supervisor_that_stops_takes_no_children(bench: Bench) {
@@ -245,23 +239,11 @@ async fn c59_a_dynamic_supervisor_that_stops_takes_no_children(bench: Bench) {
     stopping(&bench, top.id()).await;
     let mark = bench.mark();
     let started = top.start_child(bench.worker("new")).await;
-    same(
-        &bench,
-        &started.err(),
-        &Some(SupervisorCallError::Stopping.into()),
-    );
+    assert_eq!(started.err(), Some(SupervisorCallError::Stopping.into()));
     let terminated = top.terminate_child(slow).await;
-    same(
-        &bench,
-        &terminated,
-        &Err(SupervisorCallError::Stopping.into()),
-    );
-    same(
-        &bench,
-        &bench.exit_of(top.id()).await,
-        &ExitReason::SHUTDOWN,
-    );
-    same(&bench, &spawns(&bench, mark), &0);
+    assert_eq!(terminated, Err(SupervisorCallError::Stopping.into()));
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
+    assert_eq!(spawns(&bench, mark), 0);
 }
 
 async fn c59_a_start_in_progress_is_cancelled_by_a_stop(bench: Bench) {
@@ -285,14 +267,14 @@ async fn c59_a_start_in_progress_is_cancelled_by_a_stop(bench: Bench) {
 
     let began = bench.now();
     let stopped = fixed.stop(STOP_LIMIT).await;
-    same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
     let stopped = dynamic.stop(STOP_LIMIT).await;
-    same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
     assert!(bench.now().since(began) < STEP);
     bench.quiet().await;
     let cancelled = Some(StartChildError::Call(SupervisorCallError::Stopping));
-    same(&bench, &answers.take(), &vec![cancelled.clone(), cancelled]);
-    same(&bench, &bench.node().process_count(), &0);
+    assert_eq!(answers.take(), [cancelled.clone(), cancelled]);
+    assert_eq!(bench.node().process_count(), 0);
 }
 
 async fn c59_a_task_supervisor_that_stops_takes_no_tasks(bench: Bench) {
@@ -338,19 +320,15 @@ async fn c59_a_node_that_stops_takes_no_processes(bench: Bench) {
         bench.node().stop(STOP_LIMIT).await,
         "nothing had to be killed"
     );
-    same(&bench, &answers.take_one(), &Some(SpawnError::ParentEnding));
+    assert_eq!(answers.take_one(), Some(SpawnError::ParentEnding));
     let late = bench.node().start(ProcessSpec::new("late"), |_| async {});
-    same(&bench, &late.err(), &Some(SpawnError::ParentEnding));
+    assert_eq!(late.err(), Some(SpawnError::ParentEnding));
 }
 
 async fn c61_a_supervisor_without_children_ends_by_itself_if_told_to(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).stop_when_all_ended();
     let top = bench.supervise(spec).await;
-    same(
-        &bench,
-        &bench.exit_of(top.id()).await,
-        &ExitReason::SHUTDOWN,
-    );
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
     // A supervisor with default settings keeps running.
     let stays = bench
         .supervise(SupervisorSpec::new(Strategy::OneForOne))
@@ -369,15 +347,11 @@ async fn c61_a_supervisor_ends_with_its_last_child_if_told_to(bench: Bench) {
     bench.cue("a", Cue::End(ExitReason::Normal));
     bench.quiet().await;
     // Terminating a child on request does not count as its own exit.
-    same(&bench, &top.terminate_child("c").await, &Ok(()));
+    assert_eq!(top.terminate_child("c").await, Ok(()));
     bench.quiet().await;
     assert!(bench.node().is_alive(top.id()));
     bench.cue("b", Cue::Panic("boom"));
-    same(
-        &bench,
-        &bench.exit_of(top.id()).await,
-        &ExitReason::SHUTDOWN,
-    );
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
 }
 
 async fn c61_a_child_that_is_to_come_back_keeps_its_supervisor(bench: Bench) {
@@ -395,11 +369,7 @@ async fn c61_a_child_that_is_to_come_back_keeps_its_supervisor(bench: Bench) {
         .told(top.id(), mark, &["exit a: panic: boom", "start a"])
         .await;
     bench.cue("a", Cue::End(ExitReason::Normal));
-    same(
-        &bench,
-        &bench.exit_of(top.id()).await,
-        &ExitReason::SHUTDOWN,
-    );
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
 }
 
 async fn c61_a_receiver_learns_that_its_last_address_is_gone(bench: Bench) {
@@ -423,5 +393,5 @@ async fn c61_a_receiver_learns_that_its_last_address_is_gone(bench: Bench) {
     assert!(bench.node().is_alive(receiver));
     second.try_send(2).expect("there is room");
     drop(second);
-    same(&bench, &bench.exit_of(receiver).await, &ExitReason::Normal);
+    assert_eq!(bench.exit_of(receiver).await, ExitReason::Normal);
 }

@@ -8,7 +8,7 @@ use steadfast::supervision::{
     SupervisorSpec,
 };
 
-use super::harness::{Cue, LONG, Ledger, Manner, Opening, STOP_LIMIT, same};
+use super::harness::{Cue, LONG, Ledger, Manner, Opening, STOP_LIMIT};
 use super::{Bench, cases};
 
 cases! {
@@ -41,8 +41,8 @@ async fn c54_a_panic_in_the_first_start_ends_the_start_of_the_supervisor(bench: 
         child: "b".into(),
         reason: panicked("no luck"),
     };
-    same(&bench, &started.err(), &Some(failed));
-    same(&bench, &bench.node().process_count(), &0);
+    assert_eq!(started.err(), Some(failed));
+    assert_eq!(bench.node().process_count(), 0);
     assert!(bench.now().since(began) < STEP);
 }
 
@@ -57,14 +57,14 @@ async fn c54_a_panic_before_the_first_step_is_a_panic_of_the_child(bench: Bench)
     let child = ChildSpec::worker("a", body).acknowledged(LONG);
     let failed = top.start_child(child).await.err();
     let expected = StartChildError::Failed(panicked("no body"));
-    same(&bench, &failed, &Some(expected));
+    assert_eq!(failed, Some(expected));
     // Without an acknowledgement it is up once its process exists.
     let child = ChildSpec::worker("a", body).restart(Restart::Temporary);
     let process = top.start_child(child).await.expect("it starts").process;
-    same(&bench, &bench.exit_of(process).await, &panicked("no body"));
+    assert_eq!(bench.exit_of(process).await, panicked("no body"));
     bench.quiet().await;
     let count = top.count_children().await.expect("it answers");
-    same(&bench, &count.specs, &0);
+    assert_eq!(count.specs, 0);
 }
 
 async fn c54_panics_in_restarts_use_up_the_intensity_and_nothing_hangs(bench: Bench) {
@@ -76,18 +76,14 @@ async fn c54_panics_in_restarts_use_up_the_intensity_and_nothing_hangs(bench: Be
     bench.next_openings("b", (0..5).map(|_| Opening::Panic("no luck")));
     let (mark, began) = (bench.mark(), bench.now());
     bench.cue("b", Cue::Panic("boom"));
-    same(
-        &bench,
-        &bench.exit_of(top.id()).await,
-        &ExitReason::SHUTDOWN,
-    );
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
     assert!(bench.now().since(began) < STEP);
     let mut story = vec!["exit b: panic: boom", "exit a: shutdown"];
     for _ in 0..5 {
         story.extend(["start a", "fail b: panic: no luck", "exit a: shutdown"]);
     }
     bench.told(top.id(), mark, &story).await;
-    same(&bench, &bench.node().process_count(), &0);
+    assert_eq!(bench.node().process_count(), 0);
 }
 
 async fn c54_panics_while_stopping_hold_up_nobody(bench: Bench) {
@@ -111,9 +107,9 @@ async fn c54_panics_while_stopping_hold_up_nobody(bench: Bench) {
     bench.quiet().await;
     let (mark, began) = (bench.mark(), bench.now());
     let stopped = top.stop(STOP_LIMIT).await;
-    same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
     assert!(bench.now().since(began) < STEP);
-    same(&bench, &bench.node().process_count(), &0);
+    assert_eq!(bench.node().process_count(), 0);
     let story = [
         "exit c: panic: not now",
         "exit inner: shutdown",
@@ -121,7 +117,7 @@ async fn c54_panics_while_stopping_hold_up_nobody(bench: Bench) {
         "exit a: panic: not now",
     ];
     bench.told(top.id(), mark, &story).await;
-    same(&bench, &bench.incidents(mark).len(), &4);
+    assert_eq!(bench.incidents(mark).len(), 4);
 }
 
 /// Calls a closure on drop.
@@ -151,7 +147,7 @@ async fn c54_a_destructor_that_panics_holds_up_nobody(bench: Bench) {
         bench.quiet().await;
         let (mark, began) = (bench.mark(), bench.now());
         let stopped = top.stop(STOP_LIMIT).await;
-        same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+        assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
         assert!(bench.now().since(began) < STEP);
         let story = [
             "exit c: panic: no way out",
@@ -167,8 +163,8 @@ async fn c54_a_destructor_that_panics_holds_up_nobody(bench: Bench) {
     let top = bench.supervise(spec).await;
     bench.quiet().await;
     bench.node().kill(top.id());
-    same(&bench, &bench.exit_of(top.id()).await, &ExitReason::Killed);
-    same(&bench, &bench.node().process_count(), &0);
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::Killed);
+    assert_eq!(bench.node().process_count(), 0);
 }
 
 /// Returns a child that runs forever and records, on drop, whether its exit was already
@@ -198,9 +194,9 @@ async fn c60_destructors_have_run_before_an_end_is_told(bench: Bench) {
             .await;
         bench.quiet().await;
         let ended = top.which_child("a").await.expect("it is there").process;
-        same(&bench, &top.terminate_child("a").await, &Ok(()));
+        assert_eq!(top.terminate_child("a").await, Ok(()));
         let ended = ended.expect("it runs");
-        same(&bench, &told.take(), &vec![(ended, false)]);
+        assert_eq!(told.take(), [(ended, false)]);
 
         // A child that ignores its stop request is killed and still dropped.
         let deaf = top
@@ -208,14 +204,14 @@ async fn c60_destructors_have_run_before_an_end_is_told(bench: Bench) {
             .await;
         let deaf = deaf.expect("it starts").process;
         bench.quiet().await;
-        same(&bench, &top.terminate_child("deaf").await, &Ok(()));
-        same(&bench, &told.take(), &vec![(deaf, false)]);
+        assert_eq!(top.terminate_child("deaf").await, Ok(()));
+        assert_eq!(told.take(), [(deaf, false)]);
 
         let again = top.restart_child("a").await.expect("it starts").process;
         bench.quiet().await;
         bench.node().kill(top.id());
         bench.exit_of(top.id()).await;
-        same(&bench, &told.take(), &vec![(again, false)]);
+        assert_eq!(told.take(), [(again, false)]);
     }
 }
 
@@ -235,14 +231,10 @@ async fn c60_a_process_killed_twice_ends_once(bench: Bench) {
     bench.exit_of(process).await;
     bench.node().kill(process);
     bench.quiet().await;
-    same(&bench, &told.take(), &vec![(process, false)]);
-    same(
-        &bench,
-        &bench.exits(mark),
-        &vec![(process, ExitReason::Killed)],
-    );
+    assert_eq!(told.take(), [(process, false)]);
+    assert_eq!(bench.exits(mark), [(process, ExitReason::Killed)]);
     let once = vec![(top.id(), ExitReason::Killed)];
-    same(&bench, &bench.seen(process), &once);
+    assert_eq!(bench.seen(process), once);
 }
 
 async fn c60_a_kill_overrides_a_stop_in_progress(bench: Bench) {
@@ -259,6 +251,6 @@ async fn c60_a_kill_overrides_a_stop_in_progress(bench: Bench) {
     assert!(bench.node().is_alive(process));
     let began = bench.now();
     bench.node().kill(process);
-    same(&bench, &bench.exit_of(process).await, &ExitReason::Killed);
+    assert_eq!(bench.exit_of(process).await, ExitReason::Killed);
     assert!(bench.now().since(began) < STEP);
 }

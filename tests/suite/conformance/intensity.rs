@@ -8,7 +8,7 @@ use steadfast::supervision::{
     ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, Strategy, SupervisorSpec,
 };
 
-use super::harness::{Cue, LONG, LONG_BACKOFF, Mark, Opening, same};
+use super::harness::{Cue, LONG, LONG_BACKOFF, Mark, Opening};
 use super::{Bench, cases};
 
 cases! {
@@ -66,20 +66,20 @@ async fn c20_one_failure_too_many_stops_all_in_reverse_under_every_strategy(benc
         let mut story = vec!["exit a: panic: boom"];
         story.extend(again(strategy));
         bench.told(top.id(), mark, &story).await;
-        same(&bench, &bench.count(mark, escalated), &0);
+        assert_eq!(bench.count(mark, escalated), 0);
 
         let mark = bench.mark();
         bench.cue("a", Cue::Panic("boom"));
         let reason = bench.exit_of(top.id()).await;
-        same(&bench, &reason, &ExitReason::SHUTDOWN);
+        assert_eq!(reason, ExitReason::SHUTDOWN);
         let story = [
             "exit a: panic: boom",
             "exit c: shutdown",
             "exit b: shutdown",
         ];
         bench.told(top.id(), mark, &story).await;
-        same(&bench, &bench.count(mark, escalated), &1);
-        same(&bench, &bench.node().process_count(), &0);
+        assert_eq!(bench.count(mark, escalated), 1);
+        assert_eq!(bench.node().process_count(), 0);
     }
 }
 
@@ -94,11 +94,11 @@ async fn c20_one_failure_too_many_ends_a_dynamic_supervisor(bench: Bench) {
     // The window is one for all children.
     bench.cue("a", Cue::Panic("boom"));
     bench.quiet().await;
-    same(&bench, &bench.node().is_alive(top.id()), &true);
+    assert!(bench.node().is_alive(top.id()));
     bench.cue("b", Cue::Panic("boom"));
     let reason = bench.exit_of(top.id()).await;
-    same(&bench, &reason, &ExitReason::SHUTDOWN);
-    same(&bench, &bench.node().process_count(), &0);
+    assert_eq!(reason, ExitReason::SHUTDOWN);
+    assert_eq!(bench.node().process_count(), 0);
 }
 
 /// The processes that `supervisor` has started as `child`.
@@ -145,7 +145,7 @@ async fn c20_an_escalation_is_one_failure_for_the_parent(bench: Bench) {
         .await;
     bench.cue("a", Cue::Panic("boom"));
     let reason = bench.exit_of(top.id()).await;
-    same(&bench, &reason, &ExitReason::SHUTDOWN);
+    assert_eq!(reason, ExitReason::SHUTDOWN);
 }
 
 async fn c20_an_escalation_does_not_restart_a_transient_supervisor(bench: Bench) {
@@ -185,11 +185,11 @@ async fn c21_the_window_slides(bench: Bench) {
     fail_and_wait(9).await;
     fail_and_wait(2).await;
     fail_and_wait(1).await;
-    same(&bench, &bench.count(Mark::default(), escalated), &0);
+    assert_eq!(bench.count(Mark::default(), escalated), 0);
     bench.cue("a", Cue::Panic("boom"));
     let reason = bench.exit_of(top.id()).await;
-    same(&bench, &reason, &ExitReason::SHUTDOWN);
-    same(&bench, &bench.count(Mark::default(), escalated), &1);
+    assert_eq!(reason, ExitReason::SHUTDOWN);
+    assert_eq!(bench.count(Mark::default(), escalated), 1);
 }
 
 async fn c22_every_failed_try_to_restart_counts(bench: Bench) {
@@ -206,7 +206,7 @@ async fn c22_every_failed_try_to_restart_counts(bench: Bench) {
         bench.next_openings("a", vec![Opening::Fail("no"); 3]);
         bench.cue("a", Cue::Panic("boom"));
         let reason = bench.exit_of(top.id()).await;
-        same(&bench, &reason, &ExitReason::SHUTDOWN);
+        assert_eq!(reason, ExitReason::SHUTDOWN);
         let story = [
             "exit a: panic: boom",
             "fail a: error: no",
@@ -243,7 +243,7 @@ async fn c22_every_failed_try_to_restart_a_dynamic_child_counts(bench: Bench) {
         bench.cue("a", Cue::Panic("boom"));
         bench.quiet().await;
         let ended = tries == 3;
-        same(&bench, &bench.node().is_alive(top.id()), &!ended);
+        assert_eq!(bench.node().is_alive(top.id()), !ended);
         if !ended {
             // It eventually started; stop it before the next round.
             bench.cue("a", Cue::End(ExitReason::Normal));
@@ -251,7 +251,7 @@ async fn c22_every_failed_try_to_restart_a_dynamic_child_counts(bench: Bench) {
         }
     }
     let reason = bench.exit_of(top.id()).await;
-    same(&bench, &reason, &ExitReason::SHUTDOWN);
+    assert_eq!(reason, ExitReason::SHUTDOWN);
 }
 
 async fn c24_a_restarting_child_is_listed_and_counted_but_not_active(bench: Bench) {
@@ -263,13 +263,13 @@ async fn c24_a_restarting_child_is_listed_and_counted_but_not_active(bench: Benc
     bench.cue("a", Cue::Panic("boom"));
     bench.quiet().await;
     let info = top.which_child("a").await.expect("it is there");
-    same(&bench, &info.status, &ChildStatus::Restarting);
-    same(&bench, &info.process, &None);
+    assert_eq!(info.status, ChildStatus::Restarting);
+    assert_eq!(info.process, None);
     let count = top.count_children().await.expect("it answers");
-    same(&bench, &(count.specs, count.active), &(2, 1));
-    same(&bench, &(count.workers, count.supervisors), &(2, 0));
+    assert_eq!((count.specs, count.active), (2, 1));
+    assert_eq!((count.workers, count.supervisors), (2, 0));
 
     bench.pass(LONG).await;
     let count = top.count_children().await.expect("it answers");
-    same(&bench, &(count.specs, count.active), &(2, 2));
+    assert_eq!((count.specs, count.active), (2, 2));
 }

@@ -13,7 +13,7 @@ use steadfast::supervision::{
     SupervisorSpec, WhichChildError,
 };
 
-use super::harness::{Cue, Fact, LONG, LONG_BACKOFF, Ledger, Mark, Opening, same};
+use super::harness::{Cue, Fact, LONG, LONG_BACKOFF, Ledger, Mark, Opening};
 use super::{Bench, cases, cases_on_threads};
 
 cases! {
@@ -49,7 +49,7 @@ async fn c44_a_child_is_described_by_its_id(bench: Bench) {
     let running = top.which_child("b").await.expect("it is there");
     let process = running.process.expect("it runs");
     let path = bench.node().path(process).map(|path| path.to_string());
-    same(&bench, &path.as_deref(), &Some("top/b"));
+    assert_eq!(path.as_deref(), Some("top/b"));
     let described = ChildInfo {
         id: "b".into(),
         process: Some(process),
@@ -58,20 +58,20 @@ async fn c44_a_child_is_described_by_its_id(bench: Bench) {
         restart: Restart::Transient,
         starts: 1,
     };
-    same(&bench, &running, &described);
+    assert_eq!(running, described);
 
-    same(&bench, &top.terminate_child("b").await, &Ok(()));
+    assert_eq!(top.terminate_child("b").await, Ok(()));
     let stopped = ChildInfo {
         process: None,
         status: ChildStatus::Stopped,
         ..described
     };
-    same(&bench, &top.which_child("b").await, &Ok(stopped));
+    assert_eq!(top.which_child("b").await, Ok(stopped));
 
-    same(&bench, &top.delete_child("b").await, &Ok(()));
+    assert_eq!(top.delete_child("b").await, Ok(()));
     for unknown in ["b", "never"] {
         let answer = top.which_child(unknown).await;
-        same(&bench, &answer, &Err(WhichChildError::NotFound));
+        assert_eq!(answer, Err(WhichChildError::NotFound));
     }
 }
 
@@ -82,11 +82,11 @@ async fn c44_children_are_listed_newest_first(bench: Bench) {
         .child(bench.worker("c"));
     let top = bench.supervise(spec).await;
     let listed = || async { ids(&top.which_children().await.expect("it answers")) };
-    same(&bench, &listed().await, &owned(&["c", "b", "a"]));
+    assert_eq!(listed().await, owned(&["c", "b", "a"]));
 
     let started = top.start_child(bench.worker("d")).await;
     started.expect("it starts");
-    same(&bench, &listed().await, &owned(&["d", "c", "b", "a"]));
+    assert_eq!(listed().await, owned(&["d", "c", "b", "a"]));
 
     // Neither a restart nor a stop moves a child.
     let mark = bench.mark();
@@ -94,14 +94,14 @@ async fn c44_children_are_listed_newest_first(bench: Bench) {
     bench
         .told(top.id(), mark, &["exit a: panic: boom", "start a"])
         .await;
-    same(&bench, &top.terminate_child("b").await, &Ok(()));
-    same(&bench, &listed().await, &owned(&["d", "c", "b", "a"]));
+    assert_eq!(top.terminate_child("b").await, Ok(()));
+    assert_eq!(listed().await, owned(&["d", "c", "b", "a"]));
 
-    same(&bench, &top.delete_child("b").await, &Ok(()));
-    same(&bench, &listed().await, &owned(&["d", "c", "a"]));
+    assert_eq!(top.delete_child("b").await, Ok(()));
+    assert_eq!(listed().await, owned(&["d", "c", "a"]));
     let started = top.start_child(bench.worker("b")).await;
     started.expect("it starts");
-    same(&bench, &listed().await, &owned(&["b", "d", "c", "a"]));
+    assert_eq!(listed().await, owned(&["b", "d", "c", "a"]));
 }
 
 async fn c44_dynamic_children_are_listed_newest_first(bench: Bench) {
@@ -112,14 +112,14 @@ async fn c44_dynamic_children_are_listed_newest_first(bench: Bench) {
         processes.push(started.expect("it starts").process);
     }
     let children = top.which_children().await.expect("it answers");
-    same(&bench, &ids(&children), &owned(&["a#3", "b#2", "a#1"]));
+    assert_eq!(ids(&children), owned(&["a#3", "b#2", "a#1"]));
     let listed: Vec<_> = children.iter().rev().map(|child| child.process).collect();
     let expected: Vec<_> = processes.iter().copied().map(Some).collect();
-    same(&bench, &listed, &expected);
+    assert_eq!(listed, expected);
 
-    same(&bench, &top.terminate_child(processes[1]).await, &Ok(()));
+    assert_eq!(top.terminate_child(processes[1]).await, Ok(()));
     let children = top.which_children().await.expect("it answers");
-    same(&bench, &ids(&children), &owned(&["a#3", "a#1"]));
+    assert_eq!(ids(&children), owned(&["a#3", "a#1"]));
 }
 
 fn owned(words: &[&str]) -> Vec<String> {
@@ -191,7 +191,7 @@ async fn c64_once_a_restart_is_seen_the_old_process_is_never_answered(bench: Ben
     }
     over.store(true, Ordering::Relaxed);
     for asker in askers {
-        same(&bench, &bench.exit_of(asker).await, &ExitReason::Normal);
+        assert_eq!(bench.exit_of(asker).await, ExitReason::Normal);
     }
     // The queries overlapped with the restarts.
     let answers: BTreeSet<_> = answers.take().into_iter().flatten().collect();
@@ -212,7 +212,7 @@ async fn c64_once_a_restart_is_seen_the_new_process_is_answered_at_once(bench: B
         for _ in 0..10 {
             let new = crash(&bench, "a").await;
             let answer = top.which_child("a").await;
-            same(&bench, &answer.map(|child| child.process), &Ok(Some(new)));
+            assert_eq!(answer.map(|child| child.process), Ok(Some(new)));
         }
         top.stop(LONG).await.expect("it stops");
     }
@@ -230,12 +230,12 @@ async fn c64_a_nested_supervisor_is_found_anew_after_its_restart(bench: Bench) {
         bench.node().kill(old.id());
         let new = restart_of(&bench, mark, "inner").await;
         let found = find(&top).await;
-        same(&bench, &found.id(), &new);
+        assert_eq!(found.id(), new);
         let child = found.which_child("a").await;
         let process = child.map(|child| child.process);
-        same(&bench, &process, &Ok(last_start(&bench, bench.mark(), "a")));
+        assert_eq!(process, Ok(last_start(&bench, bench.mark(), "a")));
         let gone = old.which_child("a").await;
-        same(&bench, &gone, &Err(SupervisorCallError::Gone.into()));
+        assert_eq!(gone, Err(SupervisorCallError::Gone.into()));
         old = found;
     }
 }
@@ -256,9 +256,9 @@ async fn c64_a_task_supervisor_is_meant_anew_after_its_restart(bench: Bench) {
         let (mark, old) = (bench.mark(), tasks.id().expect("it runs"));
         bench.node().kill(old);
         let new = restart_of(&bench, mark, "tasks").await;
-        same(&bench, &tasks.id(), &Some(new));
+        assert_eq!(tasks.id(), Some(new));
         let answer = top.which_child("tasks").await;
-        same(&bench, &answer.map(|child| child.process), &Ok(Some(new)));
+        assert_eq!(answer.map(|child| child.process), Ok(Some(new)));
     }
 }
 
@@ -297,22 +297,22 @@ async fn c75_an_id_in_a_loop_of_failing_restarts_is_present_and_not_started(benc
     let looping = |facts: &[Fact]| (failures(facts) >= 3).then_some(());
     bench.until("the loop", looping).await;
     stuck(&bench, &top).await;
-    same(&bench, &top.terminate_child("a").await, &Ok(()));
+    assert_eq!(top.terminate_child("a").await, Ok(()));
     let failed = bench.since(Mark::default(), failures);
     assert!(failed < FAILURES as usize, "the loop was over");
     let answer = top.which_child("a").await;
     let status = answer.map(|child| child.status);
-    same(&bench, &status, &Ok(ChildStatus::Stopped));
+    assert_eq!(status, Ok(ChildStatus::Stopped));
     bench.quiet().await;
-    same(&bench, &bench.since(Mark::default(), failures), &failed);
+    assert_eq!(bench.since(Mark::default(), failures), failed);
 }
 
 /// Asserts that every call that would start `a` fails while it is restarting.
 async fn stuck(bench: &Bench, top: &SupervisorRef) {
     let started = top.start_child(bench.worker("a")).await;
     let error = started.expect_err("the id is in use");
-    same(bench, &error, &StartChildError::AlreadyPresent);
+    assert_eq!(error, StartChildError::AlreadyPresent);
     let restarted = top.restart_child("a").await;
     let error = restarted.expect_err("it is being restarted");
-    same(bench, &error, &RestartChildError::Restarting);
+    assert_eq!(error, RestartChildError::Restarting);
 }

@@ -13,7 +13,7 @@ use steadfast::supervision::{
     ChildSpec, Restart, RestartLimit, ShutdownPolicy, Strategy, SupervisorSpec,
 };
 
-use super::harness::{Cue, LONG, LONG_BACKOFF, Ledger, Manner, Mark, same};
+use super::harness::{Cue, LONG, LONG_BACKOFF, Ledger, Manner, Mark};
 use super::{Bench, cases};
 
 cases! {
@@ -96,7 +96,7 @@ async fn busy(bench: &Bench) -> (ProcessId, Ledger<String>, Ledger<Address<u32>>
     bench.node().exit(receiver, &ExitReason::SHUTDOWN);
     address.try_send(4).expect("there is room");
     bench.quiet().await;
-    same(bench, &seen.len(), &0);
+    assert_eq!(seen.len(), 0);
     addresses.write(address);
     (receiver, seen, addresses)
 }
@@ -105,7 +105,7 @@ async fn c51_requests_go_before_notices_and_notices_before_messages(bench: Bench
     let (receiver, seen, addresses) = busy(&bench).await;
     // It exits once all senders are dropped.
     drop(addresses.take_one());
-    same(&bench, &bench.exit_of(receiver).await, &ExitReason::Normal);
+    assert_eq!(bench.exit_of(receiver).await, ExitReason::Normal);
     let mut seen = seen.take();
     // The target's exit is reported twice: by the link and by the monitor.
     seen[1..3].sort();
@@ -118,17 +118,17 @@ async fn c51_requests_go_before_notices_and_notices_before_messages(bench: Bench
         "message 3",
         "message 4",
     ];
-    same(&bench, &seen, &expected.map(str::to_owned).to_vec());
+    assert_eq!(seen, expected.map(str::to_owned).to_vec());
 }
 
 async fn c51_a_kill_goes_before_everything(bench: Bench) {
     let (receiver, seen, _addresses) = busy(&bench).await;
     let began = bench.now();
     bench.node().kill(receiver);
-    same(&bench, &bench.exit_of(receiver).await, &ExitReason::Killed);
+    assert_eq!(bench.exit_of(receiver).await, ExitReason::Killed);
     // Neither the work at hand nor anything queued holds it up.
     assert!(bench.now().since(began) < STEP);
-    same(&bench, &seen.len(), &0);
+    assert_eq!(seen.len(), 0);
 }
 
 async fn c51_a_request_to_stop_does_not_interrupt_the_work_at_hand(bench: Bench) {
@@ -143,7 +143,7 @@ async fn c51_a_request_to_stop_does_not_interrupt_the_work_at_hand(bench: Bench)
     let began = bench.now();
     bench.pass(SECOND).await;
     bench.node().exit(worker, &ExitReason::SHUTDOWN);
-    same(&bench, &bench.exit_of(worker).await, &ExitReason::SHUTDOWN);
+    assert_eq!(bench.exit_of(worker).await, ExitReason::SHUTDOWN);
     let took = done.take_one().since(began);
     assert!(took >= 10 * SECOND && took < 10 * SECOND + STEP, "{took:?}");
 }
@@ -203,7 +203,7 @@ async fn c52_a_graceful_stop_handles_what_is_queued_and_refuses_the_rest(bench: 
     });
     bench.pass(SECOND / 2).await;
     let mark = bench.mark();
-    same(&bench, &refused.len(), &0);
+    assert_eq!(refused.len(), 0);
     bench.node().exit(child_of(&bench), &ExitReason::SHUTDOWN);
 
     // The request is seen when the work at hand is done.
@@ -217,11 +217,11 @@ async fn c52_a_graceful_stop_handles_what_is_queued_and_refuses_the_rest(bench: 
         .await;
     assert!(matches!(late, Err(CallError::Closed(Order::Ask(_)))));
     assert!(address.is_closed());
-    same(&bench, &handled.take(), &vec![1]);
+    assert_eq!(handled.take(), [1]);
     bench
         .told(top.id(), mark, &["exit a: shutdown", "start a"])
         .await;
-    same(&bench, &handled.take(), &vec![2, 3, 4]);
+    assert_eq!(handled.take(), [2, 3, 4]);
 }
 
 /// The process of the only child that runs.
@@ -278,11 +278,11 @@ async fn c56_messages_survive_the_crash_of_their_receiver_except_the_poisonous_o
         bench.quiet().await;
         let lines = handled.take();
         let orders: Vec<_> = lines.iter().map(|(_, order)| *order).collect();
-        same(&bench, &orders, &vec![1, 2, 4, 6, 7]);
+        assert_eq!(orders, [1, 2, 4, 6, 7]);
         // Three incarnations: each poisonous message ended one.
         let (second, third) = (lines[2].0, lines[3].0);
         let by: Vec<_> = lines.iter().map(|(process, _)| *process).collect();
-        same(&bench, &by, &vec![first, first, second, third, third]);
+        assert_eq!(by, [first, first, second, third, third]);
         assert!(first < second && second < third);
         top.stop(LONG).await.expect("it stops");
     }
@@ -311,7 +311,7 @@ async fn c56_messages_survive_a_kill_and_arrive_while_nobody_receives(bench: Ben
         .told(top.id(), mark, &["exit a: killed", "start a"])
         .await;
     let second = child_of(&bench);
-    same(&bench, &handled.take(), &vec![(second, 1), (second, 2)]);
+    assert_eq!(handled.take(), [(second, 1), (second, 2)]);
 }
 
 /// Returns a durable mailbox that records undelivered messages.
@@ -332,21 +332,21 @@ async fn c57_undelivered_messages_are_given_up_once_with_the_supervisor(bench: B
     address.try_send(1).expect("there is room");
     bench.quiet().await;
     // A restart discards no messages.
-    same(&bench, &handled.take().len(), &1);
-    same(&bench, &undelivered.len(), &0);
+    assert_eq!(handled.take().len(), 1);
+    assert_eq!(undelivered.len(), 0);
 
     for order in [13, 2, 3] {
         address.try_send(order).expect("there is room");
     }
     let reason = bench.exit_of(top.id()).await;
-    same(&bench, &reason, &ExitReason::SHUTDOWN);
-    same(&bench, &undelivered.take(), &vec![vec![2, 3]]);
-    same(&bench, &handled.take(), &Vec::new());
+    assert_eq!(reason, ExitReason::SHUTDOWN);
+    assert_eq!(undelivered.take(), [vec![2, 3]]);
+    assert_eq!(handled.take(), []);
     let late = address.try_send(4);
     assert!(matches!(late, Err(DeliveryError::Closed(4))), "{late:?}");
     drop(address);
     bench.quiet().await;
-    same(&bench, &undelivered.len(), &0);
+    assert_eq!(undelivered.len(), 0);
 }
 
 async fn c57_messages_of_a_child_given_up_alone_wait_until_its_spec_is_deleted(bench: Bench) {
@@ -366,16 +366,16 @@ async fn c57_messages_of_a_child_given_up_alone_wait_until_its_spec_is_deleted(b
     }
     bench.quiet().await;
     // It can still be restarted, so no messages are discarded.
-    same(&bench, &handled.take(), &Vec::new());
-    same(&bench, &undelivered.len(), &0);
+    assert_eq!(handled.take(), []);
+    assert_eq!(undelivered.len(), 0);
     let again = top.restart_child("a").await.expect("it starts").process;
     bench.quiet().await;
-    same(&bench, &handled.take(), &vec![(again, 1)]);
-    same(&bench, &undelivered.len(), &0);
+    assert_eq!(handled.take(), [(again, 1)]);
+    assert_eq!(undelivered.len(), 0);
 
-    same(&bench, &top.delete_child("a").await, &Ok(()));
+    assert_eq!(top.delete_child("a").await, Ok(()));
     bench.quiet().await;
-    same(&bench, &undelivered.take(), &vec![vec![2]]);
+    assert_eq!(undelivered.take(), [vec![2]]);
 }
 
 async fn c57_messages_of_a_temporary_child_are_given_up_with_it(bench: Bench) {
@@ -395,6 +395,6 @@ async fn c57_messages_of_a_temporary_child_are_given_up_with_it(bench: Bench) {
             &["start a", "exit a: panic: poison"],
         )
         .await;
-    same(&bench, &handled.take().len(), &1);
-    same(&bench, &undelivered.take(), &vec![vec![2]]);
+    assert_eq!(handled.take().len(), 1);
+    assert_eq!(undelivered.take(), [vec![2]]);
 }

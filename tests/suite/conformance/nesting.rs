@@ -7,7 +7,7 @@ use steadfast::supervision::{
     Strategy, Supervisor, SupervisorInit, SupervisorRef, SupervisorSpec,
 };
 
-use super::harness::{Cue, Fact, LONG, Ledger, Mark, Opening, STOP_LIMIT, same};
+use super::harness::{Cue, Fact, LONG, Ledger, Mark, Opening, STOP_LIMIT};
 use super::{Bench, cases};
 
 cases! {
@@ -45,13 +45,13 @@ async fn c74_a_child_stopped_on_request_starts_again_with_its_group(bench: Bench
             let empty = SupervisorSpec::new(strategy).intensity(100, LONG);
             let spec = children.fold(empty, SupervisorSpec::child);
             let top = bench.supervise(spec).await;
-            same(&bench, &top.terminate_child("a").await, &Ok(()));
-            same(&bench, &top.terminate_child("c").await, &Ok(()));
+            assert_eq!(top.terminate_child("a").await, Ok(()));
+            assert_eq!(top.terminate_child("c").await, Ok(()));
             let mark = bench.mark();
             bench.cue("b", Cue::Panic("boom"));
             bench.told(top.id(), mark, story).await;
             let stopped = top.stop(STOP_LIMIT).await;
-            same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+            assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
         }
     }
 }
@@ -96,16 +96,12 @@ async fn c76_an_outer_supervisor_follows_a_significant_inner_one(bench: Bench) {
             let inner = top.child_supervisor("inner").await.expect("it runs");
             let mark = bench.mark();
             bench.cue("a", Cue::End(ExitReason::Normal));
-            same(
-                &bench,
-                &bench.exit_of(top.id()).await,
-                &ExitReason::SHUTDOWN,
-            );
+            assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
             let story = ["exit inner: shutdown", "exit b: shutdown"];
             bench.told(top.id(), mark, &story).await;
             let story = ["exit a: normal", "exit a2: shutdown"];
             bench.told(inner.id(), mark, &story).await;
-            same(&bench, &decided(&bench, mark), &vec![inner.id(), top.id()]);
+            assert_eq!(decided(&bench, mark), [inner.id(), top.id()]);
         }
     }
 }
@@ -122,11 +118,11 @@ async fn c76_an_outer_supervisor_stays_when_an_insignificant_inner_one_shuts_dow
         let mark = bench.mark();
         bench.cue("a", Cue::End(ExitReason::Normal));
         bench.told(top.id(), mark, &["exit inner: shutdown"]).await;
-        same(&bench, &decided(&bench, mark), &vec![inner.id()]);
+        assert_eq!(decided(&bench, mark), [inner.id()]);
         let status = top.which_child("inner").await.map(|child| child.status);
-        same(&bench, &status, &Ok(ChildStatus::Stopped));
+        assert_eq!(status, Ok(ChildStatus::Stopped));
         let stopped = top.stop(STOP_LIMIT).await;
-        same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+        assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
     }
 }
 
@@ -156,17 +152,17 @@ async fn start_from_a_process(
         settled.quiet().await;
         assert_eq!(context.try_signal(), None);
     });
-    same(bench, &bench.exit_of(caller).await, &ExitReason::Normal);
-    same(bench, &bench.node().process_count(), &0);
+    assert_eq!(bench.exit_of(caller).await, ExitReason::Normal);
+    assert_eq!(bench.node().process_count(), 0);
     answers.take_one()
 }
 
 async fn c79_a_supervisor_whose_init_answers_ignore_is_not_there(bench: Bench) {
     let answer = start_from_a_process(&bench, || SupervisorInit::Ignore).await;
-    same(&bench, &answer, &Some(StartError::Ignored));
+    assert_eq!(answer, Some(StartError::Ignored));
     let ends = bench.exits(Mark::default());
-    same(&bench, &ends[0].1, &ExitReason::Normal);
-    same(&bench, &bench.incidents(Mark::default()), &Vec::new());
+    assert_eq!(ends[0].1, ExitReason::Normal);
+    assert_eq!(bench.incidents(Mark::default()), []);
 }
 
 async fn c79_a_supervisor_with_a_wrong_spec_says_what_is_wrong(bench: Bench) {
@@ -177,7 +173,7 @@ async fn c79_a_supervisor_with_a_wrong_spec_says_what_is_wrong(bench: Bench) {
     };
     let answer = start_from_a_process(&bench, init).await;
     let error = SpecError::DuplicateId { child: "a".into() };
-    same(&bench, &answer, &Some(StartError::Invalid(error)));
+    assert_eq!(answer, Some(StartError::Invalid(error)));
 
     // A failing child is also returned as an error, without a signal.
     bench.next_openings("b", [Opening::Fail("no")]);
@@ -189,13 +185,13 @@ async fn c79_a_supervisor_with_a_wrong_spec_says_what_is_wrong(bench: Bench) {
         child: "b".into(),
         reason: ExitReason::failed("no"),
     };
-    same(&bench, &answer, &Some(error));
+    assert_eq!(answer, Some(error));
 }
 
 async fn c79_a_supervisor_whose_init_panics_tells_the_text(bench: Bench) {
     let answer = start_from_a_process(&bench, || panic!("no plan")).await;
     let reason = ExitReason::Panic("no plan".into());
-    same(&bench, &answer, &Some(StartError::Exited(reason)));
+    assert_eq!(answer, Some(StartError::Exited(reason)));
 }
 
 async fn c79_a_nested_supervisor_that_does_not_come_up_is_a_failed_child(bench: Bench) {
@@ -205,7 +201,7 @@ async fn c79_a_nested_supervisor_that_does_not_come_up_is_a_failed_child(bench: 
     let before = bench.living();
     let ignoring = ChildSpec::supervisor_with("inner", || SupervisorInit::Ignore);
     let ignored = top.start_child(ignoring.restart(Restart::Temporary)).await;
-    same(&bench, &ignored.err(), &Some(StartChildError::Ignored));
+    assert_eq!(ignored.err(), Some(StartChildError::Ignored));
 
     let nameless = bench.worker("");
     let wrong = ChildSpec::supervisor_with("inner", move || {
@@ -214,15 +210,15 @@ async fn c79_a_nested_supervisor_that_does_not_come_up_is_a_failed_child(bench: 
     });
     let failed = top.start_child(wrong).await.err();
     let reason = ExitReason::error(&StartError::Invalid(SpecError::MissingId));
-    same(&bench, &failed, &Some(StartChildError::Failed(reason)));
+    assert_eq!(failed, Some(StartChildError::Failed(reason)));
 
     let panicking = ChildSpec::supervisor_with("inner", || panic!("no plan"));
     let failed = top.start_child(panicking).await.err();
     let reason = ExitReason::Panic("no plan".into());
-    same(&bench, &failed, &Some(StartChildError::Failed(reason)));
+    assert_eq!(failed, Some(StartChildError::Failed(reason)));
 
     bench.quiet().await;
-    same(&bench, &bench.living(), &before);
+    assert_eq!(bench.living(), before);
     let count = top.count_children().await.expect("it answers");
-    same(&bench, &count.specs, &1);
+    assert_eq!(count.specs, 1);
 }

@@ -11,7 +11,7 @@ use steadfast::supervision::{
     SupervisorRef, SupervisorSpec,
 };
 
-use super::harness::{Cue, Fact, LONG, Ledger, Manner, Mark, Opening, STOP_LIMIT, same};
+use super::harness::{Cue, Fact, LONG, Ledger, Manner, Mark, Opening, STOP_LIMIT};
 use super::{Bench, cases};
 
 cases! {
@@ -72,10 +72,9 @@ async fn c47_a_supervisor_learns_every_reason_once(bench: Bench) {
         .child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let chain = ExitReason::error(&NoConfiguration);
-    same(
-        &bench,
-        &chain.to_string().as_str(),
-        &"error: no configuration: no such file",
+    assert_eq!(
+        chain.to_string().as_str(),
+        "error: no configuration: no such file"
     );
     for (cue, reason) in [
         (Some(Cue::End(ExitReason::Normal)), ExitReason::Normal),
@@ -95,12 +94,12 @@ async fn c47_a_supervisor_learns_every_reason_once(bench: Bench) {
         }
         let exit = format!("exit a: {reason}");
         bench.told(top.id(), mark, &[&exit, "start a"]).await;
-        same(&bench, &bench.seen(old), &vec![(top.id(), reason.clone())]);
+        assert_eq!(bench.seen(old), [(top.id(), reason.clone())]);
         // An abnormal end is reported once, with the reason and the process.
         let reported = bench.incidents(mark);
-        same(&bench, &reported.len(), &usize::from(reason.is_abnormal()));
+        assert_eq!(reported.len(), usize::from(reason.is_abnormal()));
         for (severity, what) in reported {
-            same(&bench, &severity, &Severity::Warning);
+            assert_eq!(severity, Severity::Warning);
             let told = what.contains(&reason.to_string()) && what.contains(&old.to_string());
             assert!(told, "{what}");
         }
@@ -115,12 +114,12 @@ async fn c47_a_panic_before_a_child_is_up_is_told_with_its_text(bench: Bench) {
     let failed = top.start_child(bench.worker("a")).await;
     let reason = ExitReason::Panic("no luck".into());
     let told = Some(StartChildError::Failed(reason.clone()));
-    same(&bench, &failed.err(), &told);
+    assert_eq!(failed.err(), told);
     let process = bench.spawned(mark, "top/a").await;
     let once = vec![(top.id(), reason)];
-    same(&bench, &bench.seen(process), &once);
+    assert_eq!(bench.seen(process), once);
     // The error was returned to the caller, so no incident is reported.
-    same(&bench, &bench.incidents(mark), &Vec::new());
+    assert_eq!(bench.incidents(mark), []);
 
     // During a restart there is no caller.
     top.start_child(bench.worker("a")).await.expect("it starts");
@@ -130,8 +129,8 @@ async fn c47_a_panic_before_a_child_is_up_is_told_with_its_text(bench: Bench) {
     let story = ["exit a: normal", "fail a: panic: no luck", "start a"];
     bench.told(top.id(), mark, &story).await;
     let process = bench.spawned(mark, "top/a").await;
-    same(&bench, &bench.seen(process), &once);
-    same(&bench, &bench.incidents(mark).len(), &1);
+    assert_eq!(bench.seen(process), once);
+    assert_eq!(bench.incidents(mark).len(), 1);
 }
 
 async fn c47_a_panic_while_a_child_stops_is_told_with_its_text(bench: Bench) {
@@ -142,13 +141,13 @@ async fn c47_a_panic_while_a_child_stops_is_told_with_its_text(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(child.trap_exit(true));
     let top = bench.supervise(spec).await;
     let (mark, process) = (bench.mark(), process_of(&top, "a").await);
-    same(&bench, &top.terminate_child("a").await, &Ok(()));
+    assert_eq!(top.terminate_child("a").await, Ok(()));
     let reason = ExitReason::Panic("not now".into());
-    same(&bench, &bench.seen(process), &vec![(top.id(), reason)]);
+    assert_eq!(bench.seen(process), [(top.id(), reason)]);
     let reported = bench.incidents(mark);
-    same(&bench, &reported.len(), &1);
+    assert_eq!(reported.len(), 1);
     let (severity, what) = &reported[0];
-    same(&bench, severity, &Severity::Error);
+    assert_eq!(*severity, Severity::Error);
     assert!(what.contains("panic: not now"), "{what}");
 }
 
@@ -212,13 +211,13 @@ async fn c49_linking_twice_gives_one_notice(bench: Bench) {
     bench.exit_of(target).await;
     bench.quiet().await;
     let once = vec![end_of(target, boom())];
-    same(&bench, &heard.take(), &once);
-    same(&bench, &heard_by_other.take(), &once);
+    assert_eq!(heard.take(), once);
+    assert_eq!(heard_by_other.take(), once);
 
     // The restarted child is a new process without links.
     bench.cue("a", Cue::Panic("boom"));
     bench.quiet().await;
-    same(&bench, &heard.take(), &Vec::new());
+    assert_eq!(heard.take(), []);
 }
 
 async fn c49_unlinking_once_undoes_linking_twice(bench: Bench) {
@@ -234,7 +233,7 @@ async fn c49_unlinking_once_undoes_linking_twice(bench: Bench) {
     bench.cue("a", Cue::Panic("boom"));
     bench.exit_of(target).await;
     bench.quiet().await;
-    same(&bench, &heard.take(), &Vec::new());
+    assert_eq!(heard.take(), []);
 }
 
 async fn c49_a_child_linked_to_its_supervisor_is_seen_once(bench: Bench) {
@@ -256,8 +255,8 @@ async fn c49_a_child_linked_to_its_supervisor_is_seen_once(bench: Bench) {
         bench
             .told(top.id(), mark, &["exit a: panic: boom", "start a"])
             .await;
-        same(&bench, &bench.seen(old), &vec![(top.id(), boom())]);
-        same(&bench, &bench.incidents(mark).len(), &1);
+        assert_eq!(bench.seen(old), [(top.id(), boom())]);
+        assert_eq!(bench.incidents(mark).len(), 1);
     }
 }
 
@@ -268,8 +267,8 @@ async fn c49_a_child_that_moved_is_none_of_its_old_supervisors_business(bench: B
     let new = Supervisor::start(bench.node(), "new", spec()).await;
     let new = new.expect("it starts");
     old.start_child(bench.worker("a")).await.expect("it starts");
-    same(&bench, &old.terminate_child("a").await, &Ok(()));
-    same(&bench, &old.delete_child("a").await, &Ok(()));
+    assert_eq!(old.terminate_child("a").await, Ok(()));
+    assert_eq!(old.delete_child("a").await, Ok(()));
     let moved = new.start_child(bench.worker("a")).await;
     let moved = moved.expect("it starts").process;
 
@@ -279,7 +278,7 @@ async fn c49_a_child_that_moved_is_none_of_its_old_supervisors_business(bench: B
         .told(new.id(), mark, &["exit a: panic: boom", "start a"])
         .await;
     bench.told(old.id(), mark, &[]).await;
-    same(&bench, &bench.seen(moved), &vec![(new.id(), boom())]);
+    assert_eq!(bench.seen(moved), [(new.id(), boom())]);
 
     let again = process_of(&new, "a").await;
     bench.node().kill(old.id());
@@ -287,7 +286,7 @@ async fn c49_a_child_that_moved_is_none_of_its_old_supervisors_business(bench: B
     bench.quiet().await;
     assert!(bench.node().is_alive(again));
     let stopped = new.stop(STOP_LIMIT).await;
-    same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
 }
 
 async fn c50_a_withdrawn_monitor_takes_back_a_notice_that_is_queued(bench: Bench) {
@@ -355,11 +354,11 @@ async fn c55_a_supervised_restart_is_no_news_for_peers(bench: Bench) {
     }
     let once = ["exit b: panic: boom", "fail b: error: no", "start b"];
     bench.told(top.id(), mark, &once.repeat(3)).await;
-    same(&bench, &heard.take(), &Vec::new());
+    assert_eq!(heard.take(), []);
     // Nor is the end of the supervisor with all of them.
     let stopped = top.stop(STOP_LIMIT).await;
-    same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
-    same(&bench, &heard.take(), &Vec::new());
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert_eq!(heard.take(), []);
 }
 
 async fn c55_peers_are_told_of_an_end_for_good_once(bench: Bench) {
@@ -394,17 +393,17 @@ async fn c55_peers_are_told_of_an_end_for_good_once(bench: Bench) {
         let process = process_of(&top, "b").await;
         match cue {
             Some(cue) => bench.cue("b", cue),
-            None => same(&bench, &top.terminate_child("b").await, &Ok(())),
+            None => assert_eq!(top.terminate_child("b").await, Ok(())),
         }
         bench.exit_of(process).await;
         bench.quiet().await;
         let once = vec![end_of(process, reason)];
-        same(&bench, &declared.take(), &once);
-        same(&bench, &declaring.take(), &once);
-        same(&bench, &stranger.take(), &Vec::new());
+        assert_eq!(declared.take(), once);
+        assert_eq!(declaring.take(), once);
+        assert_eq!(stranger.take(), []);
         let stopped = top.stop(STOP_LIMIT).await;
-        same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
-        same(&bench, &declared.take(), &Vec::new());
+        assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+        assert_eq!(declared.take(), []);
     }
 }
 
@@ -426,5 +425,5 @@ async fn c55_a_peer_that_does_not_trap_exits_ends_too(bench: Bench) {
             .filter(|event| matches!(event, SupervisionEvent::RestartScheduled { .. }))
             .count()
     });
-    same(&bench, &restarts, &1);
+    assert_eq!(restarts, 1);
 }

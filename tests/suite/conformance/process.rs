@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason, FullPolicy, ProcessSpec, Signal, mailbox};
 
-use super::harness::{Cue, Manner, same};
+use super::harness::{Cue, Manner};
 use super::{Bench, cases};
 
 cases! {
@@ -65,9 +65,9 @@ async fn c50_a_monitor_gives_one_down_with_the_reason(bench: Bench) {
     bench.quiet().await;
     bench.cue("target", Cue::Panic("boom"));
     let reason = bench.exit_of(target).await;
-    same(&bench, &reason, &ExitReason::Panic("boom".into()));
+    assert_eq!(reason, ExitReason::Panic("boom".into()));
     bench.quiet().await;
-    same(&bench, &downs(&received), &vec![reason]);
+    assert_eq!(downs(&received), [reason]);
 }
 
 async fn c50_a_withdrawn_monitor_gives_no_down(bench: Bench) {
@@ -80,7 +80,7 @@ async fn c50_a_withdrawn_monitor_gives_no_down(bench: Bench) {
     bench.cue("target", Cue::End(ExitReason::Normal));
     bench.exit_of(target).await;
     bench.quiet().await;
-    same(&bench, &downs(&received), &vec![]);
+    assert_eq!(downs(&received), []);
 }
 
 async fn c50_a_monitor_of_a_dead_process_gives_down_at_once(bench: Bench) {
@@ -91,7 +91,7 @@ async fn c50_a_monitor_of_a_dead_process_gives_down_at_once(bench: Bench) {
         context.monitor(target);
     });
     bench.quiet().await;
-    same(&bench, &downs(&received), &vec![ExitReason::NoProcess]);
+    assert_eq!(downs(&received), [ExitReason::NoProcess]);
 }
 
 async fn a_panic_before_the_first_step_is_the_end_of_the_process_alone(bench: Bench) {
@@ -102,7 +102,7 @@ async fn a_panic_before_the_first_step_is_the_end_of_the_process_alone(bench: Be
     let panicked = ExitReason::Panic("no body".into());
     let root = bench.node().start(ProcessSpec::new("root"), body);
     let root = root.expect("the node takes processes");
-    same(&bench, &bench.exit_of(root).await, &panicked);
+    assert_eq!(bench.exit_of(root).await, panicked);
 
     let told = Received::default();
     let signals = told.clone();
@@ -121,8 +121,8 @@ async fn a_panic_before_the_first_step_is_the_end_of_the_process_alone(bench: Be
     let [Signal::ChildExited { reason, .. }] = &signals[..] else {
         panic!("{signals:?}");
     };
-    same(&bench, reason, &panicked);
-    same(&bench, &bench.node().process_count(), &0);
+    assert_eq!(*reason, panicked);
+    assert_eq!(bench.node().process_count(), 0);
 }
 
 async fn a_repeated_request_to_exit_waits_once(bench: Bench) {
@@ -148,17 +148,13 @@ async fn a_repeated_request_to_exit_waits_once(bench: Bench) {
         linked: false,
     };
     let waited = received.lock().expect("no holder panics").clone();
-    same(&bench, &waited, &vec![request(&first), request(&second)]);
+    assert_eq!(waited, [request(&first), request(&second)]);
     // An exit request that was already received does not mask the next one.
     bench.node().exit(busy, &first);
     bench.quiet().await;
     let last = received.lock().expect("no holder panics").last().cloned();
-    same(&bench, &last, &Some(request(&first)));
-    same(
-        &bench,
-        &received.lock().expect("no holder panics").len(),
-        &3,
-    );
+    assert_eq!(last, Some(request(&first)));
+    assert_eq!(received.lock().expect("no holder panics").len(), 3);
     bench.node().kill(busy);
     bench.exit_of(busy).await;
 }

@@ -8,7 +8,7 @@ use steadfast::runtime::{
 };
 
 use super::Bench;
-use super::harness::{LONG, Ledger, Peer, cases_with_a_peer, same};
+use super::harness::{LONG, Ledger, Peer, cases_with_a_peer};
 use super::tasks::task_supervisor;
 
 cases_with_a_peer! {
@@ -52,7 +52,7 @@ type Answer = (Result<Vec<u8>, RequestError>, Timestamp);
 
 /// Asserts that the next probe detected the loss, long before the request's timeout.
 fn noticed(bench: &Bench, answer: &Answer, expected: RequestError, lost: Timestamp) {
-    same(bench, &answer.0, &Err(expected));
+    assert_eq!(answer.0, Err(expected));
     let took = answer.1.since(lost);
     assert!(answer.1 >= lost && took <= SECOND + STEP, "{took:?}");
 }
@@ -70,12 +70,12 @@ async fn d15_a_request_whose_peer_is_lost_ends_with_no_connection(bench: Bench, 
         assert_eq!(requester.in_flight(), 0);
     });
     bench.pass(5 * SECOND / 2).await;
-    same(&bench, &taken.take_one(), &b"are you there?".to_vec());
+    assert_eq!(taken.take_one(), b"are you there?".to_vec());
     assert!(bench.node().is_alive(caller), "it waits");
     let lost = bench.now();
     peer.lose().await;
     let reason = bench.exit_of(caller).await;
-    same(&bench, &reason, &ExitReason::Normal);
+    assert_eq!(reason, ExitReason::Normal);
     let expected = RequestError::NoConnection { peer: id };
     noticed(&bench, &answers.take_one(), expected, lost);
 }
@@ -97,14 +97,14 @@ async fn d15_a_task_that_waits_for_a_lost_peer_answers_no_connection(bench: Benc
         told.write((answer, context.runtime().now()));
     });
     bench.pass(5 * SECOND / 2).await;
-    same(&bench, &taken.len(), &1);
+    assert_eq!(taken.len(), 1);
     let lost = bench.now();
     peer.lose().await;
     let reason = bench.exit_of(caller).await;
-    same(&bench, &reason, &ExitReason::Normal);
+    assert_eq!(reason, ExitReason::Normal);
     let expected = RequestError::NoConnection { peer: id };
     noticed(&bench, &answers.take_one(), expected, lost);
-    same(&bench, &counted.task_count(), &0);
+    assert_eq!(counted.task_count(), 0);
 }
 
 async fn d15_a_request_to_a_peer_that_is_gone_ends_at_once(bench: Bench, peer: Peer) {
@@ -116,6 +116,6 @@ async fn d15_a_request_to_a_peer_that_is_gone_ends_at_once(bench: Bench, peer: P
     let requester = requester.expect("the port is free");
     let answer = requester.request(id, REQUESTS, Vec::new(), LONG).await;
     let expected = RequestError::NoConnection { peer: id };
-    same(&bench, &answer, &Err(expected));
+    assert_eq!(answer, Err(expected));
     assert!(bench.now().since(began) < STEP);
 }

@@ -3,7 +3,7 @@
 use steadfast::process::ExitReason;
 use steadfast::supervision::{ChildStatus, Restart, Strategy, SupervisorRef, SupervisorSpec};
 
-use super::harness::{Cue, LONG, same};
+use super::harness::{Cue, LONG};
 use super::{Bench, cases, cases_on_threads};
 
 cases! {
@@ -70,7 +70,7 @@ async fn c12_a_transient_child_is_restarted_only_after_an_abnormal_end(bench: Be
             bench.told(top.id(), mark, &[&exit]).await;
             // The spec stays, without a process.
             let info = top.which_child("a").await.expect("the spec stays");
-            same(&bench, &info.status, &ChildStatus::Stopped);
+            assert_eq!(info.status, ChildStatus::Stopped);
             top.restart_child("a").await.expect("it can be started");
         } else {
             bench.told(top.id(), mark, &[&exit, "start a"]).await;
@@ -91,7 +91,7 @@ async fn a_temporary_child_is_never_restarted(bench: Bench) {
         let exit = format!("exit a: {reason}");
         bench.told(top.id(), mark, &[&exit]).await;
         let count = top.count_children().await.expect("it answers");
-        same(&bench, &count.specs, &0);
+        assert_eq!(count.specs, 0);
         let again = bench.worker("a").restart(Restart::Temporary);
         top.start_child(again).await.expect("the id is free");
     }
@@ -117,6 +117,6 @@ async fn c14_a_temporary_bystander_is_stopped_and_not_brought_back(bench: Bench)
             .await;
         let children = top.which_children().await.expect("it answers");
         let ids: Vec<_> = children.iter().map(|child| child.id.as_str()).collect();
-        same(&bench, &ids, &vec!["a"]);
+        assert_eq!(ids, ["a"]);
     }
 }

@@ -10,7 +10,7 @@ use steadfast::supervision::{
     SupervisorSpec,
 };
 
-use super::harness::{Cue, LONG, Manner, Mark, STOP_LIMIT, same};
+use super::harness::{Cue, LONG, Manner, Mark, STOP_LIMIT};
 use super::{Bench, cases, cases_on_threads};
 
 cases! {
@@ -69,12 +69,12 @@ async fn c25_a_brutal_stop_kills_at_once_and_is_no_error(bench: Bench) {
     let spec = under(child.shutdown(ShutdownPolicy::Brutal));
     let top = bench.supervise(spec).await;
     let (mark, began) = (bench.mark(), bench.now());
-    same(&bench, &top.terminate_child("a").await, &Ok(()));
+    assert_eq!(top.terminate_child("a").await, Ok(()));
     assert!(bench.now().since(began) < STEP);
     bench.told(top.id(), mark, &["exit a: killed"]).await;
-    same(&bench, &errors(&bench, mark), &0);
+    assert_eq!(errors(&bench, mark), 0);
     let status = top.which_child("a").await.map(|child| child.status);
-    same(&bench, &status, &Ok(ChildStatus::Stopped));
+    assert_eq!(status, Ok(ChildStatus::Stopped));
 }
 
 async fn c26_a_child_that_ignores_its_stop_is_killed_after_the_limit_and_not_before(bench: Bench) {
@@ -82,11 +82,11 @@ async fn c26_a_child_that_ignores_its_stop_is_killed_after_the_limit_and_not_bef
     let spec = under(child.shutdown(ShutdownPolicy::Timeout(3 * SECOND)));
     let top = bench.supervise(spec).await;
     let (mark, began) = (bench.mark(), bench.now());
-    same(&bench, &top.terminate_child("a").await, &Ok(()));
+    assert_eq!(top.terminate_child("a").await, Ok(()));
     let took = bench.now().since(began);
     assert!(took >= 3 * SECOND && took < 3 * SECOND + STEP, "{took:?}");
     bench.told(top.id(), mark, &["exit a: killed"]).await;
-    same(&bench, &errors(&bench, mark), &1);
+    assert_eq!(errors(&bench, mark), 1);
 }
 
 async fn c26_a_child_that_stops_within_the_limit_is_not_killed(bench: Bench) {
@@ -94,9 +94,9 @@ async fn c26_a_child_that_stops_within_the_limit_is_not_killed(bench: Bench) {
     let spec = under(child.shutdown(ShutdownPolicy::Timeout(3 * SECOND)));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
-    same(&bench, &top.terminate_child("a").await, &Ok(()));
+    assert_eq!(top.terminate_child("a").await, Ok(()));
     bench.told(top.id(), mark, &["exit a: shutdown"]).await;
-    same(&bench, &errors(&bench, mark), &0);
+    assert_eq!(errors(&bench, mark), 0);
 }
 
 async fn c27_an_infinite_stop_waits_as_long_as_it_takes(bench: Bench) {
@@ -104,15 +104,11 @@ async fn c27_an_infinite_stop_waits_as_long_as_it_takes(bench: Bench) {
     let spec = under(child.shutdown(ShutdownPolicy::Infinite));
     let top = bench.supervise(spec).await;
     let (mark, began) = (bench.mark(), bench.now());
-    same(
-        &bench,
-        &top.stop(STOP_LIMIT).await,
-        &Ok(ExitReason::SHUTDOWN),
-    );
+    assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     let took = bench.now().since(began);
     assert!(took >= LONG && took < LONG + STEP, "{took:?}");
     bench.told(top.id(), mark, &["exit a: shutdown"]).await;
-    same(&bench, &errors(&bench, mark), &0);
+    assert_eq!(errors(&bench, mark), 0);
 }
 
 async fn c29_dynamic_children_stop_side_by_side(bench: Bench) {
@@ -132,15 +128,11 @@ async fn c29_dynamic_children_stop_side_by_side(bench: Bench) {
     top.start_child(brutal).await.expect("it starts");
 
     let began = bench.now();
-    same(
-        &bench,
-        &top.stop(STOP_LIMIT).await,
-        &Ok(ExitReason::SHUTDOWN),
-    );
+    assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     let took = bench.now().since(began);
     // The longest takes five seconds; one after the other they would take 17.
     assert!(took >= 5 * SECOND && took < 5 * SECOND + STEP, "{took:?}");
-    same(&bench, &bench.node().process_count(), &0);
+    assert_eq!(bench.node().process_count(), 0);
 }
 
 /// Ways in which a child ends by itself.
@@ -164,12 +156,12 @@ async fn c30_a_child_that_ends_by_itself_while_being_stopped_is_seen_once(bench:
             bench.cue("a", cue.clone());
             let stopped = top.terminate_child("a").await;
             if restart == Restart::Permanent {
-                same(&bench, &stopped, &Ok(()));
-                same(&bench, &top.delete_child("a").await, &Ok(()));
+                assert_eq!(stopped, Ok(()));
+                assert_eq!(top.delete_child("a").await, Ok(()));
             }
             let count = top.count_children().await.expect("it answers");
-            same(&bench, &count.specs, &0);
-            same(&bench, &seen(&bench, started.process), &1);
+            assert_eq!(count.specs, 0);
+            assert_eq!(seen(&bench, started.process), 1);
             assert!(errors(&bench, mark) <= 1);
             // Discard an unconsumed command so that the next incarnation does not receive
             // it.
@@ -191,9 +183,9 @@ async fn c30_a_dynamic_child_that_ends_by_itself_while_being_stopped_is_seen_onc
             bench.cue(name, cue.clone());
         }
         let stopped = top.stop(STOP_LIMIT).await;
-        same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+        assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
         for process in processes {
-            same(&bench, &seen(&bench, process), &1);
+            assert_eq!(seen(&bench, process), 1);
         }
         for name in ["a", "b", "c"] {
             bench.clear_cues(name);
@@ -215,14 +207,10 @@ async fn c31_a_dynamic_child_that_stops_badly_is_reported_and_the_others_still_s
         processes.push(process);
     }
     let mark = bench.mark();
-    same(
-        &bench,
-        &top.stop(STOP_LIMIT).await,
-        &Ok(ExitReason::SHUTDOWN),
-    );
-    same(&bench, &errors(&bench, mark), &2);
+    assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
+    assert_eq!(errors(&bench, mark), 2);
     for process in processes {
-        same(&bench, &seen(&bench, process), &1);
+        assert_eq!(seen(&bench, process), 1);
     }
 }
 
@@ -241,12 +229,8 @@ async fn c32_a_child_that_unlinked_itself_is_stopped_all_the_same(bench: Bench) 
     let top = bench.supervise(under(child.trap_exit(true))).await;
     bench.quiet().await;
     let (mark, began) = (bench.mark(), bench.now());
-    same(
-        &bench,
-        &top.stop(STOP_LIMIT).await,
-        &Ok(ExitReason::SHUTDOWN),
-    );
+    assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     assert!(bench.now().since(began) < STEP);
     bench.told(top.id(), mark, &["exit a: shutdown"]).await;
-    same(&bench, &errors(&bench, mark), &0);
+    assert_eq!(errors(&bench, mark), 0);
 }

@@ -6,7 +6,7 @@ use steadfast::supervision::{
     AutoShutdown, ChildSpec, Restart, Strategy, SupervisorRef, SupervisorSpec,
 };
 
-use super::harness::{Cue, LONG, Mark, STOP_LIMIT, same};
+use super::harness::{Cue, LONG, Mark, STOP_LIMIT};
 use super::{Bench, cases};
 
 cases! {
@@ -49,10 +49,10 @@ fn family(
 /// Asserts that the supervisor stopped its children and shut down automatically.
 async fn shut_down(bench: &Bench, top: &SupervisorRef, mark: Mark, story: &[&str]) {
     let reason = bench.exit_of(top.id()).await;
-    same(bench, &reason, &ExitReason::SHUTDOWN);
+    assert_eq!(reason, ExitReason::SHUTDOWN);
     bench.told(top.id(), mark, story).await;
-    same(bench, &decided(bench, mark), &1);
-    same(bench, &bench.node().process_count(), &0);
+    assert_eq!(decided(bench, mark), 1);
+    assert_eq!(bench.node().process_count(), 0);
 }
 
 /// How often a supervisor decided to shut down.
@@ -124,7 +124,7 @@ async fn c40_any_a_significant_transient_child_that_crashes_is_restarted(bench: 
     bench
         .told(top.id(), mark, &["exit s1: killed", "start s1"])
         .await;
-    same(&bench, &decided(&bench, Mark::default()), &0);
+    assert_eq!(decided(&bench, Mark::default()), 0);
 }
 
 async fn c40_any_a_significant_temporary_child_ends_the_supervisor_however_it_ends(bench: Bench) {
@@ -157,7 +157,7 @@ async fn c40_any_an_insignificant_child_ends_nothing(bench: Bench) {
     bench
         .told(top.id(), mark, &["exit x: normal", "exit y: panic: boom"])
         .await;
-    same(&bench, &decided(&bench, mark), &0);
+    assert_eq!(decided(&bench, mark), 0);
 }
 
 async fn c41_all_only_the_last_significant_end_ends_the_supervisor(bench: Bench) {
@@ -170,7 +170,7 @@ async fn c41_all_only_the_last_significant_end_ends_the_supervisor(bench: Bench)
             let mark = bench.mark();
             bench.cue("s2", Cue::End(ExitReason::Normal));
             bench.told(top.id(), mark, &["exit s2: normal"]).await;
-            same(&bench, &decided(&bench, mark), &0);
+            assert_eq!(decided(&bench, mark), 0);
             let mark = bench.mark();
             bench.cue("s1", Cue::End(ExitReason::Normal));
             let story = [
@@ -189,7 +189,7 @@ async fn c41_all_the_last_one_that_runs_counts_even_if_another_was_terminated(be
         let spec = family(&bench, Strategy::OneForOne, all, restart);
         let top = bench.supervise(spec).await;
         let mark = bench.mark();
-        same(&bench, &top.terminate_child("s2").await, &Ok(()));
+        assert_eq!(top.terminate_child("s2").await, Ok(()));
         bench.told(top.id(), mark, &["exit s2: shutdown"]).await;
         let mark = bench.mark();
         bench.cue("s1", Cue::End(ExitReason::Normal));
@@ -209,13 +209,13 @@ async fn c42_a_significant_child_that_is_terminated_ends_nothing(bench: Bench) {
                 let spec = family(&bench, strategy, auto_shutdown, restart);
                 let top = bench.supervise(spec).await;
                 let mark = bench.mark();
-                same(&bench, &top.terminate_child("s1").await, &Ok(()));
-                same(&bench, &top.terminate_child("s2").await, &Ok(()));
+                assert_eq!(top.terminate_child("s1").await, Ok(()));
+                assert_eq!(top.terminate_child("s2").await, Ok(()));
                 let story = ["exit s1: shutdown", "exit s2: shutdown"];
                 bench.told(top.id(), mark, &story).await;
-                same(&bench, &decided(&bench, mark), &0);
+                assert_eq!(decided(&bench, mark), 0);
                 let stopped = top.stop(STOP_LIMIT).await;
-                same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+                assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
             }
         }
     }
@@ -242,9 +242,9 @@ async fn c42_a_significant_bystander_of_a_restart_ends_nothing(bench: Bench) {
                 }
                 story.push("start last");
                 bench.told(top.id(), mark, &story).await;
-                same(&bench, &decided(&bench, mark), &0);
+                assert_eq!(decided(&bench, mark), 0);
                 let stopped = top.stop(STOP_LIMIT).await;
-                same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+                assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
             }
         }
     }

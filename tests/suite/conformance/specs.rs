@@ -8,7 +8,7 @@ use steadfast::supervision::{
     ShutdownPolicy, SpecError, StartChildError, StartError, Strategy, Supervisor, SupervisorSpec,
 };
 
-use super::harness::{LONG_BACKOFF, Mark, same};
+use super::harness::{LONG_BACKOFF, Mark};
 use super::{Bench, cases};
 
 cases! {
@@ -105,13 +105,13 @@ fn wrong_specs(bench: &Bench) -> Vec<(SupervisorSpec, SpecError)> {
 
 async fn c02_an_invalid_spec_is_refused_by_name_and_starts_nothing(bench: Bench) {
     for (spec, error) in wrong_specs(&bench) {
-        same(&bench, &spec.validate(), &Err(error.clone()));
+        assert_eq!(spec.validate(), Err(error.clone()));
         let started = Supervisor::start(bench.node(), "top", spec).await;
-        same(&bench, &started.err(), &Some(StartError::Invalid(error)));
+        assert_eq!(started.err(), Some(StartError::Invalid(error)));
     }
     bench.quiet().await;
     let any_start = |event: &Event| matches!(event, Event::Supervision(_) | Event::Process(_));
-    same(&bench, &bench.count(Mark::default(), any_start), &0);
+    assert_eq!(bench.count(Mark::default(), any_start), 0);
 }
 
 async fn c02_an_invalid_nested_spec_is_refused_with_the_outer_one(bench: Bench) {
@@ -124,10 +124,10 @@ async fn c02_an_invalid_nested_spec_is_refused_with_the_outer_one(bench: Bench) 
             source: Box::new(error),
         };
         let started = Supervisor::start(bench.node(), "top", outer).await;
-        same(&bench, &started.err(), &Some(StartError::Invalid(nested)));
+        assert_eq!(started.err(), Some(StartError::Invalid(nested)));
     }
     bench.quiet().await;
-    same(&bench, &bench.node().process_count(), &0);
+    assert_eq!(bench.node().process_count(), 0);
 }
 
 async fn c02_an_invalid_child_is_refused_and_the_others_stay(bench: Bench) {
@@ -136,15 +136,11 @@ async fn c02_an_invalid_child_is_refused_and_the_others_stay(bench: Bench) {
     let mark = bench.mark();
     let refused = top.start_child(bench.worker("")).await.err();
     let missing = StartChildError::Invalid(SpecError::MissingId);
-    same(&bench, &refused, &Some(missing));
+    assert_eq!(refused, Some(missing));
     let significant = bench.worker("s").restart(Restart::Temporary);
     let refused = top.start_child(significant.significant(true)).await.err();
     let under_never = SpecError::SignificantUnderNever { child: "s".into() };
-    same(
-        &bench,
-        &refused,
-        &Some(StartChildError::Invalid(under_never)),
-    );
+    assert_eq!(refused, Some(StartChildError::Invalid(under_never)));
     bench.told(top.id(), mark, &[]).await;
     let added = |event: &Event| {
         let Event::Supervision(event) = event else {
@@ -152,5 +148,5 @@ async fn c02_an_invalid_child_is_refused_and_the_others_stay(bench: Bench) {
         };
         matches!(event, SupervisionEvent::ChildAdded { .. })
     };
-    same(&bench, &bench.count(mark, added), &0);
+    assert_eq!(bench.count(mark, added), 0);
 }

@@ -11,7 +11,7 @@ use steadfast::supervision::{
     TerminateChildError, WhichChildError,
 };
 
-use super::harness::{Cue, LONG, LONG_BACKOFF, Ledger, Mark, Opening, STOP_LIMIT, same};
+use super::harness::{Cue, LONG, LONG_BACKOFF, Ledger, Mark, Opening, STOP_LIMIT};
 use super::{Bench, cases};
 
 cases! {
@@ -70,27 +70,15 @@ async fn c04_a_permanent_or_transient_child_that_ignores_its_start_keeps_its_spe
             &["ignore a", "ignore b", "start c"],
         )
         .await;
-    same(
-        &bench,
-        &status(&top, "a").await,
-        &Some(ChildStatus::Stopped),
-    );
-    same(
-        &bench,
-        &status(&top, "b").await,
-        &Some(ChildStatus::Stopped),
-    );
+    assert_eq!(status(&top, "a").await, Some(ChildStatus::Stopped));
+    assert_eq!(status(&top, "b").await, Some(ChildStatus::Stopped));
 
     let refused = top.start_child(bench.worker("d")).await.err();
-    same(&bench, &refused, &Some(StartChildError::Ignored));
-    same(
-        &bench,
-        &status(&top, "d").await,
-        &Some(ChildStatus::Stopped),
-    );
+    assert_eq!(refused, Some(StartChildError::Ignored));
+    assert_eq!(status(&top, "d").await, Some(ChildStatus::Stopped));
     // A spec that is kept can be started later.
     let started = top.restart_child("d").await.map(|_| ());
-    same(&bench, &started, &Ok(()));
+    assert_eq!(started, Ok(()));
 }
 
 async fn c04_a_temporary_child_that_ignores_its_start_loses_its_spec(bench: Bench) {
@@ -98,13 +86,13 @@ async fn c04_a_temporary_child_that_ignores_its_start_loses_its_spec(bench: Benc
     bench.next_openings("b", [Opening::Ignore]);
     let temporary = |name| bench.worker(name).restart(Restart::Temporary);
     let top = bench.supervise(empty().child(temporary("a"))).await;
-    same(&bench, &status(&top, "a").await, &None);
+    assert_eq!(status(&top, "a").await, None);
     let refused = top.start_child(temporary("b")).await.err();
-    same(&bench, &refused, &Some(StartChildError::Ignored));
-    same(&bench, &status(&top, "b").await, &None);
+    assert_eq!(refused, Some(StartChildError::Ignored));
+    assert_eq!(status(&top, "b").await, None);
     // Their IDs can be reused.
     let started = top.start_child(temporary("a")).await.map(|_| ());
-    same(&bench, &started, &Ok(()));
+    assert_eq!(started, Ok(()));
 }
 
 async fn c04_a_dynamic_child_that_ignores_its_start_is_dropped(bench: Bench) {
@@ -112,13 +100,13 @@ async fn c04_a_dynamic_child_that_ignores_its_start_is_dropped(bench: Bench) {
     for restart in [Restart::Permanent, Restart::Transient, Restart::Temporary] {
         bench.next_openings("a", [Opening::Ignore]);
         let refused = top.start_child(bench.worker("a").restart(restart)).await;
-        same(&bench, &refused.err(), &Some(StartChildError::Ignored));
+        assert_eq!(refused.err(), Some(StartChildError::Ignored));
     }
     let count = top.count_children().await.expect("it answers");
-    same(&bench, &count.specs, &0);
+    assert_eq!(count.specs, 0);
     // A later stop is clean.
     let stopped = top.stop(STOP_LIMIT).await;
-    same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
 }
 
 async fn c05_what_a_child_hands_over_reaches_whoever_started_it(bench: Bench) {
@@ -126,7 +114,7 @@ async fn c05_what_a_child_hands_over_reaches_whoever_started_it(bench: Bench) {
     bench.next_openings("a", numbers);
     let top = bench.supervise(empty()).await;
     let started = top.start_child(bench.worker("a")).await;
-    same(&bench, &started.ok().as_ref().and_then(number), &Some(1));
+    assert_eq!(started.ok().as_ref().and_then(number), Some(1));
 
     // The start info does not affect an automatic restart.
     let mark = bench.mark();
@@ -135,14 +123,14 @@ async fn c05_what_a_child_hands_over_reaches_whoever_started_it(bench: Bench) {
         .told(top.id(), mark, &["exit a: panic: boom", "start a"])
         .await;
 
-    same(&bench, &top.terminate_child("a").await, &Ok(()));
+    assert_eq!(top.terminate_child("a").await, Ok(()));
     let started = top.restart_child("a").await;
-    same(&bench, &started.ok().as_ref().and_then(number), &Some(3));
+    assert_eq!(started.ok().as_ref().and_then(number), Some(3));
 
     let dynamic = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     bench.next_openings("b", [Opening::UpWith(4)]);
     let started = dynamic.start_child(bench.worker("b")).await;
-    same(&bench, &started.ok().as_ref().and_then(number), &Some(4));
+    assert_eq!(started.ok().as_ref().and_then(number), Some(4));
 }
 
 async fn c06_a_child_that_fails_to_start_leaves_no_spec(bench: Bench) {
@@ -158,36 +146,32 @@ async fn c06_a_child_that_fails_to_start_leaves_no_spec(bench: Bench) {
         bench.next_openings("a", [opening.clone(), opening]);
         let failed = Some(StartChildError::Failed(reason));
         let refused = top.start_child(bench.worker("a")).await.err();
-        same(&bench, &refused, &failed);
-        same(&bench, &status(&top, "a").await, &None);
+        assert_eq!(refused, failed);
+        assert_eq!(status(&top, "a").await, None);
         let refused = dynamic.start_child(bench.worker("a")).await.err();
-        same(&bench, &refused, &failed);
+        assert_eq!(refused, failed);
         let count = dynamic.count_children().await.expect("it answers");
-        same(&bench, &count.specs, &0);
+        assert_eq!(count.specs, 0);
     }
     let started = top.start_child(bench.worker("a")).await.map(|_| ());
-    same(&bench, &started, &Ok(()));
+    assert_eq!(started, Ok(()));
 }
 
 async fn c06_a_failed_restart_on_request_keeps_the_spec(bench: Bench) {
     let top = bench.supervise(empty().child(bench.worker("a"))).await;
-    same(&bench, &top.terminate_child("a").await, &Ok(()));
+    assert_eq!(top.terminate_child("a").await, Ok(()));
     for (opening, reason) in [
         (Opening::Fail("no"), ExitReason::failed("no")),
         (Opening::Panic("boom"), ExitReason::Panic("boom".into())),
     ] {
         bench.next_openings("a", [opening]);
         let refused = top.restart_child("a").await.err();
-        same(&bench, &refused, &Some(RestartChildError::Failed(reason)));
-        same(
-            &bench,
-            &status(&top, "a").await,
-            &Some(ChildStatus::Stopped),
-        );
+        assert_eq!(refused, Some(RestartChildError::Failed(reason)));
+        assert_eq!(status(&top, "a").await, Some(ChildStatus::Stopped));
     }
     // The failed starts were on request, so none of them counted as a restart, of
     // which the supervisor allows only one.
-    same(&bench, &top.restart_child("a").await.map(|_| ()), &Ok(()));
+    assert_eq!(top.restart_child("a").await.map(|_| ()), Ok(()));
 }
 
 async fn c07_an_id_in_use_is_refused(bench: Bench) {
@@ -196,21 +180,17 @@ async fn c07_an_id_in_use_is_refused(bench: Bench) {
     let running = running.expect("it runs");
     let mark = bench.mark();
     let refused = top.start_child(bench.worker("a")).await.err();
-    same(
-        &bench,
-        &refused,
-        &Some(StartChildError::AlreadyStarted(running)),
-    );
+    assert_eq!(refused, Some(StartChildError::AlreadyStarted(running)));
     bench.told(top.id(), mark, &[]).await;
 
-    same(&bench, &top.terminate_child("a").await, &Ok(()));
+    assert_eq!(top.terminate_child("a").await, Ok(()));
     let refused = top.start_child(bench.worker("a")).await.err();
-    same(&bench, &refused, &Some(StartChildError::AlreadyPresent));
+    assert_eq!(refused, Some(StartChildError::AlreadyPresent));
 
     // Once the spec is deleted the id is free.
-    same(&bench, &top.delete_child("a").await, &Ok(()));
+    assert_eq!(top.delete_child("a").await, Ok(()));
     let started = top.start_child(bench.worker("a")).await.map(|_| ());
-    same(&bench, &started, &Ok(()));
+    assert_eq!(started, Ok(()));
 }
 
 async fn c09_a_restart_on_request_names_what_is_in_its_way(bench: Bench) {
@@ -222,20 +202,20 @@ async fn c09_a_restart_on_request_names_what_is_in_its_way(bench: Bench) {
     let error = |answer: Result<StartedChild, RestartChildError>| answer.err();
 
     let running = Some(RestartChildError::Running);
-    same(&bench, &error(top.restart_child("a").await), &running);
-    same(&bench, &error(top.restart_child("t").await), &running);
+    assert_eq!(error(top.restart_child("a").await), running);
+    assert_eq!(error(top.restart_child("t").await), running);
     let unknown = Some(RestartChildError::NotFound);
-    same(&bench, &error(top.restart_child("nobody").await), &unknown);
+    assert_eq!(error(top.restart_child("nobody").await), unknown);
 
     bench.cue("a", Cue::Panic("boom"));
     bench.quiet().await;
     let restarting = Some(RestartChildError::Restarting);
-    same(&bench, &error(top.restart_child("a").await), &restarting);
+    assert_eq!(error(top.restart_child("a").await), restarting);
 
     // A temporary child leaves no spec behind.
     bench.cue("t", Cue::End(ExitReason::Normal));
     bench.quiet().await;
-    same(&bench, &error(top.restart_child("t").await), &unknown);
+    assert_eq!(error(top.restart_child("t").await), unknown);
 }
 
 async fn c10_a_child_is_stopped_once_and_again_without_complaint(bench: Bench) {
@@ -247,37 +227,25 @@ async fn c10_a_child_is_stopped_once_and_again_without_complaint(bench: Bench) {
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
     for _again in 0..2 {
-        same(&bench, &top.terminate_child("a").await, &Ok(()));
-        same(
-            &bench,
-            &status(&top, "a").await,
-            &Some(ChildStatus::Stopped),
-        );
+        assert_eq!(top.terminate_child("a").await, Ok(()));
+        assert_eq!(status(&top, "a").await, Some(ChildStatus::Stopped));
     }
     bench.told(top.id(), mark, &["exit a: shutdown"]).await;
 
     // A child that is terminated while restarting stays stopped.
     bench.cue("b", Cue::Panic("boom"));
     bench.quiet().await;
-    same(
-        &bench,
-        &status(&top, "b").await,
-        &Some(ChildStatus::Restarting),
-    );
+    assert_eq!(status(&top, "b").await, Some(ChildStatus::Restarting));
     let mark = bench.mark();
-    same(&bench, &top.terminate_child("b").await, &Ok(()));
-    same(
-        &bench,
-        &status(&top, "b").await,
-        &Some(ChildStatus::Stopped),
-    );
+    assert_eq!(top.terminate_child("b").await, Ok(()));
+    assert_eq!(status(&top, "b").await, Some(ChildStatus::Stopped));
     bench.pass(LONG).await;
     bench.told(top.id(), mark, &[]).await;
 
-    same(&bench, &top.terminate_child("t").await, &Ok(()));
-    same(&bench, &status(&top, "t").await, &None);
+    assert_eq!(top.terminate_child("t").await, Ok(()));
+    assert_eq!(status(&top, "t").await, None);
     let unknown = Err(TerminateChildError::NotFound);
-    same(&bench, &top.terminate_child("t").await, &unknown);
+    assert_eq!(top.terminate_child("t").await, unknown);
 }
 
 async fn c10_a_dynamic_child_is_stopped_even_while_it_is_being_restarted(bench: Bench) {
@@ -289,18 +257,18 @@ async fn c10_a_dynamic_child_is_stopped_even_while_it_is_being_restarted(bench: 
     bench.cue("a", Cue::Panic("boom"));
     bench.quiet().await;
     // It is identified by its previous process.
-    same(&bench, &top.terminate_child(a.process).await, &Ok(()));
-    same(&bench, &top.terminate_child(b.process).await, &Ok(()));
+    assert_eq!(top.terminate_child(a.process).await, Ok(()));
+    assert_eq!(top.terminate_child(b.process).await, Ok(()));
     bench.pass(LONG).await;
     let story = ["exit a#1: panic: boom", "exit b#2: shutdown"];
     bench.told(top.id(), mark, &story).await;
     // A terminated dynamic child is removed, so a second call returns `NotFound`, as in
     // Elixir.
     let unknown = Err(TerminateChildError::NotFound);
-    same(&bench, &top.terminate_child(a.process).await, &unknown);
-    same(&bench, &top.terminate_child(b.process).await, &unknown);
+    assert_eq!(top.terminate_child(a.process).await, unknown);
+    assert_eq!(top.terminate_child(b.process).await, unknown);
     let count = top.count_children().await.expect("it answers");
-    same(&bench, &count.specs, &0);
+    assert_eq!(count.specs, 0);
 }
 
 async fn c54_a_child_that_calls_the_supervisor_that_awaits_it_is_refused_at_once(bench: Bench) {
@@ -323,15 +291,11 @@ async fn c54_a_child_that_calls_the_supervisor_that_awaits_it_is_refused_at_once
     });
     let asks = asks.acknowledged(LONG).trap_exit(true);
     let top = bench.supervise(empty().child(asks)).await;
-    same(&bench, &above.set(top.clone()).is_ok(), &true);
+    assert!(above.set(top.clone()).is_ok());
     let begun = bench.now();
-    same(&bench, &top.restart_group("asks").await, &Ok(()));
+    assert_eq!(top.restart_group("asks").await, Ok(()));
     bench.quiet().await;
-    same(
-        &bench,
-        &(bench.now().since(begun) < Duration::from_secs(1)),
-        &true,
-    );
+    assert!(bench.now().since(begun) < Duration::from_secs(1));
     let refused = Some(StartChildError::Call(SupervisorCallError::WouldDeadlock));
-    same(&bench, &told.take(), &vec![refused.clone(), refused]);
+    assert_eq!(told.take(), [refused.clone(), refused]);
 }

@@ -11,7 +11,7 @@ use steadfast::supervision::tasks::{
     OnTimeout, StreamError, StreamOptions, StreamOptionsError, TaskError,
 };
 
-use super::harness::{LONG, Ledger, Mark, same};
+use super::harness::{LONG, Ledger, Mark};
 use super::tasks::{forever, task_supervisor};
 use super::{Bench, cases};
 
@@ -87,7 +87,7 @@ async fn d10_never_more_tasks_run_than_allowed(bench: Bench) {
             assert_eq!(seen.into_iter().max(), Some(4));
         })
         .await;
-    same(&bench, &most(&bench, mark), &4);
+    assert_eq!(most(&bench, mark), 4);
 }
 
 async fn d10_an_ordered_stream_keeps_the_order_though_the_slowest_is_first(bench: Bench) {
@@ -180,7 +180,7 @@ async fn d11_a_consumer_that_stops_early_ends_the_rest_and_hears_nothing_more(be
             }
         })
         .await;
-    same(&bench, &bench.incidents(mark), &Vec::new());
+    assert_eq!(bench.incidents(mark), []);
 }
 
 async fn d11_a_consumer_that_crashes_ends_the_rest(bench: Bench) {
@@ -196,10 +196,10 @@ async fn d11_a_consumer_that_crashes_ends_the_rest(bench: Bench) {
         assert!(first.is_none(), "{first:?}");
     });
     let reason = bench.exit_of(consumer).await;
-    same(&bench, &reason, &ExitReason::Panic("Some(Ok(1))".into()));
+    assert_eq!(reason, ExitReason::Panic("Some(Ok(1))".into()));
     bench.quiet().await;
     assert!(count.take_one() > 0, "others were running");
-    same(&bench, &tasks.task_count(), &0);
+    assert_eq!(tasks.task_count(), 0);
 }
 
 async fn d11_a_stream_that_is_read_to_its_end_leaves_nothing(bench: Bench) {
@@ -258,8 +258,8 @@ async fn d12_a_late_task_is_killed_and_its_place_says_so_with_its_input(bench: B
         .await;
     let killed = bench.exits(mark).into_iter();
     let killed = killed.filter(|(_, why)| *why == ExitReason::Killed);
-    same(&bench, &killed.count(), &4);
-    same(&bench, &bench.incidents(mark), &Vec::new());
+    assert_eq!(killed.count(), 4);
+    assert_eq!(bench.incidents(mark), []);
 }
 
 async fn d12_a_late_task_ends_the_stream_and_its_caller_if_told_to(bench: Bench) {
@@ -280,7 +280,7 @@ async fn d12_a_late_task_ends_the_stream_and_its_caller_if_told_to(bench: Bench)
     let took = bench.now().since(began);
     assert!(took >= 5 * SECOND && took < 5 * SECOND + STEP, "{took:?}");
     bench.quiet().await;
-    same(&bench, &tasks.task_count(), &0);
+    assert_eq!(tasks.task_count(), 0);
 
     // A caller that traps exits sees the failure and receives an exit request.
     bench
@@ -341,7 +341,7 @@ async fn d12_a_failure_takes_its_place_or_fails_the_caller(bench: Bench) {
             .expect("the options are right");
         while stream.next().await.is_some() {}
     });
-    same(&bench, &bench.exit_of(caller).await, &reason);
+    assert_eq!(bench.exit_of(caller).await, reason);
 }
 
 async fn d14_wrong_options_are_refused_and_start_nothing(bench: Bench) {
@@ -370,5 +370,5 @@ async fn d14_wrong_options_are_refused_and_start_nothing(bench: Bench) {
             }
         })
         .await;
-    same(&bench, &most(&bench, mark), &0);
+    assert_eq!(most(&bench, mark), 0);
 }

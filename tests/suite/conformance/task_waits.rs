@@ -9,7 +9,7 @@ use steadfast::supervision::tasks::{
     LateTasks, Task, TaskError, TaskSupervisorRef, WaitMany, Waited, wait_many,
 };
 
-use super::harness::{LONG, Ledger, Mark, same};
+use super::harness::{LONG, Ledger, Mark};
 use super::tasks::{forever, task_supervisor};
 use super::{Bench, cases};
 
@@ -66,7 +66,7 @@ async fn d04_a_wait_that_is_over_leaves_nothing_behind(bench: Bench) {
             assert_eq!(context.try_signal(), None);
         })
         .await;
-    same(&bench, &bench.incidents(Mark::default()), &Vec::new());
+    assert_eq!(bench.incidents(Mark::default()), []);
 }
 
 async fn d04_a_late_answer_is_discarded(bench: Bench) {
@@ -93,7 +93,7 @@ async fn d04_a_late_answer_is_discarded(bench: Bench) {
             assert_eq!(tasks.task_count(), 0);
         })
         .await;
-    same(&bench, &bench.incidents(Mark::default()), &Vec::new());
+    assert_eq!(bench.incidents(Mark::default()), []);
 }
 
 async fn d04_an_answer_at_the_last_instant_is_taken(bench: Bench) {
@@ -211,7 +211,7 @@ async fn d06_a_stop_of_a_task_without_an_answer_gives_none(bench: Bench) {
             }
         })
         .await;
-    same(&bench, &bench.incidents(Mark::default()), &Vec::new());
+    assert_eq!(bench.incidents(Mark::default()), []);
 }
 
 async fn d06_a_stop_of_a_task_that_fails_gives_its_failure(bench: Bench) {
@@ -251,7 +251,7 @@ async fn d06_a_stop_of_a_task_that_fails_gives_its_failure(bench: Bench) {
             assert_eq!(context.try_signal(), None);
         })
         .await;
-    same(&bench, &bench.incidents(Mark::default()), &Vec::new());
+    assert_eq!(bench.incidents(Mark::default()), []);
 }
 
 async fn d06_a_stop_that_takes_too_long_kills(bench: Bench) {
@@ -310,8 +310,8 @@ async fn d07_a_task_has_one_owner_who_can_pass_it_on(bench: Bench) {
     let second = bench.start(ProcessSpec::new("second"), |_| async move {
         given.write(task.wait(LONG).await);
     });
-    same(&bench, &bench.exit_of(second).await, &ExitReason::Normal);
-    same(&bench, &answers.take_one(), &Ok(3));
+    assert_eq!(bench.exit_of(second).await, ExitReason::Normal);
+    assert_eq!(answers.take_one(), Ok(3));
     assert!(bench.node().is_alive(first));
 }
 
@@ -391,5 +391,5 @@ async fn d09_late_tasks_are_kept_ignored_or_killed_as_told(bench: Bench) {
             }
         })
         .await;
-    same(&bench, &bench.incidents(Mark::default()), &Vec::new());
+    assert_eq!(bench.incidents(Mark::default()), []);
 }

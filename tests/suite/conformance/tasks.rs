@@ -10,7 +10,7 @@ use steadfast::supervision::tasks::{
 };
 use steadfast::supervision::{Strategy, SupervisorSpec};
 
-use super::harness::{LONG, Ledger, Mark, STOP_LIMIT, same};
+use super::harness::{LONG, Ledger, Mark, STOP_LIMIT};
 use super::{Bench, cases, cases_on_threads};
 
 cases! {
@@ -98,8 +98,8 @@ async fn d01_a_task_is_linked_to_its_caller(bench: Bench) {
     assert!(ended.contains(&(caller, ExitReason::failed("no"))));
     let task = ended.iter().find(|(process, _)| *process == processes[1]);
     assert!(task.is_some(), "{ended:?}");
-    same(&bench, &ended.len(), &2);
-    same(&bench, &tasks.task_count(), &1);
+    assert_eq!(ended.len(), 2);
+    assert_eq!(tasks.task_count(), 1);
 }
 
 async fn d02_a_linked_task_that_panics_fails_its_caller_with_the_reason(bench: Bench) {
@@ -109,11 +109,11 @@ async fn d02_a_linked_task_that_panics_fails_its_caller_with_the_reason(bench: B
         let task = tasks.spawn_async(&context, "bad", |_| async { panic!("boom") });
         let _never: Result<(), _> = task.expect("it starts").wait(LONG).await;
     });
-    same(&bench, &bench.exit_of(caller).await, &boom());
+    assert_eq!(bench.exit_of(caller).await, boom());
     bench.quiet().await;
     // The link delivered the failure, so no incident is reported.
-    same(&bench, &bench.exits(mark).len(), &2);
-    same(&bench, &bench.incidents(mark), &Vec::new());
+    assert_eq!(bench.exits(mark).len(), 2);
+    assert_eq!(bench.incidents(mark), []);
 }
 
 async fn d02_a_linked_task_that_panics_is_a_signal_for_a_caller_that_traps_exits(bench: Bench) {
@@ -163,7 +163,7 @@ async fn d02_an_unlinked_task_that_panics_is_an_error_for_its_caller_only(bench:
             assert_eq!(bystander.wait(LONG).await, Ok(7));
         })
         .await;
-    same(&bench, &bench.incidents(mark), &Vec::new());
+    assert_eq!(bench.incidents(mark), []);
 
     // Without a waiter, the supervisor reports the failure.
     let tasks = task_supervisor(&bench);
@@ -178,8 +178,8 @@ async fn d02_an_unlinked_task_that_panics_is_an_error_for_its_caller_only(bench:
         .await;
     bench.quiet().await;
     let reported = bench.incidents(mark);
-    same(&bench, &reported.len(), &1);
-    same(&bench, &reported[0].0, &Severity::Error);
+    assert_eq!(reported.len(), 1);
+    assert_eq!(reported[0].0, Severity::Error);
     assert!(reported[0].1.contains("error: no"), "{reported:?}");
 }
 
@@ -247,22 +247,18 @@ async fn d17_a_supervisor_that_is_killed_takes_all_its_tasks_along(bench: Bench)
         told.write(context.runtime().now());
     });
     bench.quiet().await;
-    same(&bench, &tasks.task_count(), &6);
+    assert_eq!(tasks.task_count(), 6);
     let (mark, began) = (bench.mark(), bench.now());
     bench.node().kill(supervisor);
-    same(
-        &bench,
-        &bench.exit_of(supervisor).await,
-        &ExitReason::Killed,
-    );
+    assert_eq!(bench.exit_of(supervisor).await, ExitReason::Killed);
     // The waiting caller is notified, and no task outlives its supervisor.
-    same(&bench, &bench.exit_of(waiting).await, &ExitReason::Normal);
+    assert_eq!(bench.exit_of(waiting).await, ExitReason::Normal);
     assert!(answers.take_one().since(began) < STEP);
-    same(&bench, &bench.node().process_count(), &0);
+    assert_eq!(bench.node().process_count(), 0);
     let ends = bench.exits(mark);
     let order = ends.iter().position(|(process, _)| *process == supervisor);
     assert!(order >= Some(6), "{ends:?}");
-    same(&bench, &tasks.task_count(), &0);
+    assert_eq!(tasks.task_count(), 0);
 }
 
 async fn d17_a_supervisor_that_is_stopped_takes_all_its_tasks_along(bench: Bench) {
@@ -280,11 +276,11 @@ async fn d17_a_supervisor_that_is_stopped_takes_all_its_tasks_along(bench: Bench
             }
         })
         .await;
-    same(&bench, &tasks.task_count(), &5);
+    assert_eq!(tasks.task_count(), 5);
     let mark = bench.mark();
     let stopped = top.stop(STOP_LIMIT).await;
-    same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
-    same(&bench, &bench.node().process_count(), &0);
-    same(&bench, &bench.exits(mark).len(), &7);
-    same(&bench, &bench.incidents(Mark::default()), &Vec::new());
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert_eq!(bench.node().process_count(), 0);
+    assert_eq!(bench.exits(mark).len(), 7);
+    assert_eq!(bench.incidents(Mark::default()), []);
 }

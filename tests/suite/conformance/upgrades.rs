@@ -10,7 +10,7 @@ use steadfast::supervision::{
     SupervisorRef, SupervisorSpec,
 };
 
-use super::harness::{Cue, Fact, LONG, Manner, Mark, STOP_LIMIT, same};
+use super::harness::{Cue, Fact, LONG, Manner, Mark, STOP_LIMIT};
 use super::{Bench, cases};
 
 cases! {
@@ -69,9 +69,9 @@ async fn c66_a_new_strategy_applies_to_later_failures(bench: Bench) {
     let mut flags = any(&bench).flags();
     flags.strategy = Strategy::OneForAll;
     let mark = bench.mark();
-    same(&bench, &top.reconfigure(flags).await, &Ok(()));
-    same(&bench, &taken_over(&bench, mark), &1);
-    same(&bench, &processes(&top).await, &before);
+    assert_eq!(top.reconfigure(flags).await, Ok(()));
+    assert_eq!(taken_over(&bench, mark), 1);
+    assert_eq!(processes(&top).await, before);
     let all = [
         "exit b: panic: boom",
         "exit c: shutdown",
@@ -84,7 +84,7 @@ async fn c66_a_new_strategy_applies_to_later_failures(bench: Bench) {
 
     let rest = any(&bench).flags();
     let spec = SupervisorSpec::new(Strategy::RestForOne).intensity(10, rest.limit.period);
-    same(&bench, &top.upgrade(spec).await, &Ok(()));
+    assert_eq!(top.upgrade(spec).await, Ok(()));
     let rest = [
         "exit b: panic: boom",
         "exit c: shutdown",
@@ -101,14 +101,10 @@ async fn c66_a_new_intensity_counts_what_was_before(bench: Bench) {
     }
     let mut flags = any(&bench).flags();
     flags.limit.intensity = 4;
-    same(&bench, &top.reconfigure(flags).await, &Ok(()));
+    assert_eq!(top.reconfigure(flags).await, Ok(()));
     crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
     bench.cue("b", Cue::Panic("boom"));
-    same(
-        &bench,
-        &bench.exit_of(top.id()).await,
-        &ExitReason::SHUTDOWN,
-    );
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
 }
 
 async fn c66_new_child_specs_apply_to_later_ends_and_stops(bench: Bench) {
@@ -119,9 +115,9 @@ async fn c66_new_child_specs_apply_to_later_ends_and_stops(bench: Bench) {
         .intensity(10, LONG)
         .child(bench.worker("b").restart(Restart::Temporary))
         .child(slow.shutdown(ShutdownPolicy::Infinite));
-    same(&bench, &top.upgrade(upgrade).await, &Ok(()));
+    assert_eq!(top.upgrade(upgrade).await, Ok(()));
     // No child was restarted or reordered.
-    same(&bench, &processes(&top).await, &before);
+    assert_eq!(processes(&top).await, before);
 
     let mark = bench.mark();
     bench.cue("b", Cue::Panic("boom"));
@@ -129,17 +125,17 @@ async fn c66_new_child_specs_apply_to_later_ends_and_stops(bench: Bench) {
     bench.quiet().await;
     let children = top.which_children().await.expect("it answers");
     let ids: Vec<_> = children.iter().map(|child| child.id.to_string()).collect();
-    same(&bench, &ids, &vec!["c".to_owned(), "a".to_owned()]);
+    assert_eq!(ids, ["c".to_owned(), "a".to_owned()]);
 
     // The process of `c` is the old one, its next is new.
     bench.cue("c", Cue::Panic("boom"));
     bench.quiet().await;
     let began = bench.now();
-    same(&bench, &top.terminate_child("c").await, &Ok(()));
+    assert_eq!(top.terminate_child("c").await, Ok(()));
     let took = bench.now().since(began);
     assert!(took >= 3 * SECOND, "{took:?}");
     let exits = bench.exits(mark);
-    same(&bench, &exits.len(), &4);
+    assert_eq!(exits.len(), 4);
 }
 
 async fn c66_new_children_come_without_a_process_and_others_stay(bench: Bench) {
@@ -149,16 +145,12 @@ async fn c66_new_children_come_without_a_process_and_others_stay(bench: Bench) {
         .intensity(10, LONG)
         .child(bench.worker("a"))
         .child(bench.worker("d"));
-    same(&bench, &top.upgrade(upgrade).await, &Ok(()));
+    assert_eq!(top.upgrade(upgrade).await, Ok(()));
     let new = top.which_child("d").await.expect("it is there");
-    same(
-        &bench,
-        &(new.process, new.status),
-        &(None, ChildStatus::Stopped),
-    );
+    assert_eq!((new.process, new.status), (None, ChildStatus::Stopped));
     let mut expected = vec![None];
     expected.extend(before);
-    same(&bench, &processes(&top).await, &expected);
+    assert_eq!(processes(&top).await, expected);
     // From now on it belongs to the group.
     let story = [
         "exit b: panic: boom",
@@ -174,9 +166,9 @@ async fn c66_new_children_come_without_a_process_and_others_stay(bench: Bench) {
 
 /// Asserts that the supervisor's processes and strategy are unchanged.
 async fn unharmed(bench: &Bench, top: &SupervisorRef, mark: Mark, before: &Vec<Option<ProcessId>>) {
-    same(bench, &taken_over(bench, mark), &0);
-    same(bench, &processes(top).await, before);
-    same(bench, &bench.exits(mark), &Vec::new());
+    assert_eq!(taken_over(bench, mark), 0);
+    assert_eq!(processes(top).await, *before);
+    assert_eq!(bench.exits(mark), []);
 }
 
 async fn c66_wrong_settings_are_refused_without_damage(bench: Bench) {
@@ -225,7 +217,7 @@ async fn c66_wrong_settings_are_refused_without_damage(bench: Bench) {
     ];
     for (flags, error) in bad {
         let refused = top.reconfigure(flags).await;
-        same(&bench, &refused, &Err(error.into()));
+        assert_eq!(refused, Err(error.into()));
     }
     unharmed(&bench, &top, mark, &before).await;
     crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
@@ -258,7 +250,7 @@ async fn c66_an_upgrade_with_a_wrong_child_is_refused_without_damage(bench: Benc
             upgrade = upgrade.child(child);
         }
         let refused = top.upgrade(upgrade).await;
-        same(&bench, &refused, &Err(error.into()));
+        assert_eq!(refused, Err(error.into()));
     }
     unharmed(&bench, &top, mark, &before).await;
     crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
@@ -274,29 +266,21 @@ async fn c66_a_dynamic_supervisor_takes_over_new_settings(bench: Bench) {
     flags.max_children = 2;
     flags.limit.period = Duration::ZERO;
     let refused = top.reconfigure(flags).await;
-    same(&bench, &refused, &Err(SpecError::ZeroPeriod.into()));
+    assert_eq!(refused, Err(SpecError::ZeroPeriod.into()));
     top.start_child(bench.worker("b")).await.expect("it starts");
 
     flags.limit = RestartLimit {
         intensity: 0,
         period: LONG,
     };
-    same(&bench, &top.reconfigure(flags).await, &Ok(()));
+    assert_eq!(top.reconfigure(flags).await, Ok(()));
     // Children above the new maximum keep running, but new ones are rejected.
     let count = top.count_children().await.expect("it answers");
-    same(&bench, &count.active, &4);
+    assert_eq!(count.active, 4);
     let full = top.start_child(bench.worker("c")).await.err();
-    same(
-        &bench,
-        &full,
-        &Some(StartChildError::MaxChildren { limit: 2 }),
-    );
+    assert_eq!(full, Some(StartChildError::MaxChildren { limit: 2 }));
     bench.cue("b", Cue::Panic("boom"));
-    same(
-        &bench,
-        &bench.exit_of(top.id()).await,
-        &ExitReason::SHUTDOWN,
-    );
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
 }
 
 fn significant(bench: &Bench, name: &'static str) -> ChildSpec {
@@ -319,8 +303,8 @@ async fn ends_with(bench: &Bench, top: &SupervisorRef, name: &'static str) -> bo
     bench.quiet().await;
     let ended = !bench.node().is_alive(top.id());
     if ended {
-        same(bench, &bench.exit_of(top.id()).await, &ExitReason::SHUTDOWN);
-        same(bench, &bench.node().process_count(), &0);
+        assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
+        assert_eq!(bench.node().process_count(), 0);
     }
     ended
 }
@@ -345,7 +329,7 @@ async fn c77_auto_shutdown_that_is_turned_on_applies_to_later_exits(bench: Bench
             .auto_shutdown(auto_shutdown)
             .child(significant(&bench, "s1"))
             .child(significant(&bench, "s2"));
-        same(&bench, &top.upgrade(upgrade).await, &Ok(()));
+        assert_eq!(top.upgrade(upgrade).await, Ok(()));
         bench.quiet().await;
         assert!(bench.node().is_alive(top.id()), "nothing has ended since");
         assert!(ends_with(&bench, &top, "s2").await);
@@ -359,19 +343,19 @@ async fn c77_auto_shutdown_that_is_turned_off_applies_to_later_exits(bench: Benc
             .child(bench.worker("s1").restart(Restart::Transient))
             .child(bench.worker("s2").restart(Restart::Temporary))
             .child(bench.worker("s3").restart(Restart::Transient));
-        same(&bench, &top.upgrade(upgrade).await, &Ok(()));
+        assert_eq!(top.upgrade(upgrade).await, Ok(()));
         for name in ["s1", "s2", "s3"] {
             assert!(!ends_with(&bench, &top, name).await, "{name}");
         }
         let stopped = top.stop(STOP_LIMIT).await;
-        same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+        assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
     }
 }
 
 async fn c77_auto_shutdown_from_any_to_all_and_back(bench: Bench) {
     let (any, all) = (AutoShutdown::AnySignificant, AutoShutdown::AllSignificant);
     let top = bench.supervise(family(&bench, any)).await;
-    same(&bench, &set(&top, all).await, &Ok(()));
+    assert_eq!(set(&top, all).await, Ok(()));
     assert!(!ends_with(&bench, &top, "s1").await);
     assert!(!ends_with(&bench, &top, "s2").await);
     assert!(ends_with(&bench, &top, "s3").await);
@@ -379,7 +363,7 @@ async fn c77_auto_shutdown_from_any_to_all_and_back(bench: Bench) {
     let top = bench.supervise(family(&bench, all)).await;
     assert!(!ends_with(&bench, &top, "s1").await);
     // The exit that was before does not count now.
-    same(&bench, &set(&top, any).await, &Ok(()));
+    assert_eq!(set(&top, any).await, Ok(()));
     bench.quiet().await;
     assert!(bench.node().is_alive(top.id()));
     assert!(ends_with(&bench, &top, "s2").await);
@@ -397,7 +381,7 @@ async fn c77_significance_that_is_changed_applies_to_later_exits(bench: Bench) {
                 .restart(Restart::Temporary)
                 .significant(true),
         );
-    same(&bench, &top.upgrade(upgrade).await, &Ok(()));
+    assert_eq!(top.upgrade(upgrade).await, Ok(()));
     assert!(!ends_with(&bench, &top, "s1").await);
     assert!(ends_with(&bench, &top, "last").await);
 }
@@ -413,24 +397,24 @@ async fn c77_auto_shutdown_never_is_refused_while_a_child_is_significant(bench: 
         ))
     };
     let never = AutoShutdown::Never;
-    same(&bench, &set(&top, never).await, &refused("s1"));
+    assert_eq!(set(&top, never).await, refused("s1"));
     // Nor can an upgrade leave one behind, or make a permanent child significant.
     let upgrade = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("s1"))
         .child(bench.worker("s2"));
-    same(&bench, &top.upgrade(upgrade).await, &refused("s3"));
+    assert_eq!(top.upgrade(upgrade).await, refused("s3"));
     let upgrade = SupervisorSpec::new(Strategy::OneForOne)
         .auto_shutdown(any)
         .child(bench.worker("last").significant(true));
     let permanent = SpecError::SignificantPermanent {
         child: "last".into(),
     };
-    same(&bench, &top.upgrade(upgrade).await, &Err(permanent.into()));
+    assert_eq!(top.upgrade(upgrade).await, Err(permanent.into()));
     unharmed(&bench, &top, mark, &before).await;
 
     for child in ["s1", "s2", "s3"] {
-        same(&bench, &top.terminate_child(child).await, &Ok(()));
-        same(&bench, &top.delete_child(child).await, &Ok(()));
+        assert_eq!(top.terminate_child(child).await, Ok(()));
+        assert_eq!(top.delete_child(child).await, Ok(()));
     }
-    same(&bench, &set(&top, never).await, &Ok(()));
+    assert_eq!(set(&top, never).await, Ok(()));
 }

@@ -1,6 +1,5 @@
 //! The environment of a case.
 
-use std::fmt::Debug;
 use std::time::Duration;
 
 use steadfast::event::Event;
@@ -166,14 +165,4 @@ impl Bench {
         assert_eq!(self.node.process_count(), 0, "\n{}", self.journal);
         self.journal.records(stopping)
     }
-}
-
-/// Asserts equality, printing the journal on failure.
-#[track_caller]
-pub(crate) fn same<T: PartialEq + Debug>(bench: &Bench, found: &T, expected: &T) {
-    assert!(
-        found == expected,
-        "found    {found:?}\nexpected {expected:?}\n{}",
-        bench.journal
-    );
 }

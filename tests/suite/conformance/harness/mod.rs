@@ -13,7 +13,7 @@ mod task;
 mod witness;
 mod worlds;
 
-pub(crate) use bench::{Bench, same};
+pub(crate) use bench::Bench;
 pub(crate) use child_control::{Cue, Manner, Opening};
 pub(crate) use cluster::{Cluster, SCHEDULES};
 pub(crate) use journal::{Fact, Mark};

@@ -12,7 +12,7 @@ use steadfast::supervision::{
     SupervisorRef, SupervisorSpec,
 };
 
-use super::bench::{Bench, same};
+use super::bench::Bench;
 use super::child_control::Manner;
 use super::journal::{Fact, Mark};
 
@@ -106,7 +106,7 @@ impl Bench {
     {
         let process = self.start(ProcessSpec::new("actor"), body);
         let reason = self.exit_of(process).await;
-        same(self, &reason, &ExitReason::Normal);
+        assert_eq!(reason, ExitReason::Normal);
     }
 
     /// Waits until a process of this path exists that did not exist at `mark`.
@@ -266,6 +266,6 @@ impl Bench {
         self.quiet().await;
         let lines = self.since(Mark::default(), told);
         let expected: Vec<_> = expected.iter().map(|line| (*line).to_owned()).collect();
-        same(self, &lines, &expected);
+        assert_eq!(lines, expected);
     }
 }

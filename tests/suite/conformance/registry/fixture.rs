@@ -11,7 +11,7 @@ use steadfast::registry::{
 };
 
 use super::backends::Kind;
-use crate::conformance::harness::{Bench, Cue, Manner, Mark, same};
+use crate::conformance::harness::{Bench, Cue, Manner, Mark};
 
 /// The scope of unique names of every fixture.
 pub(super) const NAMES: &str = "names";
@@ -88,7 +88,7 @@ impl Fixture {
         let entry = entry.expect("the scope is open");
         let holder = holder.expect("the scope is open");
         // `lookup` and `whereis` always agree.
-        same(&self.bench, &entry.map(|entry| entry.process), &holder);
+        assert_eq!(entry.map(|entry| entry.process), holder);
         holder
     }
 
@@ -102,7 +102,7 @@ impl Fixture {
         let found = self.registry.select(NAMES, query);
         let found = found.expect("the query makes sense");
         let count = self.registry.count(NAMES, query);
-        same(&self.bench, &count, &Ok(found.len()));
+        assert_eq!(count, Ok(found.len()));
         found
     }
 
@@ -118,7 +118,7 @@ impl Fixture {
         assert!(held.is_empty(), "{process} still holds {held:?}");
         for scope in [NAMES, GROUPS] {
             let found = self.registry.select(scope, &Query::all().held_by(process));
-            same(&self.bench, &found, &Ok(Vec::new()));
+            assert_eq!(found, Ok(Vec::new()));
         }
         self.sound();
     }
@@ -177,7 +177,7 @@ impl Fixture {
     /// Opens a scope of its own for a case.
     pub(super) async fn open(&self, scope: &str, keys: Keys) {
         let opened = self.registry.open_scope(scope, keys).await;
-        same(&self.bench, &opened, &Ok(()));
+        assert_eq!(opened, Ok(()));
     }
 }
 

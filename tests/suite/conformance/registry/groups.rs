@@ -5,7 +5,6 @@ use steadfast::registry::{Query, Registration, RegistryError, RegistryKey, Remov
 
 use super::fixture::{Fixture, GROUPS};
 use super::registry_cases;
-use crate::conformance::harness::same;
 
 registry_cases! {
     a17_each_join_is_listed_and_one_leave_ends_one,
@@ -30,7 +29,7 @@ async fn a17_each_join_is_listed_and_one_leave_ends_one(fixture: Fixture) {
     fixture.join("g", p).await;
     fixture.join("g", q).await;
     fixture.join("g", p).await;
-    same(&fixture.bench, &members(&fixture, "g"), &vec![p, p, q]);
+    assert_eq!(members(&fixture, "g"), [p, p, q]);
     let revisions: std::collections::BTreeSet<_> = fixture
         .registry
         .members(GROUPS, "g")
@@ -38,11 +37,11 @@ async fn a17_each_join_is_listed_and_one_leave_ends_one(fixture: Fixture) {
         .iter()
         .map(|entry| entry.revision)
         .collect();
-    same(&fixture.bench, &revisions.len(), &3);
-    same(&fixture.bench, &leave(&fixture, "g", p).await, &None);
-    same(&fixture.bench, &members(&fixture, "g"), &vec![p, q]);
+    assert_eq!(revisions.len(), 3);
+    assert_eq!(leave(&fixture, "g", p).await, None);
+    assert_eq!(members(&fixture, "g"), [p, q]);
     fixture.end("q", q, ExitReason::Normal).await;
-    same(&fixture.bench, &members(&fixture, "g"), &vec![p]);
+    assert_eq!(members(&fixture, "g"), [p]);
     let whom = Removal::new(GROUPS, "g");
     let answer = fixture.registry.unregister(whom).await;
     assert!(
@@ -65,7 +64,7 @@ async fn a49_concurrent_joins_and_leaves_leave_no_row_twice(fixture: Fixture) {
         answers.iter().all(|answer| *answer == (true, true)),
         "{answers:?}"
     );
-    same(&fixture.bench, &members(&fixture, "g"), &Vec::new());
+    assert_eq!(members(&fixture, "g"), []);
     fixture.gone(p);
 }
 
@@ -79,18 +78,10 @@ async fn a55_who_is_no_member_cannot_leave(fixture: Fixture) {
             process,
         })
     };
-    same(
-        &fixture.bench,
-        &leave(&fixture, "g", q).await,
-        &not_joined(q),
-    );
-    same(&fixture.bench, &leave(&fixture, "g", p).await, &None);
-    same(&fixture.bench, &leave(&fixture, "g", p).await, &None);
-    same(
-        &fixture.bench,
-        &leave(&fixture, "g", p).await,
-        &not_joined(p),
-    );
+    assert_eq!(leave(&fixture, "g", q).await, not_joined(q));
+    assert_eq!(leave(&fixture, "g", p).await, None);
+    assert_eq!(leave(&fixture, "g", p).await, None);
+    assert_eq!(leave(&fixture, "g", p).await, not_joined(p));
     fixture.gone(p);
 }
 
@@ -100,9 +91,9 @@ async fn b41_a_group_without_members_leaves_no_shell(fixture: Fixture) {
     fixture.join("g", p).await;
     fixture.end("p", p, ExitReason::Killed).await;
     let left = fixture.registry.select(GROUPS, &Query::all());
-    same(&fixture.bench, &left, &Ok(Vec::new()));
+    assert_eq!(left, Ok(Vec::new()));
     let stats = fixture.registry.stats();
-    same(&fixture.bench, &stats.scopes, &empty.scopes);
-    same(&fixture.bench, &stats.bytes, &empty.bytes);
+    assert_eq!(stats.scopes, empty.scopes);
+    assert_eq!(stats.bytes, empty.bytes);
     fixture.gone(p);
 }

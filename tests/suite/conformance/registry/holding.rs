@@ -11,7 +11,7 @@ use steadfast::registry::{
 
 use super::fixture::{Fixture, GROUPS, NAMES, taken};
 use super::registry_cases;
-use crate::conformance::harness::{Cue, same};
+use crate::conformance::harness::Cue;
 
 registry_cases! {
     a01_who_registers_a_free_name_holds_it,
@@ -34,13 +34,9 @@ async fn a01_who_registers_a_free_name_holds_it(fixture: Fixture) {
     let wanted = Registration::new(NAMES, "k", p);
     let given = fixture.registry.register(wanted).await.expect("k is free");
     assert!(given.fresh);
-    same(&fixture.bench, &fixture.holder("k"), &Some(p));
-    same(
-        &fixture.bench,
-        &fixture.registry.held_by(p),
-        &vec![RegistryKey::new(NAMES, "k")],
-    );
-    same(&fixture.bench, &fixture.entries(), &vec![given.entry]);
+    assert_eq!(fixture.holder("k"), Some(p));
+    assert_eq!(fixture.registry.held_by(p), [RegistryKey::new(NAMES, "k")]);
+    assert_eq!(fixture.entries(), [given.entry]);
     fixture.sound();
 }
 
@@ -52,7 +48,7 @@ async fn a02_a_name_that_is_held_is_refused_and_nothing_changes(fixture: Fixture
     let before = fixture.entries();
     let wanted = Registration::new(NAMES, "k", q).metadata(Metadata::new().with("of", "q"));
     taken(&fixture.registry.register(wanted).await, p);
-    same(&fixture.bench, &fixture.entries(), &before);
+    assert_eq!(fixture.entries(), before);
     fixture.gone(q);
 }
 
@@ -88,7 +84,7 @@ async fn a04_of_many_racers_exactly_one_wins_and_all_others_learn_who(fixture: F
         taken(result, *winner);
         fixture.gone(*racer);
     }
-    same(&fixture.bench, &fixture.holder("k"), &Some(*winner));
+    assert_eq!(fixture.holder("k"), Some(*winner));
 }
 
 async fn a05_a_dead_holder_never_blocks_a_successor(fixture: Fixture) {
@@ -111,12 +107,8 @@ async fn a05_a_dead_holder_never_blocks_a_successor(fixture: Fixture) {
     fixture.bench.quiet().await;
     fixture.end("p", p, ExitReason::failed("gone")).await;
     fixture.bench.quiet().await;
-    same(
-        &fixture.bench,
-        &*result.lock().expect("no holder panics"),
-        &Some(Ok(true)),
-    );
-    same(&fixture.bench, &fixture.holder("k"), &Some(q));
+    assert_eq!(*result.lock().expect("no holder panics"), Some(Ok(true)));
+    assert_eq!(fixture.holder("k"), Some(q));
     fixture.gone(p);
 }
 
@@ -129,8 +121,8 @@ async fn a06_refusals_leave_nothing_behind(fixture: Fixture) {
         taken(&fixture.registry.register(wanted).await, p);
     }
     let after = fixture.registry.stats();
-    same(&fixture.bench, &after.bytes, &before.bytes);
-    same(&fixture.bench, &after.scopes, &before.scopes);
+    assert_eq!(after.bytes, before.bytes);
+    assert_eq!(after.scopes, before.scopes);
     fixture.gone(q);
 }
 
@@ -156,11 +148,7 @@ async fn a07_nothing_is_left_of_a_process_however_it_ends(fixture: Fixture) {
     fixture.bench.exit_of(p).await;
     fixture.gone(p);
     let left = fixture.select(&Query::all().is("tier", 1));
-    same(
-        &fixture.bench,
-        &Fixture::names_of(&left),
-        &vec!["other".to_owned()],
-    );
+    assert_eq!(Fixture::names_of(&left), ["other".to_owned()]);
 }
 
 /// Many names and memberships for one process.
@@ -171,7 +159,7 @@ async fn hold_much(fixture: &Fixture) -> ProcessId {
         fixture.give_with(&format!("k{number}"), p, metadata).await;
         fixture.join("g", p).await;
     }
-    same(&fixture.bench, &fixture.registry.held_by(p).len(), &51);
+    assert_eq!(fixture.registry.held_by(p).len(), 51);
     p
 }
 
@@ -189,18 +177,10 @@ async fn a09_a_process_that_is_killed_right_after_it_registered_leaves_nothing(f
                 context.node().kill(context.id());
                 std::future::pending::<()>().await;
             });
-        same(
-            &fixture.bench,
-            &fixture.bench.exit_of(p).await,
-            &ExitReason::Killed,
-        );
+        assert_eq!(fixture.bench.exit_of(p).await, ExitReason::Killed);
         fixture.gone(p);
     }
-    same(
-        &fixture.bench,
-        &fixture.entries(),
-        &Vec::<RegistryEntry>::new(),
-    );
+    assert_eq!(fixture.entries(), Vec::<RegistryEntry>::new());
 }
 
 /// Registers its parent when it is dropped, which is while the parent is ending.
@@ -255,12 +235,8 @@ async fn a10_a_process_that_is_ending_is_refused(fixture: Fixture) {
     fixture.bench.node().kill(p);
     fixture.bench.exit_of(p).await;
     let expected = Some(RegistryError::NoProcess { process: p });
-    same(
-        &fixture.bench,
-        &*answer.lock().expect("no holder panics"),
-        &expected,
-    );
-    same(&fixture.bench, &fixture.holder("late"), &None);
+    assert_eq!(*answer.lock().expect("no holder panics"), expected);
+    assert_eq!(fixture.holder("late"), None);
 }
 
 async fn a10_a_process_that_has_ended_is_refused(fixture: Fixture) {
@@ -271,11 +247,7 @@ async fn a10_a_process_that_has_ended_is_refused(fixture: Fixture) {
             .registry
             .register(Registration::new(scope, "k", p))
             .await;
-        same(
-            &fixture.bench,
-            &answer,
-            &Err(RegistryError::NoProcess { process: p }),
-        );
+        assert_eq!(answer, Err(RegistryError::NoProcess { process: p }));
     }
     fixture.gone(p);
 }
@@ -294,7 +266,7 @@ async fn a11_a_process_that_gives_up_on_a_taken_name_is_in_no_table(fixture: Fix
         assert!(!fixture.bench.node().is_alive(q));
         fixture.gone(q);
     }
-    same(&fixture.bench, &fixture.holder("k"), &Some(p));
+    assert_eq!(fixture.holder("k"), Some(p));
 }
 
 async fn a46_entries_outlive_the_process_that_first_used_the_registry(fixture: Fixture) {
@@ -311,7 +283,7 @@ async fn a46_entries_outlive_the_process_that_first_used_the_registry(fixture: F
         .end("first", first, ExitReason::failed("gone"))
         .await;
     let holder = fixture.registry.whereis("young", "second");
-    same(&fixture.bench, &holder, &Ok(Some(second)));
+    assert_eq!(holder, Ok(Some(second)));
     fixture.gone(first);
 }
 
@@ -345,7 +317,7 @@ async fn a54_a_process_may_let_go_while_it_is_ending(fixture: Fixture) {
         .iter()
         .filter(|event| gone(event))
         .count();
-    same(&fixture.bench, &gone, &20);
+    assert_eq!(gone, 20);
 }
 
 async fn a_process_that_registers_its_name_again_replaces_its_metadata(fixture: Fixture) {
@@ -360,16 +332,8 @@ async fn a_process_that_registers_its_name_again_replaces_its_metadata(fixture: 
         .await
         .expect("it is its own name");
     assert!(!again.fresh);
-    same(
-        &fixture.bench,
-        &again.entry.metadata,
-        &Metadata::new().with("new", 2),
-    );
-    same(&fixture.bench, &fixture.entries(), &vec![again.entry]);
-    same(
-        &fixture.bench,
-        &fixture.select(&Query::all().is("old", 1)),
-        &Vec::new(),
-    );
+    assert_eq!(again.entry.metadata, Metadata::new().with("new", 2));
+    assert_eq!(fixture.entries(), [again.entry]);
+    assert_eq!(fixture.select(&Query::all().is("old", 1)), []);
     fixture.sound();
 }

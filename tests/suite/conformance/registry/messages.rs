@@ -9,7 +9,7 @@ use steadfast::runtime::Clock as _;
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
-use crate::conformance::harness::{LONG, same};
+use crate::conformance::harness::LONG;
 
 registry_cases! {
     a36_a_member_that_is_full_or_gone_keeps_nothing_from_the_others,
@@ -37,13 +37,12 @@ fn receiver(
 async fn a36_a_member_that_is_full_or_gone_keeps_nothing_from_the_others(fixture: Fixture) {
     let (full, mut full_mailbox, wanted) = receiver(&fixture, "full", GROUPS, "g");
     assert!(fixture.registry.register(wanted).await.is_ok());
-    same(
-        &fixture.bench,
-        &fixture
+    assert_eq!(
+        fixture
             .registry
             .dispatch(GROUPS, "g", &1_u32)
             .map(|told| told.len()),
-        &Ok(1),
+        Ok(1)
     );
     let (gone, gone_mailbox, wanted) = receiver(&fixture, "gone", GROUPS, "g");
     assert!(fixture.registry.register(wanted).await.is_ok());
@@ -66,12 +65,12 @@ async fn a36_a_member_that_is_full_or_gone_keeps_nothing_from_the_others(fixture
         (mute, Outcome::NoHandle),
         (well, Outcome::Delivered),
     ];
-    same(&fixture.bench, &told, &expected);
-    same(&fixture.bench, &well_mailbox.try_receive(), &Some(2));
-    same(&fixture.bench, &full_mailbox.try_receive(), &Some(1));
-    same(&fixture.bench, &full_mailbox.try_receive(), &None);
+    assert_eq!(told, expected);
+    assert_eq!(well_mailbox.try_receive(), Some(2));
+    assert_eq!(full_mailbox.try_receive(), Some(1));
+    assert_eq!(full_mailbox.try_receive(), None);
     let nobody = fixture.registry.dispatch(GROUPS, "nobody", &3_u32);
-    same(&fixture.bench, &nobody, &Ok(Vec::new()));
+    assert_eq!(nobody, Ok(Vec::new()));
 }
 
 async fn a36_an_act_that_panics_for_one_member_goes_on_with_the_rest(fixture: Fixture) {
@@ -93,7 +92,7 @@ async fn a36_an_act_that_panics_for_one_member_goes_on_with_the_rest(fixture: Fi
         .map(|acted| acted.done)
         .collect();
     let expected = vec![Ok(members[0]), Err("not this one".into()), Ok(members[2])];
-    same(&fixture.bench, &done, &expected);
+    assert_eq!(done, expected);
 }
 
 async fn a37_a_name_without_a_holder_is_an_error_and_not_silence(fixture: Fixture) {
@@ -103,8 +102,8 @@ async fn a37_a_name_without_a_holder_is_an_error_and_not_silence(fixture: Fixtur
     };
     match via.try_send(7) {
         Err(ViaError::Registry { error, message }) => {
-            same(&fixture.bench, &error, &nobody);
-            same(&fixture.bench, &message, &7);
+            assert_eq!(error, nobody);
+            assert_eq!(message, 7);
         }
         other => panic!("{other:?}"),
     }
@@ -124,14 +123,14 @@ async fn a37_a_name_is_looked_up_at_each_use(fixture: Fixture) {
     let (p, mut first, wanted) = receiver(&fixture, "p", NAMES, "k");
     assert!(fixture.registry.register(wanted).await.is_ok());
     assert!(via.try_send(1).is_ok());
-    same(&fixture.bench, &first.try_receive(), &Some(1));
+    assert_eq!(first.try_receive(), Some(1));
     fixture.end("p", p, ExitReason::Killed).await;
     assert!(via.try_send(2).is_err());
     let (_q, mut second, wanted) = receiver(&fixture, "q", NAMES, "k");
     assert!(fixture.registry.register(wanted).await.is_ok());
     assert!(via.try_send(3).is_ok());
-    same(&fixture.bench, &second.try_receive(), &Some(3));
-    same(&fixture.bench, &first.try_receive(), &None);
+    assert_eq!(second.try_receive(), Some(3));
+    assert_eq!(first.try_receive(), None);
 }
 
 async fn a39_a_group_is_no_name_to_send_to(fixture: Fixture) {
@@ -146,7 +145,7 @@ async fn a39_a_group_is_no_name_to_send_to(fixture: Fixture) {
         })
     );
     assert!(unsupported, "{refused:?}");
-    same(&fixture.bench, &mailbox.try_receive(), &None);
+    assert_eq!(mailbox.try_receive(), None);
 }
 
 async fn a42_a_key_is_locked_by_one_at_a_time_and_other_keys_are_free(fixture: Fixture) {
@@ -175,7 +174,7 @@ async fn a42_a_key_is_locked_by_one_at_a_time_and_other_keys_are_free(fixture: F
             })
             .await
     };
-    same(&fixture.bench, &same_key, &vec![true; 5]);
+    assert_eq!(same_key, [true; 5]);
     assert!(fixture.bench.now().since(start) >= hold * 5);
     let start = fixture.bench.now();
     fixture
@@ -210,16 +209,12 @@ async fn a44_a_waiter_that_goes_away_lets_the_next_one_in(fixture: Fixture) {
     let short = Duration::from_secs(1);
     let late = fixture.registry.lock(NAMES, "k", short).await;
     let exceeded = RegistryError::DeadlineExceeded { limit: short };
-    same(&fixture.bench, &late.err(), &Some(exceeded));
+    assert_eq!(late.err(), Some(exceeded));
     fixture.bench.node().kill(killed);
     fixture.bench.exit_of(killed).await;
     assert!(fixture.bench.node().is_alive(next));
     drop(first);
-    same(
-        &fixture.bench,
-        &fixture.bench.exit_of(next).await,
-        &ExitReason::Normal,
-    );
+    assert_eq!(fixture.bench.exit_of(next).await, ExitReason::Normal);
     let free = fixture.registry.lock(NAMES, "k", Duration::ZERO).await;
     assert!(free.is_ok(), "{:?}", free.err());
 }

@@ -8,7 +8,6 @@ use steadfast::registry::{
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
-use crate::conformance::harness::same;
 
 registry_cases! {
     a19_no_character_of_a_name_has_a_meaning_of_its_own,
@@ -52,22 +51,18 @@ async fn a19_no_character_of_a_name_has_a_meaning_of_its_own(fixture: Fixture) {
     }
     for name in names {
         let found = fixture.select(&Query::all().name(name));
-        same(
-            &fixture.bench,
-            &Fixture::names_of(&found),
-            &vec![name.to_owned()],
-        );
-        same(&fixture.bench, &fixture.holder(name), &Some(p));
+        assert_eq!(Fixture::names_of(&found), [name.to_owned()]);
+        assert_eq!(fixture.holder(name), Some(p));
         let gone = fixture.registry.unregister(Removal::new(NAMES, name)).await;
         assert!(gone.is_ok(), "{gone:?}");
-        same(&fixture.bench, &fixture.holder(name), &None);
+        assert_eq!(fixture.holder(name), None);
     }
 }
 
 async fn a20_exactly_what_passes_all_tests_is_found(fixture: Fixture) {
     let p = crew(&fixture).await;
     let all = fixture.entries();
-    same(&fixture.bench, &all.len(), &40);
+    assert_eq!(all.len(), 40);
     let queries = [
         Query::all().is("tier", 1),
         Query::all().is("roles", "db"),
@@ -94,7 +89,7 @@ async fn a20_exactly_what_passes_all_tests_is_found(fixture: Fixture) {
             .filter(|entry| query.matches(entry))
             .cloned()
             .collect();
-        same(&fixture.bench, &fixture.select(&query), &expected);
+        assert_eq!(fixture.select(&query), expected);
     }
 }
 
@@ -103,15 +98,15 @@ async fn a21_a_count_is_the_length_of_the_list(fixture: Fixture) {
     for limit in [1, 7, 40, 100] {
         // `select` also compares the count with the list.
         let found = fixture.select(&Query::all().limit(limit));
-        same(&fixture.bench, &found.len(), &limit.min(40));
+        assert_eq!(found.len(), limit.min(40));
         let found = fixture.select(&Query::all().is("tier", 0).limit(limit));
-        same(&fixture.bench, &found.len(), &limit.min(14));
+        assert_eq!(found.len(), limit.min(14));
     }
     fixture.join("g", p).await;
     fixture.join("g", p).await;
     let query = Query::all().held_by(p);
     let count = fixture.registry.count(GROUPS, &query);
-    same(&fixture.bench, &count, &Ok(2));
+    assert_eq!(count, Ok(2));
 }
 
 async fn a22_only_own_entries_that_match_are_taken_away(fixture: Fixture) {
@@ -123,16 +118,15 @@ async fn a22_only_own_entries_that_match_are_taken_away(fixture: Fixture) {
     let query = Query::all().is("tier", 1);
     let gone = fixture.registry.unregister_matching(NAMES, &query, p).await;
     let gone = gone.expect("the scope is open");
-    same(&fixture.bench, &gone.len(), &13);
+    assert_eq!(gone.len(), 13);
     assert!(
         gone.iter()
             .all(|entry| entry.process == p && query.matches(entry))
     );
-    same(&fixture.bench, &fixture.entries().len(), &(40 - 13 + 1));
-    same(
-        &fixture.bench,
-        &Fixture::names_of(&fixture.select(&query)),
-        &vec!["w/q".to_owned()],
+    assert_eq!(fixture.entries().len(), 40 - 13 + 1);
+    assert_eq!(
+        Fixture::names_of(&fixture.select(&query)),
+        ["w/q".to_owned()]
     );
     fixture.sound();
 }
@@ -162,7 +156,7 @@ async fn a25_a_query_that_makes_no_sense_is_a_typed_error(fixture: Fixture) {
                 .err(),
         );
     }
-    same(&fixture.bench, &fixture.entries().len(), &40);
+    assert_eq!(fixture.entries().len(), 40);
 }
 
 async fn a26_a_prefix_has_one_limit_for_all_partitions(fixture: Fixture) {
@@ -173,14 +167,10 @@ async fn a26_a_prefix_has_one_limit_for_all_partitions(fixture: Fixture) {
     }
     let found = fixture.select(&Query::all().prefix("w/").limit(5));
     let expected: Vec<_> = (0..5).map(|number| format!("w/{number:02}")).collect();
-    same(&fixture.bench, &Fixture::names_of(&found), &expected);
+    assert_eq!(Fixture::names_of(&found), expected);
     let found = fixture.select(&Query::all().prefix("w/"));
-    same(&fixture.bench, &found.len(), &40);
-    same(
-        &fixture.bench,
-        &fixture.select(&Query::all().prefix("nothing/")),
-        &Vec::new(),
-    );
+    assert_eq!(found.len(), 40);
+    assert_eq!(fixture.select(&Query::all().prefix("nothing/")), []);
 }
 
 async fn a40_every_call_names_the_scope_that_is_not_there(fixture: Fixture) {
@@ -211,7 +201,7 @@ async fn a40_every_call_names_the_scope_that_is_not_there(fixture: Fixture) {
         assert_eq!(answer, Some(unknown.clone()), "call {call}");
     }
     let again = registry.open_scope(NAMES, Keys::Unique).await;
-    same(&fixture.bench, &again, &Ok(()));
+    assert_eq!(again, Ok(()));
     let clash = registry.open_scope(NAMES, Keys::Duplicate).await;
     assert!(
         matches!(clash, Err(RegistryError::ScopeExists { .. })),
@@ -233,17 +223,17 @@ async fn a51_statistics_count_what_is_there_whatever_the_keys(fixture: Fixture) 
         .map(|scope| (scope.scope.to_string(), scope.names, scope.entries))
         .collect();
     let expected = vec![(GROUPS.to_owned(), 4, 8), (NAMES.to_owned(), 44, 44)];
-    same(&fixture.bench, &figures, &expected);
-    same(&fixture.bench, &stats.entries(), &52);
+    assert_eq!(figures, expected);
+    assert_eq!(stats.entries(), 52);
     let of_partitions: usize = stats.partitions.iter().map(|part| part.entries).sum();
-    same(&fixture.bench, &of_partitions, &52);
+    assert_eq!(of_partitions, 52);
     let health = fixture.registry.health();
-    same(&fixture.bench, &health.entries, &52);
+    assert_eq!(health.entries, 52);
     fixture.end("p", p, ExitReason::Normal).await;
     let stats = fixture.registry.stats();
-    same(&fixture.bench, &stats.entries(), &0);
+    assert_eq!(stats.entries(), 0);
     let removed: u64 = stats.partitions.iter().map(|part| part.removed).sum();
-    same(&fixture.bench, &removed, &52);
+    assert_eq!(removed, 52);
 }
 
 async fn an_index_answers_what_a_scan_would(fixture: Fixture) {
@@ -276,7 +266,7 @@ async fn an_index_answers_what_a_scan_would(fixture: Fixture) {
     ] {
         let matching = all.iter().filter(|entry| query.matches(entry)).cloned();
         let expected: Vec<_> = matching.take(query.most().unwrap_or(usize::MAX)).collect();
-        same(&fixture.bench, &fixture.select(&query), &expected);
+        assert_eq!(fixture.select(&query), expected);
     }
     fixture.sound();
 }

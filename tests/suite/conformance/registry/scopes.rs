@@ -7,7 +7,6 @@ use steadfast::registry::{Keys, Query, RegisterAllError, Registration, RegistryE
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
-use crate::conformance::harness::same;
 
 registry_cases! {
     a47_rows_are_registered_all_or_not_at_all,
@@ -36,19 +35,19 @@ async fn a47_rows_are_registered_all_or_not_at_all(fixture: Fixture) {
             Err(RegisterAllError::Row {
                 row, key: named, ..
             }) => {
-                same(&fixture.bench, &(row, named), &(10, key));
+                assert_eq!((row, named), (10, key));
             }
             other => panic!("{other:?}"),
         }
-        same(&fixture.bench, &fixture.entries(), &before);
+        assert_eq!(fixture.entries(), before);
         fixture.gone(p);
     }
     let given = fixture
         .registry
         .register_all(rows(Registration::new(GROUPS, "g", p)))
         .await;
-    same(&fixture.bench, &given.map(|given| given.len()), &Ok(21));
-    same(&fixture.bench, &fixture.entries().len(), &21);
+    assert_eq!(given.map(|given| given.len()), Ok(21));
+    assert_eq!(fixture.entries().len(), 21);
     fixture.sound();
 }
 
@@ -78,15 +77,15 @@ async fn a50_a_scope_is_cleared_within_its_bound_and_no_other_is_touched(fixture
     let passed = fixture.bench.now().since(start);
     assert!(passed >= limit && passed < limit * 2, "{passed:?}");
     let counts = (cleared.stopped, cleared.killed, cleared.entries);
-    same(&fixture.bench, &counts, &(1, 1, 3));
+    assert_eq!(counts, (1, 1, 3));
     assert!(!fixture.bench.node().is_alive(obedient));
     assert!(!fixture.bench.node().is_alive(stubborn));
     let closed = fixture.registry.whereis("test", "a");
     let unknown = RegistryError::UnknownScope {
         scope: "test".into(),
     };
-    same(&fixture.bench, &closed, &Err(unknown));
-    same(&fixture.bench, &fixture.holder("kept"), &Some(bystander));
+    assert_eq!(closed, Err(unknown));
+    assert_eq!(fixture.holder("kept"), Some(bystander));
     fixture.gone(obedient);
     fixture.gone(stubborn);
 }
@@ -102,19 +101,11 @@ async fn a_closed_scope_takes_its_entries_along(fixture: Fixture) {
         assert!(given.is_ok(), "{given:?}");
     }
     fixture.give("kept", p).await;
-    same(
-        &fixture.bench,
-        &fixture.registry.close_scope("test").await,
-        &Ok(3),
-    );
+    assert_eq!(fixture.registry.close_scope("test").await, Ok(3));
     assert!(fixture.registry.select("test", &Query::all()).is_err());
-    same(&fixture.bench, &fixture.registry.held_by(p).len(), &1);
+    assert_eq!(fixture.registry.held_by(p).len(), 1);
     fixture.open("test", Keys::Unique).await;
-    same(
-        &fixture.bench,
-        &fixture.registry.count("test", &Query::all()),
-        &Ok(0),
-    );
+    assert_eq!(fixture.registry.count("test", &Query::all()), Ok(0));
     fixture.end("p", p, ExitReason::Normal).await;
     fixture.gone(p);
 }

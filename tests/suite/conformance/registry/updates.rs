@@ -11,7 +11,6 @@ use steadfast::registry::{
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
-use crate::conformance::harness::same;
 
 registry_cases! {
     a14_only_the_owner_may_take_away_or_change,
@@ -45,18 +44,14 @@ async fn a14_only_the_owner_may_take_away_or_change(fixture: Fixture) {
     };
     for by in [Some(q), None] {
         let removal = Removal::new(NAMES, "k").by(by);
-        same(
-            &fixture.bench,
-            &fixture.registry.unregister(removal).await,
-            &not_owner(by),
-        );
+        assert_eq!(fixture.registry.unregister(removal).await, not_owner(by));
         let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2))).by(by);
         let answer = fixture
             .registry
             .update(update)
             .await
             .map(|updated| updated.entry);
-        same(&fixture.bench, &answer, &not_owner(by));
+        assert_eq!(answer, not_owner(by));
     }
     let on_behalf = Registration::new(NAMES, "other", p).by(Some(q));
     let refused = fixture.registry.register(on_behalf).await;
@@ -64,18 +59,14 @@ async fn a14_only_the_owner_may_take_away_or_change(fixture: Fixture) {
         matches!(refused, Err(RegistryError::NotOwner { .. })),
         "{refused:?}"
     );
-    same(&fixture.bench, &fixture.entries(), &before);
+    assert_eq!(fixture.entries(), before);
     let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2))).of(p);
     assert!(fixture.registry.update(update).await.is_ok());
     let gone = fixture
         .registry
         .unregister(Removal::new(NAMES, "k").of(p))
         .await;
-    same(
-        &fixture.bench,
-        &gone.map(|entry| entry.metadata.clone()),
-        &Ok(tier(2)),
-    );
+    assert_eq!(gone.map(|entry| entry.metadata.clone()), Ok(tier(2)));
 }
 
 async fn a14_without_owner_only_mode_anyone_may(fixture: Fixture) {
@@ -83,15 +74,15 @@ async fn a14_without_owner_only_mode_anyone_may(fixture: Fixture) {
     fixture.give_with("k", p, tier(1)).await;
     let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2)));
     let updated = fixture.registry.update(update).await.expect("anyone may");
-    same(&fixture.bench, &updated.before, &tier(1));
+    assert_eq!(updated.before, tier(1));
     let gone = fixture.registry.unregister(Removal::new(NAMES, "k")).await;
-    same(&fixture.bench, &gone.map(|entry| entry.process), &Ok(p));
-    same(&fixture.bench, &fixture.holder("k"), &None);
+    assert_eq!(gone.map(|entry| entry.process), Ok(p));
+    assert_eq!(fixture.holder("k"), None);
     let again = fixture.registry.unregister(Removal::new(NAMES, "k")).await;
     let nobody = RegistryError::NotRegistered {
         key: RegistryKey::new(NAMES, "k"),
     };
-    same(&fixture.bench, &again, &Err(nobody));
+    assert_eq!(again, Err(nobody));
 }
 
 async fn a15_a_function_is_called_once_and_both_old_and_new_are_answered(fixture: Fixture) {
@@ -108,20 +99,12 @@ async fn a15_a_function_is_called_once_and_both_old_and_new_are_answered(fixture
         .update(Update::new(NAMES, "k", add).of(p))
         .await;
     let updated = updated.expect("p holds k");
-    same(&fixture.bench, &calls.load(Ordering::Relaxed), &1);
-    same(&fixture.bench, &updated.before, &tier(1));
-    same(&fixture.bench, &updated.entry.metadata, &tier(2));
-    same(&fixture.bench, &fixture.entries(), &vec![updated.entry]);
-    same(
-        &fixture.bench,
-        &fixture.select(&Query::all().is("tier", 1)),
-        &Vec::new(),
-    );
-    same(
-        &fixture.bench,
-        &fixture.select(&Query::all().is("tier", 2)).len(),
-        &1,
-    );
+    assert_eq!(calls.load(Ordering::Relaxed), 1);
+    assert_eq!(updated.before, tier(1));
+    assert_eq!(updated.entry.metadata, tier(2));
+    assert_eq!(fixture.entries(), [updated.entry]);
+    assert_eq!(fixture.select(&Query::all().is("tier", 1)), []);
+    assert_eq!(fixture.select(&Query::all().is("tier", 2)).len(), 1);
     fixture.sound();
 }
 
@@ -138,7 +121,7 @@ async fn a15_a_function_that_panics_changes_nothing(fixture: Fixture) {
         key: RegistryKey::new(NAMES, "k"),
         text: "no idea".into(),
     };
-    same(&fixture.bench, &answer, &Err(expected));
+    assert_eq!(answer, Err(expected));
     let heavy = MetadataUpdate::With(Box::new(|_before: &Metadata| {
         Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX))
     }));
@@ -150,7 +133,7 @@ async fn a15_a_function_that_panics_changes_nothing(fixture: Fixture) {
         matches!(answer, Err(RegistryError::InvalidMetadata { .. })),
         "{answer:?}"
     );
-    same(&fixture.bench, &fixture.entries(), &before);
+    assert_eq!(fixture.entries(), before);
     fixture.give("k2", p).await;
     fixture.sound();
 }
@@ -170,7 +153,7 @@ async fn a15_concurrent_functions_lose_no_update(fixture: Fixture) {
         })
         .await;
     assert!(answers.iter().all(Result::is_ok), "{answers:?}");
-    same(&fixture.bench, &fixture.entries()[0].metadata, &tier(20));
+    assert_eq!(fixture.entries()[0].metadata, tier(20));
 }
 
 async fn a15_compare_and_set_changes_only_what_was_expected(fixture: Fixture) {
@@ -184,18 +167,14 @@ async fn a15_compare_and_set_changes_only_what_was_expected(fixture: Fixture) {
         )
     };
     let answer = fixture.registry.update(set(1, 2)).await;
-    same(
-        &fixture.bench,
-        &answer.map(|updated| updated.before),
-        &Ok(tier(1)),
-    );
+    assert_eq!(answer.map(|updated| updated.before), Ok(tier(1)));
     let answer = fixture.registry.update(set(1, 3)).await;
     let changed = RegistryError::Changed {
         key: RegistryKey::new(NAMES, "k"),
         actual: tier(2),
     };
-    same(&fixture.bench, &answer, &Err(changed));
-    same(&fixture.bench, &fixture.entries()[0].metadata, &tier(2));
+    assert_eq!(answer, Err(changed));
+    assert_eq!(fixture.entries()[0].metadata, tier(2));
 }
 
 async fn a16_a_group_has_no_metadata_of_its_own(fixture: Fixture) {
@@ -220,15 +199,15 @@ async fn a24_a_name_that_was_let_go_or_replaced_is_never_seen_again(fixture: Fix
     let (p, q) = (fixture.player("p"), fixture.player("q"));
     for _ in 0..20 {
         fixture.give("k", p).await;
-        same(&fixture.bench, &fixture.holder("k"), &Some(p));
+        assert_eq!(fixture.holder("k"), Some(p));
         let gone = fixture
             .registry
             .unregister(Removal::new(NAMES, "k").of(p))
             .await;
         assert!(gone.is_ok(), "{gone:?}");
-        same(&fixture.bench, &fixture.holder("k"), &None);
+        assert_eq!(fixture.holder("k"), None);
         fixture.give("k", q).await;
-        same(&fixture.bench, &fixture.holder("k"), &Some(q));
+        assert_eq!(fixture.holder("k"), Some(q));
         let not_p = fixture
             .registry
             .unregister(Removal::new(NAMES, "k").of(p))
@@ -238,31 +217,27 @@ async fn a24_a_name_that_was_let_go_or_replaced_is_never_seen_again(fixture: Fix
         assert!(gone.is_ok(), "{gone:?}");
     }
     fixture.end("p", p, ExitReason::Normal).await;
-    same(&fixture.bench, &fixture.holder("k"), &None);
+    assert_eq!(fixture.holder("k"), None);
 }
 
 async fn a45_what_is_absent_is_not_null(fixture: Fixture) {
-    same(&fixture.bench, &fixture.registry.meta("field"), &None);
+    assert_eq!(fixture.registry.meta("field"), None);
     let put = fixture
         .registry
         .put_meta("field", MetadataValue::Null)
         .await;
-    same(&fixture.bench, &put, &Ok(None));
-    same(
-        &fixture.bench,
-        &fixture.registry.meta("field"),
-        &Some(MetadataValue::Null),
-    );
+    assert_eq!(put, Ok(None));
+    assert_eq!(fixture.registry.meta("field"), Some(MetadataValue::Null));
     let put = fixture
         .registry
         .put_meta("field", MetadataValue::Int(1))
         .await;
-    same(&fixture.bench, &put, &Ok(Some(MetadataValue::Null)));
+    assert_eq!(put, Ok(Some(MetadataValue::Null)));
     let deleted = fixture.registry.delete_meta("field").await;
-    same(&fixture.bench, &deleted, &Ok(Some(MetadataValue::Int(1))));
+    assert_eq!(deleted, Ok(Some(MetadataValue::Int(1))));
     let deleted = fixture.registry.delete_meta("field").await;
-    same(&fixture.bench, &deleted, &Ok(None));
-    same(&fixture.bench, &fixture.registry.meta("field"), &None);
+    assert_eq!(deleted, Ok(None));
+    assert_eq!(fixture.registry.meta("field"), None);
 }
 
 async fn a27_a_name_never_ends_like_a_prefix(fixture: Fixture) {
@@ -278,11 +253,7 @@ async fn a27_a_name_never_ends_like_a_prefix(fixture: Fixture) {
         assert!(invalid, "{answer:?}");
     }
     fixture.give("a/b", p).await;
-    same(
-        &fixture.bench,
-        &fixture.select(&Query::all().prefix("a/")).len(),
-        &1,
-    );
+    assert_eq!(fixture.select(&Query::all().prefix("a/")).len(), 1);
 }
 
 async fn bounds_of_keys_and_metadata_are_checked_before_anything_changes(fixture: Fixture) {

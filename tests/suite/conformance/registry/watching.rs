@@ -11,7 +11,7 @@ use steadfast::runtime::Clock as _;
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
-use crate::conformance::harness::{LONG, same};
+use crate::conformance::harness::LONG;
 
 registry_cases! {
     a12_letting_go_is_told_once_with_the_last_metadata,
@@ -50,7 +50,7 @@ fn snapshot(subscription: &mut RegistrySubscription) -> Vec<RegistryEntry> {
 fn watch(fixture: &Fixture) -> RegistrySubscription {
     let subscription = fixture.registry.watch(NAMES, Query::all());
     let mut subscription = subscription.expect("the scope is open");
-    same(&fixture.bench, &snapshot(&mut subscription), &Vec::new());
+    assert_eq!(snapshot(&mut subscription), []);
     subscription
 }
 
@@ -87,21 +87,17 @@ async fn a12_letting_go_is_told_once_with_the_last_metadata(fixture: Fixture) {
         .registry
         .watch(NAMES, Query::all())
         .expect("it is open");
-    same(
-        &fixture.bench,
-        &snapshot(&mut subscription),
-        &fixture.entries(),
-    );
+    assert_eq!(snapshot(&mut subscription), fixture.entries());
     let gone = fixture
         .registry
         .unregister(Removal::new(NAMES, "k").of(p))
         .await;
     let entry = gone.expect("p holds k");
-    same(&fixture.bench, &entry.metadata, &tier(2));
-    same(&fixture.bench, &fixture.holder("k"), &None);
+    assert_eq!(entry.metadata, tier(2));
+    assert_eq!(fixture.holder("k"), None);
     let cause = Cause::Unregistered;
     let told = vec![vec![RegistryChange::Unregistered { entry, cause }]];
-    same(&fixture.bench, &batches(&mut subscription), &told);
+    assert_eq!(batches(&mut subscription), told);
 }
 
 async fn a29_every_change_is_told_in_order_with_name_holder_and_metadata(fixture: Fixture) {
@@ -121,17 +117,13 @@ async fn a29_every_change_is_told_in_order_with_name_holder_and_metadata(fixture
         "held a {tier: 3}",
         "left a {tier: 3}",
     ];
-    same(
-        &fixture.bench,
-        &words(&told),
-        &expected.map(str::to_owned).to_vec(),
-    );
+    assert_eq!(words(&told), expected.map(str::to_owned).to_vec());
     let holders: Vec<_> = told
         .iter()
         .flatten()
         .map(|change| change.entry().process)
         .collect();
-    same(&fixture.bench, &holders, &vec![p, p, p, q, q]);
+    assert_eq!(holders, [p, p, p, q, q]);
     let last = told.last().and_then(|batch| batch.last());
     let exited = matches!(
         last,
@@ -145,10 +137,9 @@ async fn a29_every_change_is_told_in_order_with_name_holder_and_metadata(fixture
     fixture.give_with("b", p, tier(1)).await;
     let update = Update::new(NAMES, "b", MetadataUpdate::Replace(tier(1)));
     assert!(fixture.registry.update(update).await.is_ok());
-    same(
-        &fixture.bench,
-        &words(&batches(&mut subscription)),
-        &vec!["held b {tier: 1}".to_owned()],
+    assert_eq!(
+        words(&batches(&mut subscription)),
+        ["held b {tier: 1}".to_owned()]
     );
 }
 
@@ -160,32 +151,28 @@ async fn a30_filters_that_overlap_tell_a_change_once(fixture: Fixture) {
         Query::all().is("tier", 1),
     ] {
         let added = subscription.add(NAMES, query);
-        same(&fixture.bench, &added, &Ok(()));
-        same(&fixture.bench, &snapshot(&mut subscription), &Vec::new());
+        assert_eq!(added, Ok(()));
+        assert_eq!(snapshot(&mut subscription), []);
     }
     let p = fixture.player("p");
     fixture.give_with("k", p, tier(1)).await;
     let_go(&fixture, "k").await;
     let expected = ["held k {tier: 1}", "left k {tier: 1}"];
     let told = words(&batches(&mut subscription));
-    same(&fixture.bench, &told, &expected.map(str::to_owned).to_vec());
+    assert_eq!(told, expected.map(str::to_owned).to_vec());
 }
 
 async fn a31_a_filter_added_twice_is_taken_away_once(fixture: Fixture) {
     let mut subscription = watch(&fixture);
-    same(
-        &fixture.bench,
-        &subscription.add(NAMES, Query::all()),
-        &Ok(()),
-    );
+    assert_eq!(subscription.add(NAMES, Query::all()), Ok(()));
     assert!(subscription.try_next().is_none());
     let p = fixture.player("p");
     fixture.give("a", p).await;
-    same(&fixture.bench, &batches(&mut subscription).len(), &1);
+    assert_eq!(batches(&mut subscription).len(), 1);
     assert!(subscription.remove(NAMES, &Query::all()));
     assert!(!subscription.remove(NAMES, &Query::all()));
     fixture.give("b", p).await;
-    same(&fixture.bench, &batches(&mut subscription), &Vec::new());
+    assert_eq!(batches(&mut subscription), []);
 }
 
 async fn a32_a_process_is_told_of_its_own_registration(fixture: Fixture) {
@@ -199,11 +186,7 @@ async fn a32_a_process_is_told_of_its_own_registration(fixture: Fixture) {
         })
         .await;
     for (entry, told) in answers {
-        same(
-            &fixture.bench,
-            &told,
-            &vec![vec![RegistryChange::Registered(entry)]],
-        );
+        assert_eq!(told, [vec![RegistryChange::Registered(entry)]]);
     }
 }
 
@@ -216,7 +199,7 @@ async fn a34_the_end_of_a_process_is_one_batch_per_partition(fixture: Fixture) {
         .registry
         .watch(NAMES, Query::all())
         .expect("it is open");
-    same(&fixture.bench, &snapshot(&mut subscription).len(), &30);
+    assert_eq!(snapshot(&mut subscription).len(), 30);
     fixture.end("p", p, ExitReason::Killed).await;
     let told = batches(&mut subscription);
     let partitions = fixture.registry.stats().partitions.len();
@@ -226,7 +209,7 @@ async fn a34_the_end_of_a_process_is_one_batch_per_partition(fixture: Fixture) {
     let expected: Vec<_> = (0..30)
         .map(|number| format!("left k{number:02} {{}}"))
         .collect();
-    same(&fixture.bench, &left, &expected);
+    assert_eq!(left, expected);
 }
 
 async fn a35_one_change_is_a_batch_of_one(fixture: Fixture) {
@@ -242,7 +225,7 @@ async fn a35_one_change_is_a_batch_of_one(fixture: Fixture) {
         .await;
     assert!(refused.is_err());
     let sizes: Vec<_> = batches(&mut subscription).iter().map(Vec::len).collect();
-    same(&fixture.bench, &sizes, &vec![1; 10]);
+    assert_eq!(sizes, [1; 10]);
 }
 
 async fn a52_waiting_for_a_name_ends_when_it_comes_or_at_the_limit(fixture: Fixture) {
@@ -254,11 +237,7 @@ async fn a52_waiting_for_a_name_ends_when_it_comes_or_at_the_limit(fixture: Fixt
     let start = fixture.bench.now();
     let polls = fixture.bench.polls();
     let answer = fixture.registry.await_registered(NAMES, "k", limit).await;
-    same(
-        &fixture.bench,
-        &answer,
-        &Err(RegistryError::DeadlineExceeded { limit }),
-    );
+    assert_eq!(answer, Err(RegistryError::DeadlineExceeded { limit }));
     let passed = fixture.bench.now().since(start);
     assert!(
         passed >= limit && passed < limit + Duration::from_secs(1),
@@ -281,18 +260,14 @@ async fn a52_waiting_for_a_name_ends_when_it_comes_or_at_the_limit(fixture: Fixt
     fixture.bench.quiet().await;
     let before = fixture.bench.now();
     fixture.give("k", p).await;
-    same(
-        &fixture.bench,
-        &fixture.bench.exit_of(waiter).await,
-        &ExitReason::Normal,
-    );
+    assert_eq!(fixture.bench.exit_of(waiter).await, ExitReason::Normal);
     let passed = fixture.bench.now().since(before);
     assert!(passed < Duration::from_millis(10), "{passed:?}");
     let there = fixture
         .registry
         .await_registered(NAMES, "k", Duration::ZERO)
         .await;
-    same(&fixture.bench, &there.map(|entry| entry.process), &Ok(p));
+    assert_eq!(there.map(|entry| entry.process), Ok(p));
 }
 
 async fn a_snapshot_and_what_follows_have_no_gap_and_nothing_twice(fixture: Fixture) {
@@ -329,11 +304,7 @@ async fn a_snapshot_and_what_follows_have_no_gap_and_nothing_twice(fixture: Fixt
         })
         .await;
     for (seen, there) in told {
-        same(&fixture.bench, &seen, &there);
+        assert_eq!(seen, there);
     }
-    same(
-        &fixture.bench,
-        &fixture.registry.count(GROUPS, &Query::all()),
-        &Ok(0),
-    );
+    assert_eq!(fixture.registry.count(GROUPS, &Query::all()), Ok(0));
 }
