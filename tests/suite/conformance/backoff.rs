@@ -9,7 +9,7 @@ use steadfast::supervision::{
     Backoff, DynamicSupervisorSpec, RestartChildError, Strategy, SupervisorRef, SupervisorSpec,
 };
 
-use super::harness::{Cue, Fact, LONG, LONG_BACKOFF, Mark, Opening, STOP_LIMIT};
+use super::harness::{Command, JournalEntry, LONG, LONG_BACKOFF, Mark, OnStart, STOP_LIMIT};
 use super::{Bench, cases};
 
 cases! {
@@ -37,7 +37,7 @@ fn growing(factor: f64, jitter: f64) -> Backoff {
     }
 }
 
-fn patient(backoff: Backoff) -> SupervisorSpec {
+fn with_backoff(backoff: Backoff) -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne)
         .intensity(1000, LONG)
         .backoff(backoff)
@@ -46,14 +46,15 @@ fn patient(backoff: Backoff) -> SupervisorSpec {
 /// Returns the next start time of `a` after `mark`, and the delay scheduled before it.
 async fn next_start(bench: &Bench, mark: Mark) -> (Timestamp, Duration) {
     bench
-        .until_since(mark, "the restart", |facts| {
+        .until_since(mark, "the restart", |entries| {
             let mut announced = Duration::ZERO;
-            for fact in facts {
-                if let Some(SupervisionEvent::RestartScheduled { delay, .. }) = fact.supervision() {
+            for entry in entries {
+                if let Some(SupervisionEvent::RestartScheduled { delay, .. }) = entry.supervision()
+                {
                     announced = *delay;
                 }
-                if let Some(SupervisionEvent::ChildStarted { .. }) = fact.supervision() {
-                    return Some((fact.at, announced));
+                if let Some(SupervisionEvent::ChildStarted { .. }) = entry.supervision() {
+                    return Some((entry.at, announced));
                 }
             }
             None
@@ -62,11 +63,11 @@ async fn next_start(bench: &Bench, mark: Mark) -> (Timestamp, Duration) {
 }
 
 /// Makes `a` crash at once and measures the wait until it is up again.
-async fn wait_of(bench: &Bench) -> Duration {
-    let (mark, began) = (bench.mark(), bench.now());
-    bench.cue("a", Cue::Panic("boom"));
+async fn crash_and_measure_delay(bench: &Bench) -> Duration {
+    let (mark, started_at) = (bench.mark(), bench.now());
+    bench.command("a", Command::Panic("boom"));
     let (started, announced) = next_start(bench, mark).await;
-    let waited = started.since(began);
+    let waited = started.since(started_at);
     // The actual delay matches the scheduled one.
     assert!(
         waited >= announced && waited < announced + STEP,
@@ -76,11 +77,11 @@ async fn wait_of(bench: &Bench) -> Duration {
 }
 
 async fn waits(bench: &Bench, backoff: Backoff, times: usize) -> Vec<Duration> {
-    let spec = patient(backoff).child(bench.worker("a"));
+    let spec = with_backoff(backoff).child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let mut waits = Vec::new();
     for _ in 0..times {
-        waits.push(wait_of(bench).await);
+        waits.push(crash_and_measure_delay(bench).await);
     }
     let stopped = top.stop(STOP_LIMIT).await;
     assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
@@ -111,56 +112,56 @@ async fn c62_jitter_takes_off_a_part_and_never_adds(bench: Bench) {
 }
 
 async fn c62_a_failed_start_waits_longer_and_a_healthy_time_resets(bench: Bench) {
-    let spec = patient(growing(2.0, 0.0)).child(bench.worker("a"));
+    let spec = with_backoff(growing(2.0, 0.0)).child(bench.worker("a"));
     bench.supervise(spec).await;
-    bench.next_openings("a", [Opening::Fail("no"), Opening::Fail("no")]);
-    let (mark, began) = (bench.mark(), bench.now());
-    bench.cue("a", Cue::Panic("boom"));
+    bench.script_starts("a", [OnStart::Fail("no"), OnStart::Fail("no")]);
+    let (mark, started_at) = (bench.mark(), bench.now());
+    bench.command("a", Command::Panic("boom"));
     let (started, last) = next_start(&bench, mark).await;
     assert_eq!(last, 4 * SECOND);
-    let waited = started.since(began);
+    let waited = started.since(started_at);
     assert!(
         waited >= 7 * SECOND && waited < 7 * SECOND + STEP,
         "{waited:?}"
     );
-    bench.pass(60 * SECOND).await;
-    assert_eq!(wait_of(&bench).await, SECOND);
-    assert_eq!(wait_of(&bench).await, 2 * SECOND);
+    bench.sleep(60 * SECOND).await;
+    assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
+    assert_eq!(crash_and_measure_delay(&bench).await, 2 * SECOND);
 }
 
 async fn c62_a_healthy_time_just_too_short_does_not_reset(bench: Bench) {
-    let spec = patient(growing(2.0, 0.0)).child(bench.worker("a"));
+    let spec = with_backoff(growing(2.0, 0.0)).child(bench.worker("a"));
     bench.supervise(spec).await;
-    assert_eq!(wait_of(&bench).await, SECOND);
-    bench.pass(60 * SECOND - STEP).await;
-    assert_eq!(wait_of(&bench).await, 2 * SECOND);
-    bench.pass(60 * SECOND).await;
-    assert_eq!(wait_of(&bench).await, SECOND);
+    assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
+    bench.sleep(60 * SECOND - STEP).await;
+    assert_eq!(crash_and_measure_delay(&bench).await, 2 * SECOND);
+    bench.sleep(60 * SECOND).await;
+    assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
 }
 
 async fn c62_a_childs_own_back_off_goes_before_its_supervisors(bench: Bench) {
     let own = growing(2.0, 0.0);
-    let spec = patient(LONG_BACKOFF).child(bench.worker("a").backoff(own));
+    let spec = with_backoff(LONG_BACKOFF).child(bench.worker("a").backoff(own));
     bench.supervise(spec).await;
-    assert_eq!(wait_of(&bench).await, SECOND);
+    assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
 }
 
 /// Waits until a restart is scheduled after `mark`.
-async fn held_off(bench: &Bench, mark: Mark) {
-    let scheduled = |fact: &Fact| {
-        let event = fact.supervision();
+async fn restart_scheduled(bench: &Bench, mark: Mark) {
+    let scheduled = |entry: &JournalEntry| {
+        let event = entry.supervision();
         matches!(event, Some(SupervisionEvent::RestartScheduled { .. }))
     };
-    let look = |facts: &[Fact]| facts.iter().any(scheduled).then_some(());
+    let look = |entries: &[JournalEntry]| entries.iter().any(scheduled).then_some(());
     bench.until_since(mark, "the wait", look).await;
-    bench.quiet().await;
+    bench.settle().await;
 }
 
-async fn stopped_at_once(bench: &Bench, top: &SupervisorRef) {
-    let began = bench.now();
+async fn assert_stops_immediately(bench: &Bench, top: &SupervisorRef) {
+    let started_at = bench.now();
     let stopped = top.stop(STOP_LIMIT).await;
     assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
-    assert!(bench.now().since(began) < STEP);
+    assert!(bench.now().since(started_at) < STEP);
     assert_eq!(bench.node().process_count(), 0);
 }
 
@@ -176,20 +177,20 @@ async fn c62_a_stop_interrupts_a_wait_at_once(bench: Bench) {
             .child(bench.worker("b"));
         let top = bench.supervise(spec).await;
         let mark = bench.mark();
-        bench.cue("a", Cue::Panic("boom"));
-        held_off(&bench, mark).await;
-        stopped_at_once(&bench, &top).await;
+        bench.command("a", Command::Panic("boom"));
+        restart_scheduled(&bench, mark).await;
+        assert_stops_immediately(&bench, &top).await;
     }
     let spec = DynamicSupervisorSpec::new().backoff(LONG_BACKOFF);
     let top = bench.supervise_dynamic(spec).await;
     top.start_child(bench.worker("a")).await.expect("it starts");
     let mark = bench.mark();
-    bench.cue("a", Cue::Panic("boom"));
-    held_off(&bench, mark).await;
-    let began = bench.now();
+    bench.command("a", Command::Panic("boom"));
+    restart_scheduled(&bench, mark).await;
+    let started_at = bench.now();
     let stopped = top.stop(STOP_LIMIT).await;
     assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
-    assert!(bench.now().since(began) < STEP);
+    assert!(bench.now().since(started_at) < STEP);
 }
 
 async fn c62_a_child_that_waits_can_be_terminated_at_once(bench: Bench) {
@@ -198,15 +199,17 @@ async fn c62_a_child_that_waits_can_be_terminated_at_once(bench: Bench) {
         .child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
-    bench.cue("a", Cue::Panic("boom"));
-    held_off(&bench, mark).await;
-    let began = bench.now();
-    let refused = top.restart_child("a").await;
-    assert_eq!(refused.err(), Some(RestartChildError::Restarting));
+    bench.command("a", Command::Panic("boom"));
+    restart_scheduled(&bench, mark).await;
+    let started_at = bench.now();
+    let rejected = top.restart_child("a").await;
+    assert_eq!(rejected.err(), Some(RestartChildError::Restarting));
     assert_eq!(top.terminate_child("a").await, Ok(()));
-    assert!(bench.now().since(began) < STEP);
+    assert!(bench.now().since(started_at) < STEP);
     // It stays stopped after the backoff would have elapsed.
-    bench.pass(2 * LONG).await;
-    bench.told(top.id(), mark, &["exit a: panic: boom"]).await;
+    bench.sleep(2 * LONG).await;
+    bench
+        .assert_log(top.id(), mark, &["exit a: panic: boom"])
+        .await;
     top.restart_child("a").await.expect("it starts");
 }

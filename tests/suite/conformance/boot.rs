@@ -4,7 +4,7 @@ use steadfast::boot::{Boot, BootError, BootSpec, PlanError, ServiceSpec};
 use steadfast::event::{BootEvent, Event};
 use steadfast::process::ExitReason;
 
-use super::harness::{Cue, LONG, Mark, Opening, STOP_LIMIT};
+use super::harness::{Command, LONG, Mark, OnStart, STOP_LIMIT};
 use super::{Bench, cases};
 
 cases! {
@@ -45,9 +45,9 @@ const ORDER: [&str; 7] = ["mail", "disk", "store", "clock", "orders", "search", 
 
 /// Returns the boot events since `mark`: `+a` for a start, `-a` for a stop.
 fn script(bench: &Bench, mark: Mark) -> Vec<String> {
-    bench.since(mark, |facts| {
-        let words = facts.iter().filter_map(|fact| {
-            let Event::Boot(event) = &fact.event else {
+    bench.since(mark, |entries| {
+        let words = entries.iter().filter_map(|entry| {
+            let Event::Boot(event) = &entry.event else {
                 return None;
             };
             match event {
@@ -70,11 +70,11 @@ fn words(text: &str) -> Vec<String> {
 }
 
 /// Asserts that the spec is rejected with this error before anything starts.
-async fn refused(bench: &Bench, spec: BootSpec, error: PlanError, text: &str) {
+async fn assert_rejected(bench: &Bench, spec: BootSpec, error: PlanError, text: &str) {
     assert_eq!(error.to_string().as_str(), text);
-    let answer = Boot::start(bench.node(), "shop", spec).await;
+    let result = Boot::start(bench.node(), "shop", spec).await;
     let expected = BootError::Invalid(error.into());
-    assert_eq!(answer.err(), Some(expected));
+    assert_eq!(result.err(), Some(expected));
     assert_eq!(bench.since(Mark::default(), <[_]>::len), 0);
 }
 
@@ -86,12 +86,12 @@ async fn c65_a_cycle_is_refused_and_named(bench: Bench) {
         .service(service(&bench, "d", "base", &["c"]));
     let path = ["b", "d", "c", "b"].map(Into::into).to_vec();
     let error = PlanError::Cycle { path };
-    refused(&bench, spec, error, "dependency cycle: b -> d -> c -> b").await;
+    assert_rejected(&bench, spec, error, "dependency cycle: b -> d -> c -> b").await;
 
     let spec = BootSpec::new(["base"]).service(service(&bench, "a", "base", &["a"]));
     let path = ["a", "a"].map(Into::into).to_vec();
     let error = PlanError::Cycle { path };
-    refused(&bench, spec, error, "dependency cycle: a -> a").await;
+    assert_rejected(&bench, spec, error, "dependency cycle: a -> a").await;
 }
 
 async fn c65_an_unknown_dependency_is_refused_and_named(bench: Bench) {
@@ -101,7 +101,7 @@ async fn c65_an_unknown_dependency_is_refused_and_named(bench: Bench) {
         dependency: "printer".into(),
     };
     let text = "service `extra` depends on the unknown service `printer`";
-    refused(&bench, spec, error, text).await;
+    assert_rejected(&bench, spec, error, text).await;
 }
 
 async fn c65_a_dependency_on_a_later_phase_is_refused_and_named(bench: Bench) {
@@ -113,7 +113,7 @@ async fn c65_a_dependency_on_a_later_phase_is_refused_and_named(bench: Bench) {
         dependency_phase: "front".into(),
     };
     let text = "service `extra` of phase `base` depends on `web` of the later phase `front`";
-    refused(&bench, spec, error, text).await;
+    assert_rejected(&bench, spec, error, text).await;
 }
 
 async fn c65_services_start_after_what_they_need_and_stop_before_it(bench: Bench) {
@@ -158,15 +158,15 @@ async fn c65_the_order_is_that_of_the_declaration_where_nothing_else_decides(ben
 }
 
 async fn c65_a_service_that_fails_to_start_stops_those_before_it_in_reverse(bench: Bench) {
-    bench.next_openings("orders", [Opening::Fail("no room")]);
-    let answer = Boot::start(bench.node(), "shop", shop(&bench)).await;
+    bench.script_starts("orders", [OnStart::Fail("no room")]);
+    let result = Boot::start(bench.node(), "shop", shop(&bench)).await;
     let expected = BootError::ServiceFailed {
         service: "orders".into(),
         reason: ExitReason::failed("no room"),
     };
-    assert_eq!(answer.err(), Some(expected));
-    let story = "+mail +disk +store +clock -clock -store -disk -mail";
-    assert_eq!(script(&bench, Mark::default()), words(story));
+    assert_eq!(result.err(), Some(expected));
+    let expected_log = "+mail +disk +store +clock -clock -store -disk -mail";
+    assert_eq!(script(&bench, Mark::default()), words(expected_log));
     assert_eq!(bench.node().process_count(), 0);
 }
 
@@ -174,9 +174,9 @@ async fn c65_a_service_is_restarted_with_those_that_need_it_and_no_others(bench:
     let boot = Boot::start(bench.node(), "shop", shop(&bench)).await;
     let boot = boot.expect("it starts");
     let mark = bench.mark();
-    bench.cue("store", Cue::Panic("boom"));
-    bench.quiet().await;
-    let story = "-store -web -search -orders +store +orders +search +web";
-    assert_eq!(script(&bench, mark), words(story));
+    bench.command("store", Command::Panic("boom"));
+    bench.settle().await;
+    let expected = "-store -web -search -orders +store +orders +search +web";
+    assert_eq!(script(&bench, mark), words(expected));
     boot.stop(STOP_LIMIT).await.expect("it stops");
 }

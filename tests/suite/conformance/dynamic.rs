@@ -10,7 +10,7 @@ use steadfast::supervision::{
     SupervisorSpec,
 };
 
-use super::harness::{Cue, LONG, LONG_BACKOFF, Opening};
+use super::harness::{Command, LONG, LONG_BACKOFF, OnStart};
 use super::{Bench, cases};
 
 cases! {
@@ -30,7 +30,7 @@ async fn c34_the_counts_of_children_add_up(bench: Bench) {
         .child(bench.worker("t").restart(Restart::Temporary))
         .child(ChildSpec::supervisor("inner", inner));
     let top = bench.supervise(spec).await;
-    let count = async || top.count_children().await.expect("it answers");
+    let count = async || top.count_children().await.expect("the supervisor responds");
     let whole = ChildCount {
         specs: 4,
         active: 4,
@@ -41,15 +41,15 @@ async fn c34_the_counts_of_children_add_up(bench: Bench) {
 
     // A restarted child counts as before, one that stopped is no longer active, and
     // a temporary one is gone.
-    bench.cue("a", Cue::Panic("boom"));
-    bench.quiet().await;
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
     assert_eq!(count().await, whole);
-    bench.cue("b", Cue::End(ExitReason::Normal));
-    bench.quiet().await;
+    bench.command("b", Command::Exit(ExitReason::Normal));
+    bench.settle().await;
     let active = 3;
     assert_eq!(count().await, ChildCount { active, ..whole });
-    bench.cue("t", Cue::Panic("boom"));
-    bench.quiet().await;
+    bench.command("t", Command::Panic("boom"));
+    bench.settle().await;
     let rest = ChildCount {
         specs: 3,
         active: 2,
@@ -65,7 +65,7 @@ async fn c34_the_counts_of_children_add_up(bench: Bench) {
 async fn c34_the_counts_of_dynamic_children_add_up(bench: Bench) {
     let spec = DynamicSupervisorSpec::new().backoff(LONG_BACKOFF);
     let top = bench.supervise_dynamic(spec).await;
-    let count = async || top.count_children().await.expect("it answers");
+    let count = async || top.count_children().await.expect("the supervisor responds");
     let inner = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("deep"));
     for child in [
         bench.worker("a"),
@@ -81,12 +81,12 @@ async fn c34_the_counts_of_dynamic_children_add_up(bench: Bench) {
         workers: 2,
     };
     assert_eq!(count().await, whole);
-    bench.cue("a", Cue::Panic("boom"));
-    bench.quiet().await;
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
     let active = 2;
     assert_eq!(count().await, ChildCount { active, ..whole });
-    bench.cue("t", Cue::End(ExitReason::Normal));
-    bench.quiet().await;
+    bench.command("t", Command::Exit(ExitReason::Normal));
+    bench.settle().await;
     let rest = ChildCount {
         specs: 2,
         active: 1,
@@ -94,7 +94,7 @@ async fn c34_the_counts_of_dynamic_children_add_up(bench: Bench) {
         workers: 1,
     };
     assert_eq!(count().await, rest);
-    bench.pass(LONG).await;
+    bench.sleep(LONG).await;
     let active = 2;
     assert_eq!(count().await, ChildCount { active, ..rest });
 }
@@ -121,7 +121,7 @@ async fn c35_what_a_temporary_child_was_started_with_is_not_kept(bench: Bench) {
         };
         top.start_child(child()).await.expect("it starts");
         dynamic.start_child(child()).await.expect("it starts");
-        bench.quiet().await;
+        bench.settle().await;
         // Ours, and one for each child that may be started again.
         let holders = if kept { 3 } else { 1 };
         assert_eq!(Arc::strong_count(&argument), holders);
@@ -143,18 +143,18 @@ async fn c37_no_more_children_than_the_maximum_alive_or_restarting(bench: Bench)
             .await
             .expect("there is room");
     }
-    let refused = top.start_child(bench.worker("c")).await.err();
-    assert_eq!(refused, full);
+    let rejected = top.start_child(bench.worker("c")).await.err();
+    assert_eq!(rejected, full);
 
     // One that is being restarted takes its place still.
-    bench.cue("a", Cue::Panic("boom"));
-    bench.quiet().await;
-    let children = top.which_children().await.expect("it answers");
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
+    let children = top.which_children().await.expect("the supervisor responds");
     let restarting = |status| status == ChildStatus::Restarting;
     let waiting = children.iter().filter(|child| restarting(child.status));
     assert_eq!(waiting.count(), 1);
-    let refused = top.start_child(bench.worker("c")).await.err();
-    assert_eq!(refused, full);
+    let rejected = top.start_child(bench.worker("c")).await.err();
+    assert_eq!(rejected, full);
 
     // One that has ended for good does not.
     let process = children.iter().find_map(|child| child.process);
@@ -163,8 +163,8 @@ async fn c37_no_more_children_than_the_maximum_alive_or_restarting(bench: Bench)
     top.start_child(bench.worker("c"))
         .await
         .expect("there is room");
-    let refused = top.start_child(bench.worker("d")).await.err();
-    assert_eq!(refused, full);
+    let rejected = top.start_child(bench.worker("d")).await.err();
+    assert_eq!(rejected, full);
 }
 
 async fn c39_a_dynamic_child_that_ignores_its_restart_is_dropped(bench: Bench) {
@@ -172,19 +172,19 @@ async fn c39_a_dynamic_child_that_ignores_its_restart_is_dropped(bench: Bench) {
     top.start_child(bench.worker("a")).await.expect("it starts");
     top.start_child(bench.worker("b")).await.expect("it starts");
     let mark = bench.mark();
-    bench.next_openings("a", [Opening::Ignore]);
-    bench.cue("a", Cue::Panic("boom"));
-    let removed = bench.until_since(mark, "the removal", |facts| {
-        facts.iter().find_map(|fact| {
-            let SupervisionEvent::ChildRemoved { child, .. } = fact.supervision()? else {
+    bench.script_starts("a", [OnStart::Ignore]);
+    bench.command("a", Command::Panic("boom"));
+    let removed = bench.until_since(mark, "the removal", |entries| {
+        entries.iter().find_map(|entry| {
+            let SupervisionEvent::ChildRemoved { child, .. } = entry.supervision()? else {
                 return None;
             };
             Some(child.clone())
         })
     });
     let removed = removed.await;
-    bench.pass(Duration::from_secs(60)).await;
-    let children = top.which_children().await.expect("it answers");
+    bench.sleep(Duration::from_secs(60)).await;
+    let children = top.which_children().await.expect("the supervisor responds");
     assert_eq!(children.len(), 1);
     assert!(children[0].id != removed && children[0].status == ChildStatus::Running);
 }
@@ -198,10 +198,10 @@ async fn dynamic_child_can_be_stopped_in_every_backoff(bench: Bench) {
         let started = top.start_child(bench.worker("a")).await.expect("it starts");
         for backoff in 0..backoffs {
             if backoff > 0 {
-                bench.pass(LONG + Duration::from_secs(1)).await;
+                bench.sleep(LONG + Duration::from_secs(1)).await;
             }
-            bench.cue("a", Cue::Panic("boom"));
-            bench.quiet().await;
+            bench.command("a", Command::Panic("boom"));
+            bench.settle().await;
         }
         let listed = top.which_children().await.expect("it responds").remove(0);
         assert_eq!(listed.status, ChildStatus::Restarting);
@@ -212,7 +212,7 @@ async fn dynamic_child_can_be_stopped_in_every_backoff(bench: Bench) {
             top.terminate_child(started.process).await
         };
         assert_eq!(stopped, Ok(()));
-        bench.pass(LONG * 2).await;
+        bench.sleep(LONG * 2).await;
         assert_eq!(top.which_children().await, Ok(Vec::new()));
     }
 }

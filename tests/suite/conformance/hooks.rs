@@ -8,7 +8,7 @@ use steadfast::supervision::{
     SupervisorSpec,
 };
 
-use super::harness::{Cue, LONG, Ledger, Manner, Opening, STOP_LIMIT};
+use super::harness::{Command, LONG, OnStart, OnStop, STOP_LIMIT, SharedLog};
 use super::{Bench, cases};
 
 cases! {
@@ -30,12 +30,12 @@ fn panicked(text: &'static str) -> ExitReason {
 }
 
 async fn c54_a_panic_in_the_first_start_ends_the_start_of_the_supervisor(bench: Bench) {
-    bench.next_openings("b", [Opening::Panic("no luck")]);
+    bench.script_starts("b", [OnStart::Panic("no luck")]);
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("a"))
         .child(bench.worker("b"))
         .child(bench.worker("c"));
-    let began = bench.now();
+    let started_at = bench.now();
     let started = Supervisor::start(bench.node(), "top", spec).await;
     let failed = StartError::ChildFailed {
         child: "b".into(),
@@ -43,7 +43,7 @@ async fn c54_a_panic_in_the_first_start_ends_the_start_of_the_supervisor(bench: 
     };
     assert_eq!(started.err(), Some(failed));
     assert_eq!(bench.node().process_count(), 0);
-    assert!(bench.now().since(began) < STEP);
+    assert!(bench.now().since(started_at) < STEP);
 }
 
 async fn c54_a_panic_before_the_first_step_is_a_panic_of_the_child(bench: Bench) {
@@ -62,8 +62,8 @@ async fn c54_a_panic_before_the_first_step_is_a_panic_of_the_child(bench: Bench)
     let child = ChildSpec::worker("a", body).restart(Restart::Temporary);
     let process = top.start_child(child).await.expect("it starts").process;
     assert_eq!(bench.exit_of(process).await, panicked("no body"));
-    bench.quiet().await;
-    let count = top.count_children().await.expect("it answers");
+    bench.settle().await;
+    let count = top.count_children().await.expect("the supervisor responds");
     assert_eq!(count.specs, 0);
 }
 
@@ -73,21 +73,21 @@ async fn c54_panics_in_restarts_use_up_the_intensity_and_nothing_hangs(bench: Be
         .child(bench.worker("a"))
         .child(bench.worker("b"));
     let top = bench.supervise(spec).await;
-    bench.next_openings("b", (0..5).map(|_| Opening::Panic("no luck")));
-    let (mark, began) = (bench.mark(), bench.now());
-    bench.cue("b", Cue::Panic("boom"));
+    bench.script_starts("b", (0..5).map(|_| OnStart::Panic("no luck")));
+    let (mark, started_at) = (bench.mark(), bench.now());
+    bench.command("b", Command::Panic("boom"));
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
-    assert!(bench.now().since(began) < STEP);
-    let mut story = vec!["exit b: panic: boom", "exit a: shutdown"];
+    assert!(bench.now().since(started_at) < STEP);
+    let mut expected = vec!["exit b: panic: boom", "exit a: shutdown"];
     for _ in 0..5 {
-        story.extend(["start a", "fail b: panic: no luck", "exit a: shutdown"]);
+        expected.extend(["start a", "fail b: panic: no luck", "exit a: shutdown"]);
     }
-    bench.told(top.id(), mark, &story).await;
+    bench.assert_log(top.id(), mark, &expected).await;
     assert_eq!(bench.node().process_count(), 0);
 }
 
 async fn c54_panics_while_stopping_hold_up_nobody(bench: Bench) {
-    let rude = |name: &'static str| {
+    let panics_on_stop = |name: &'static str| {
         let body = |context: Context| async move {
             let reason = context.exit_requested().await;
             assert!(reason.is_abnormal(), "not now");
@@ -96,43 +96,43 @@ async fn c54_panics_while_stopping_hold_up_nobody(bench: Bench) {
         child.shutdown(ShutdownPolicy::Infinite)
     };
     let inner = SupervisorSpec::new(Strategy::OneForOne)
-        .child(rude("deep"))
-        .child(rude("deeper"));
+        .child(panics_on_stop("deep"))
+        .child(panics_on_stop("deeper"));
     let spec = SupervisorSpec::new(Strategy::OneForOne)
-        .child(rude("a"))
+        .child(panics_on_stop("a"))
         .child(bench.worker("b"))
         .child(ChildSpec::supervisor("inner", inner))
-        .child(rude("c"));
+        .child(panics_on_stop("c"));
     let top = bench.supervise(spec).await;
-    bench.quiet().await;
-    let (mark, began) = (bench.mark(), bench.now());
+    bench.settle().await;
+    let (mark, started_at) = (bench.mark(), bench.now());
     let stopped = top.stop(STOP_LIMIT).await;
     assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
-    assert!(bench.now().since(began) < STEP);
+    assert!(bench.now().since(started_at) < STEP);
     assert_eq!(bench.node().process_count(), 0);
-    let story = [
+    let expected = [
         "exit c: panic: not now",
         "exit inner: shutdown",
         "exit b: shutdown",
         "exit a: panic: not now",
     ];
-    bench.told(top.id(), mark, &story).await;
+    bench.assert_log(top.id(), mark, &expected).await;
     assert_eq!(bench.incidents(mark).len(), 4);
 }
 
 /// Calls a closure on drop.
-struct AtEnd<F: FnMut()>(F);
+struct OnDrop<F: FnMut()>(F);
 
-impl<F: FnMut()> Drop for AtEnd<F> {
+impl<F: FnMut()> Drop for OnDrop<F> {
     fn drop(&mut self) {
         (self.0)();
     }
 }
 
 async fn c54_a_destructor_that_panics_holds_up_nobody(bench: Bench) {
-    let messy = |name: &'static str| {
+    let panics_on_drop = |name: &'static str| {
         let child = ChildSpec::worker(name, |_context: Context| async move {
-            let guard = AtEnd(|| panic!("no way out"));
+            let guard = OnDrop(|| panic!("no way out"));
             std::future::pending::<()>().await;
             drop(guard);
         });
@@ -141,27 +141,27 @@ async fn c54_a_destructor_that_panics_holds_up_nobody(bench: Bench) {
     for shutdown in [ShutdownPolicy::Brutal, ShutdownPolicy::Infinite] {
         let spec = SupervisorSpec::new(Strategy::OneForOne)
             .child(bench.worker("a"))
-            .child(messy("b").shutdown(shutdown))
-            .child(messy("c").shutdown(shutdown));
+            .child(panics_on_drop("b").shutdown(shutdown))
+            .child(panics_on_drop("c").shutdown(shutdown));
         let top = bench.supervise(spec).await;
-        bench.quiet().await;
-        let (mark, began) = (bench.mark(), bench.now());
+        bench.settle().await;
+        let (mark, started_at) = (bench.mark(), bench.now());
         let stopped = top.stop(STOP_LIMIT).await;
         assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
-        assert!(bench.now().since(began) < STEP);
-        let story = [
+        assert!(bench.now().since(started_at) < STEP);
+        let expected = [
             "exit c: panic: no way out",
             "exit b: panic: no way out",
             "exit a: shutdown",
         ];
-        bench.told(top.id(), mark, &story).await;
+        bench.assert_log(top.id(), mark, &expected).await;
     }
     // Nor when all go down with a supervisor that is killed.
     let spec = SupervisorSpec::new(Strategy::OneForOne)
-        .child(messy("b"))
-        .child(messy("c"));
+        .child(panics_on_drop("b"))
+        .child(panics_on_drop("c"));
     let top = bench.supervise(spec).await;
-    bench.quiet().await;
+    bench.settle().await;
     bench.node().kill(top.id());
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::Killed);
     assert_eq!(bench.node().process_count(), 0);
@@ -169,12 +169,16 @@ async fn c54_a_destructor_that_panics_holds_up_nobody(bench: Bench) {
 
 /// Returns a child that runs forever and records, on drop, whether its exit was already
 /// reported.
-fn tidy(bench: &Bench, name: &'static str, told: &Ledger<(ProcessId, bool)>) -> ChildSpec {
-    let (bench, told) = (bench.clone(), told.clone());
+fn records_drop(
+    bench: &Bench,
+    name: &'static str,
+    writer: &SharedLog<(ProcessId, bool)>,
+) -> ChildSpec {
+    let (bench, writer) = (bench.clone(), writer.clone());
     ChildSpec::worker(name, move |context: Context| {
-        let (bench, told, process) = (bench.clone(), told.clone(), context.id());
+        let (bench, writer, process) = (bench.clone(), writer.clone(), context.id());
         async move {
-            let guard = AtEnd(move || told.write((process, bench.exit_time(process).is_some())));
+            let guard = OnDrop(move || writer.write((process, bench.exit_time(process).is_some())));
             std::future::pending::<()>().await;
             drop(guard);
         }
@@ -182,46 +186,46 @@ fn tidy(bench: &Bench, name: &'static str, told: &Ledger<(ProcessId, bool)>) -> 
 }
 
 async fn c60_destructors_have_run_before_an_end_is_told(bench: Bench) {
-    let told = Ledger::default();
+    let writer = SharedLog::default();
     for shutdown in [
         ShutdownPolicy::Brutal,
         ShutdownPolicy::Timeout(Duration::from_secs(1)),
         ShutdownPolicy::Infinite,
     ] {
-        let child = tidy(&bench, "a", &told).shutdown(shutdown);
+        let child = records_drop(&bench, "a", &writer).shutdown(shutdown);
         let top = bench
             .supervise(SupervisorSpec::new(Strategy::OneForOne).child(child.clone()))
             .await;
-        bench.quiet().await;
+        bench.settle().await;
         let ended = top.which_child("a").await.expect("it is there").process;
         assert_eq!(top.terminate_child("a").await, Ok(()));
         let ended = ended.expect("it runs");
-        assert_eq!(told.take(), [(ended, false)]);
+        assert_eq!(writer.take(), [(ended, false)]);
 
         // A child that ignores its stop request is killed and still dropped.
         let deaf = top
-            .start_child(tidy(&bench, "deaf", &told).trap_exit(true))
+            .start_child(records_drop(&bench, "deaf", &writer).trap_exit(true))
             .await;
         let deaf = deaf.expect("it starts").process;
-        bench.quiet().await;
+        bench.settle().await;
         assert_eq!(top.terminate_child("deaf").await, Ok(()));
-        assert_eq!(told.take(), [(deaf, false)]);
+        assert_eq!(writer.take(), [(deaf, false)]);
 
         let again = top.restart_child("a").await.expect("it starts").process;
-        bench.quiet().await;
+        bench.settle().await;
         bench.node().kill(top.id());
         bench.exit_of(top.id()).await;
-        assert_eq!(told.take(), [(again, false)]);
+        assert_eq!(writer.take(), [(again, false)]);
     }
 }
 
 async fn c60_a_process_killed_twice_ends_once(bench: Bench) {
-    let told = Ledger::default();
-    let child = tidy(&bench, "a", &told).restart(Restart::Temporary);
+    let writer = SharedLog::default();
+    let child = records_drop(&bench, "a", &writer).restart(Restart::Temporary);
     let top = bench
         .supervise(SupervisorSpec::new(Strategy::OneForOne).child(child))
         .await;
-    bench.quiet().await;
+    bench.settle().await;
     let process = top.which_child("a").await.expect("it is there").process;
     let process = process.expect("it runs");
     let mark = bench.mark();
@@ -230,15 +234,15 @@ async fn c60_a_process_killed_twice_ends_once(bench: Bench) {
     }
     bench.exit_of(process).await;
     bench.node().kill(process);
-    bench.quiet().await;
-    assert_eq!(told.take(), [(process, false)]);
+    bench.settle().await;
+    assert_eq!(writer.take(), [(process, false)]);
     assert_eq!(bench.exits(mark), [(process, ExitReason::Killed)]);
     let once = vec![(top.id(), ExitReason::Killed)];
-    assert_eq!(bench.seen(process), once);
+    assert_eq!(bench.observed_exits(process), once);
 }
 
 async fn c60_a_kill_overrides_a_stop_in_progress(bench: Bench) {
-    let slow = bench.player("a", Manner::Linger(LONG));
+    let slow = bench.scripted("a", OnStop::ExitAfter(LONG));
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(
         slow.shutdown(ShutdownPolicy::Infinite)
             .restart(Restart::Temporary),
@@ -247,10 +251,10 @@ async fn c60_a_kill_overrides_a_stop_in_progress(bench: Bench) {
     let process = top.which_child("a").await.expect("it is there").process;
     let process = process.expect("it runs");
     bench.node().exit(process, &ExitReason::SHUTDOWN);
-    bench.quiet().await;
+    bench.settle().await;
     assert!(bench.node().is_alive(process));
-    let began = bench.now();
+    let started_at = bench.now();
     bench.node().kill(process);
     assert_eq!(bench.exit_of(process).await, ExitReason::Killed);
-    assert!(bench.now().since(began) < STEP);
+    assert!(bench.now().since(started_at) < STEP);
 }

@@ -8,7 +8,7 @@ use steadfast::supervision::{
     ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, Strategy, SupervisorSpec,
 };
 
-use super::harness::{Cue, LONG, LONG_BACKOFF, Mark, Opening};
+use super::harness::{Command, LONG, LONG_BACKOFF, Mark, OnStart};
 use super::{Bench, cases};
 
 cases! {
@@ -62,22 +62,22 @@ async fn c20_one_failure_too_many_stops_all_in_reverse_under_every_strategy(benc
         let spec = two(&bench, strategy).child(bench.worker("c"));
         let top = bench.supervise(spec).await;
         let mark = bench.mark();
-        bench.cue("a", Cue::Panic("boom"));
-        let mut story = vec!["exit a: panic: boom"];
-        story.extend(again(strategy));
-        bench.told(top.id(), mark, &story).await;
+        bench.command("a", Command::Panic("boom"));
+        let mut expected = vec!["exit a: panic: boom"];
+        expected.extend(again(strategy));
+        bench.assert_log(top.id(), mark, &expected).await;
         assert_eq!(bench.count(mark, escalated), 0);
 
         let mark = bench.mark();
-        bench.cue("a", Cue::Panic("boom"));
+        bench.command("a", Command::Panic("boom"));
         let reason = bench.exit_of(top.id()).await;
         assert_eq!(reason, ExitReason::SHUTDOWN);
-        let story = [
+        let expected = [
             "exit a: panic: boom",
             "exit c: shutdown",
             "exit b: shutdown",
         ];
-        bench.told(top.id(), mark, &story).await;
+        bench.assert_log(top.id(), mark, &expected).await;
         assert_eq!(bench.count(mark, escalated), 1);
         assert_eq!(bench.node().process_count(), 0);
     }
@@ -92,10 +92,10 @@ async fn c20_one_failure_too_many_ends_a_dynamic_supervisor(bench: Bench) {
             .expect("it starts");
     }
     // The window is one for all children.
-    bench.cue("a", Cue::Panic("boom"));
-    bench.quiet().await;
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
     assert!(bench.node().is_alive(top.id()));
-    bench.cue("b", Cue::Panic("boom"));
+    bench.command("b", Command::Panic("boom"));
     let reason = bench.exit_of(top.id()).await;
     assert_eq!(reason, ExitReason::SHUTDOWN);
     assert_eq!(bench.node().process_count(), 0);
@@ -103,14 +103,14 @@ async fn c20_one_failure_too_many_ends_a_dynamic_supervisor(bench: Bench) {
 
 /// The processes that `supervisor` has started as `child`.
 fn incarnations(bench: &Bench, supervisor: ProcessId, name: &str) -> Vec<ProcessId> {
-    bench.since(Mark::default(), |facts| {
-        let starts = facts.iter().filter_map(|fact| {
+    bench.since(Mark::default(), |entries| {
+        let starts = entries.iter().filter_map(|entry| {
             let SupervisionEvent::ChildStarted {
                 supervisor: of,
                 child,
                 process,
                 ..
-            } = fact.supervision()?
+            } = entry.supervision()?
             else {
                 return None;
             };
@@ -127,11 +127,11 @@ async fn c20_an_escalation_is_one_failure_for_the_parent(bench: Bench) {
         .child(inner);
     let top = bench.supervise(outer).await;
     let mark = bench.mark();
-    bench.cue("a", Cue::Panic("boom"));
-    bench.quiet().await;
-    bench.cue("a", Cue::Panic("boom"));
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
+    bench.command("a", Command::Panic("boom"));
     bench
-        .told(top.id(), mark, &["exit inner: shutdown", "start inner"])
+        .assert_log(top.id(), mark, &["exit inner: shutdown", "start inner"])
         .await;
     // The new one starts with an empty window, so it takes two failures again, which
     // are the second one of the parent: more than it allows.
@@ -139,11 +139,11 @@ async fn c20_an_escalation_is_one_failure_for_the_parent(bench: Bench) {
         .last()
         .expect("it runs");
     let mark = bench.mark();
-    bench.cue("a", Cue::Panic("boom"));
+    bench.command("a", Command::Panic("boom"));
     bench
-        .told(inner, mark, &["exit a: panic: boom", "start a"])
+        .assert_log(inner, mark, &["exit a: panic: boom", "start a"])
         .await;
-    bench.cue("a", Cue::Panic("boom"));
+    bench.command("a", Command::Panic("boom"));
     let reason = bench.exit_of(top.id()).await;
     assert_eq!(reason, ExitReason::SHUTDOWN);
 }
@@ -154,21 +154,23 @@ async fn c20_an_escalation_does_not_restart_a_transient_supervisor(bench: Bench)
     let outer = SupervisorSpec::new(Strategy::OneForOne).child(inner.restart(Restart::Transient));
     let top = bench.supervise(outer).await;
     let mark = bench.mark();
-    bench.cue("a", Cue::Panic("boom"));
-    bench.quiet().await;
-    bench.cue("b", Cue::Panic("boom"));
-    bench.told(top.id(), mark, &["exit inner: shutdown"]).await;
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
+    bench.command("b", Command::Panic("boom"));
+    bench
+        .assert_log(top.id(), mark, &["exit inner: shutdown"])
+        .await;
 }
 
 async fn c21_failures_spaced_wider_than_the_window_never_escalate(bench: Bench) {
     let top = bench.supervise(two(&bench, Strategy::OneForOne)).await;
     for _failure in 0..50 {
         let mark = bench.mark();
-        bench.cue("a", Cue::Panic("boom"));
+        bench.command("a", Command::Panic("boom"));
         bench
-            .told(top.id(), mark, &["exit a: panic: boom", "start a"])
+            .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
             .await;
-        bench.pass(SECOND).await;
+        bench.sleep(SECOND).await;
     }
 }
 
@@ -179,14 +181,14 @@ async fn c21_the_window_slides(bench: Bench) {
     let spec = two(&bench, Strategy::OneForOne).intensity(2, SECOND);
     let top = bench.supervise(spec).await;
     let fail_and_wait = async |tenths: u32| {
-        bench.cue("a", Cue::Panic("boom"));
-        bench.pass(SECOND / 10 * tenths).await;
+        bench.command("a", Command::Panic("boom"));
+        bench.sleep(SECOND / 10 * tenths).await;
     };
     fail_and_wait(9).await;
     fail_and_wait(2).await;
     fail_and_wait(1).await;
     assert_eq!(bench.count(Mark::default(), escalated), 0);
-    bench.cue("a", Cue::Panic("boom"));
+    bench.command("a", Command::Panic("boom"));
     let reason = bench.exit_of(top.id()).await;
     assert_eq!(reason, ExitReason::SHUTDOWN);
     assert_eq!(bench.count(Mark::default(), escalated), 1);
@@ -203,17 +205,17 @@ async fn c22_every_failed_try_to_restart_counts(bench: Bench) {
             .child(bench.worker("a"));
         let top = bench.supervise(spec).await;
         let mark = bench.mark();
-        bench.next_openings("a", vec![Opening::Fail("no"); 3]);
-        bench.cue("a", Cue::Panic("boom"));
+        bench.script_starts("a", vec![OnStart::Fail("no"); 3]);
+        bench.command("a", Command::Panic("boom"));
         let reason = bench.exit_of(top.id()).await;
         assert_eq!(reason, ExitReason::SHUTDOWN);
-        let story = [
+        let expected = [
             "exit a: panic: boom",
             "fail a: error: no",
             "fail a: error: no",
             "fail a: error: no",
         ];
-        bench.told(top.id(), mark, &story).await;
+        bench.assert_log(top.id(), mark, &expected).await;
     }
     // One fewer, and it comes up.
     let spec = SupervisorSpec::new(Strategy::OneForOne)
@@ -221,33 +223,33 @@ async fn c22_every_failed_try_to_restart_counts(bench: Bench) {
         .child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
-    bench.next_openings("a", vec![Opening::Fail("no"); 2]);
-    bench.cue("a", Cue::Panic("boom"));
-    let story = [
+    bench.script_starts("a", vec![OnStart::Fail("no"); 2]);
+    bench.command("a", Command::Panic("boom"));
+    let expected = [
         "exit a: panic: boom",
         "fail a: error: no",
         "fail a: error: no",
         "start a",
     ];
-    bench.told(top.id(), mark, &story).await;
+    bench.assert_log(top.id(), mark, &expected).await;
 }
 
 async fn c22_every_failed_try_to_restart_a_dynamic_child_counts(bench: Bench) {
     let spec = DynamicSupervisorSpec::new().intensity(3, SECOND);
     let top = bench.supervise_dynamic(spec).await;
     for tries in [2, 3] {
-        bench.pass(2 * SECOND).await;
+        bench.sleep(2 * SECOND).await;
         let child = bench.worker("a").restart(Restart::Transient);
         top.start_child(child).await.expect("it starts");
-        bench.next_openings("a", vec![Opening::Fail("no"); tries]);
-        bench.cue("a", Cue::Panic("boom"));
-        bench.quiet().await;
+        bench.script_starts("a", vec![OnStart::Fail("no"); tries]);
+        bench.command("a", Command::Panic("boom"));
+        bench.settle().await;
         let ended = tries == 3;
         assert_eq!(bench.node().is_alive(top.id()), !ended);
         if !ended {
             // It eventually started; stop it before the next round.
-            bench.cue("a", Cue::End(ExitReason::Normal));
-            bench.quiet().await;
+            bench.command("a", Command::Exit(ExitReason::Normal));
+            bench.settle().await;
         }
     }
     let reason = bench.exit_of(top.id()).await;
@@ -260,16 +262,16 @@ async fn c24_a_restarting_child_is_listed_and_counted_but_not_active(bench: Benc
         .child(bench.worker("a"))
         .child(bench.worker("b"));
     let top = bench.supervise(spec).await;
-    bench.cue("a", Cue::Panic("boom"));
-    bench.quiet().await;
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
     let info = top.which_child("a").await.expect("it is there");
     assert_eq!(info.status, ChildStatus::Restarting);
     assert_eq!(info.process, None);
-    let count = top.count_children().await.expect("it answers");
+    let count = top.count_children().await.expect("the supervisor responds");
     assert_eq!((count.specs, count.active), (2, 1));
     assert_eq!((count.workers, count.supervisors), (2, 0));
 
-    bench.pass(LONG).await;
-    let count = top.count_children().await.expect("it answers");
+    bench.sleep(LONG).await;
+    let count = top.count_children().await.expect("the supervisor responds");
     assert_eq!((count.specs, count.active), (2, 2));
 }

@@ -13,7 +13,7 @@ use steadfast::supervision::{
     SupervisorSpec, WhichChildError,
 };
 
-use super::harness::{Cue, Fact, LONG, LONG_BACKOFF, Ledger, Mark, Opening};
+use super::harness::{Command, JournalEntry, LONG, LONG_BACKOFF, Mark, OnStart, SharedLog};
 use super::{Bench, cases, cases_on_threads};
 
 cases! {
@@ -70,8 +70,8 @@ async fn c44_a_child_is_described_by_its_id(bench: Bench) {
 
     assert_eq!(top.delete_child("b").await, Ok(()));
     for unknown in ["b", "never"] {
-        let answer = top.which_child(unknown).await;
-        assert_eq!(answer, Err(WhichChildError::NotFound));
+        let result = top.which_child(unknown).await;
+        assert_eq!(result, Err(WhichChildError::NotFound));
     }
 }
 
@@ -81,7 +81,7 @@ async fn c44_children_are_listed_newest_first(bench: Bench) {
         .child(bench.worker("b"))
         .child(bench.worker("c"));
     let top = bench.supervise(spec).await;
-    let listed = || async { ids(&top.which_children().await.expect("it answers")) };
+    let listed = || async { ids(&top.which_children().await.expect("the supervisor responds")) };
     assert_eq!(listed().await, owned(&["c", "b", "a"]));
 
     let started = top.start_child(bench.worker("d")).await;
@@ -90,9 +90,9 @@ async fn c44_children_are_listed_newest_first(bench: Bench) {
 
     // Neither a restart nor a stop moves a child.
     let mark = bench.mark();
-    bench.cue("a", Cue::Panic("boom"));
+    bench.command("a", Command::Panic("boom"));
     bench
-        .told(top.id(), mark, &["exit a: panic: boom", "start a"])
+        .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
         .await;
     assert_eq!(top.terminate_child("b").await, Ok(()));
     assert_eq!(listed().await, owned(&["d", "c", "b", "a"]));
@@ -111,14 +111,14 @@ async fn c44_dynamic_children_are_listed_newest_first(bench: Bench) {
         let started = top.start_child(bench.worker(name)).await;
         processes.push(started.expect("it starts").process);
     }
-    let children = top.which_children().await.expect("it answers");
+    let children = top.which_children().await.expect("the supervisor responds");
     assert_eq!(ids(&children), owned(&["a#3", "b#2", "a#1"]));
     let listed: Vec<_> = children.iter().rev().map(|child| child.process).collect();
     let expected: Vec<_> = processes.iter().copied().map(Some).collect();
     assert_eq!(listed, expected);
 
     assert_eq!(top.terminate_child(processes[1]).await, Ok(()));
-    let children = top.which_children().await.expect("it answers");
+    let children = top.which_children().await.expect("the supervisor responds");
     assert_eq!(ids(&children), owned(&["a#3", "a#1"]));
 }
 
@@ -128,8 +128,8 @@ fn owned(words: &[&str]) -> Vec<String> {
 
 /// The process that `child` was last started with before `mark`.
 fn last_start(bench: &Bench, mark: Mark, child: &str) -> Option<ProcessId> {
-    bench.before(mark, |facts| {
-        let events = facts.iter().rev().filter_map(Fact::supervision);
+    bench.before(mark, |entries| {
+        let events = entries.iter().rev().filter_map(JournalEntry::supervision);
         let mut starts = events.filter_map(|event| started(event, child));
         starts.next()
     })
@@ -144,8 +144,8 @@ fn started(event: &SupervisionEvent, of: &str) -> Option<ProcessId> {
 
 /// Waits for a start event of `child` after `mark`.
 async fn restart_of(bench: &Bench, mark: Mark, child: &str) -> ProcessId {
-    let look = |facts: &[Fact]| {
-        let events = facts.iter().filter_map(Fact::supervision);
+    let look = |entries: &[JournalEntry]| {
+        let events = entries.iter().filter_map(JournalEntry::supervision);
         let mut starts = events.filter_map(|event| started(event, child));
         starts.next()
     };
@@ -155,7 +155,7 @@ async fn restart_of(bench: &Bench, mark: Mark, child: &str) -> ProcessId {
 /// Crashes `child` and waits for its restart event.
 async fn crash(bench: &Bench, child: &'static str) -> ProcessId {
     let mark = bench.mark();
-    bench.cue(child, Cue::Panic("boom"));
+    bench.command(child, Command::Panic("boom"));
     restart_of(bench, mark, child).await
 }
 
@@ -165,37 +165,37 @@ async fn c64_once_a_restart_is_seen_the_old_process_is_never_answered(bench: Ben
         .intensity(100, LONG)
         .child(bench.worker("a"));
     let top = bench.supervise(spec).await;
-    let (over, answers) = (Arc::new(AtomicBool::new(false)), Ledger::default());
-    let mut askers = Vec::new();
+    let (over, results) = (Arc::new(AtomicBool::new(false)), SharedLog::default());
+    let mut callers = Vec::new();
     for _ in 0..4 {
-        let (asking, top, over) = (bench.clone(), top.clone(), over.clone());
-        let answers: Ledger<Option<ProcessId>> = answers.clone();
-        let asker = bench.start(ProcessSpec::new("asker"), |_| async move {
+        let (observer, top, over) = (bench.clone(), top.clone(), over.clone());
+        let results: SharedLog<Option<ProcessId>> = results.clone();
+        let caller = bench.start(ProcessSpec::new("asker"), |_| async move {
             let mut last = None;
             while !over.load(Ordering::Relaxed) {
-                let mark = asking.mark();
+                let mark = observer.mark();
                 let answered = top.which_child("a").await.expect("it is there").process;
-                let known = last_start(&asking, mark, "a");
+                let known = last_start(&observer, mark, "a");
                 // Later processes have higher numbers.
                 assert!(answered.is_none() || answered >= known, "{answered:?}");
                 if answered != last {
-                    answers.write(answered);
+                    results.write(answered);
                     last = answered;
                 }
             }
         });
-        askers.push(asker);
+        callers.push(caller);
     }
     for _ in 0..CRASHES {
         crash(&bench, "a").await;
     }
     over.store(true, Ordering::Relaxed);
-    for asker in askers {
-        assert_eq!(bench.exit_of(asker).await, ExitReason::Normal);
+    for caller in callers {
+        assert_eq!(bench.exit_of(caller).await, ExitReason::Normal);
     }
     // The queries overlapped with the restarts.
-    let answers: BTreeSet<_> = answers.take().into_iter().flatten().collect();
-    assert!(answers.len() > 1, "only {answers:?} was ever answered");
+    let results: BTreeSet<_> = results.take().into_iter().flatten().collect();
+    assert!(results.len() > 1, "only {results:?} was ever answered");
 }
 
 async fn c64_once_a_restart_is_seen_the_new_process_is_answered_at_once(bench: Bench) {
@@ -211,8 +211,8 @@ async fn c64_once_a_restart_is_seen_the_new_process_is_answered_at_once(bench: B
         let top = bench.supervise(spec).await;
         for _ in 0..10 {
             let new = crash(&bench, "a").await;
-            let answer = top.which_child("a").await;
-            assert_eq!(answer.map(|child| child.process), Ok(Some(new)));
+            let result = top.which_child("a").await;
+            assert_eq!(result.map(|child| child.process), Ok(Some(new)));
         }
         top.stop(LONG).await.expect("it stops");
     }
@@ -257,8 +257,8 @@ async fn c64_a_task_supervisor_is_meant_anew_after_its_restart(bench: Bench) {
         bench.node().kill(old);
         let new = restart_of(&bench, mark, "tasks").await;
         assert_eq!(tasks.id(), Some(new));
-        let answer = top.which_child("tasks").await;
-        assert_eq!(answer.map(|child| child.process), Ok(Some(new)));
+        let result = top.which_child("tasks").await;
+        assert_eq!(result.map(|child| child.process), Ok(Some(new)));
     }
 }
 
@@ -268,13 +268,15 @@ async fn c75_an_id_that_waits_for_its_restart_is_present_and_not_started(bench: 
         .child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
-    bench.cue("a", Cue::Panic("boom"));
-    bench.told(top.id(), mark, &["exit a: panic: boom"]).await;
-    stuck(&bench, &top).await;
-    // None of these calls affected it.
-    bench.pass(LONG).await;
+    bench.command("a", Command::Panic("boom"));
     bench
-        .told(top.id(), mark, &["exit a: panic: boom", "start a"])
+        .assert_log(top.id(), mark, &["exit a: panic: boom"])
+        .await;
+    assert_restarting(&bench, &top).await;
+    // None of these calls affected it.
+    bench.sleep(LONG).await;
+    bench
+        .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
         .await;
 }
 
@@ -285,30 +287,30 @@ async fn c75_an_id_in_a_loop_of_failing_restarts_is_present_and_not_started(benc
         .intensity(FAILURES, LONG)
         .child(bench.worker("a"));
     let top = bench.supervise(spec).await;
-    let fails = (0..FAILURES).map(|_| Opening::Fail("no"));
-    bench.next_openings("a", fails);
-    bench.cue("a", Cue::Panic("boom"));
-    let failures = |facts: &[Fact]| {
-        let events = facts.iter().filter_map(Fact::supervision);
+    let fails = (0..FAILURES).map(|_| OnStart::Fail("no"));
+    bench.script_starts("a", fails);
+    bench.command("a", Command::Panic("boom"));
+    let failures = |entries: &[JournalEntry]| {
+        let events = entries.iter().filter_map(JournalEntry::supervision);
         events
             .filter(|event| matches!(event, SupervisionEvent::ChildStartFailed { .. }))
             .count()
     };
-    let looping = |facts: &[Fact]| (failures(facts) >= 3).then_some(());
+    let looping = |entries: &[JournalEntry]| (failures(entries) >= 3).then_some(());
     bench.until("the loop", looping).await;
-    stuck(&bench, &top).await;
+    assert_restarting(&bench, &top).await;
     assert_eq!(top.terminate_child("a").await, Ok(()));
     let failed = bench.since(Mark::default(), failures);
     assert!(failed < FAILURES as usize, "the loop was over");
-    let answer = top.which_child("a").await;
-    let status = answer.map(|child| child.status);
+    let result = top.which_child("a").await;
+    let status = result.map(|child| child.status);
     assert_eq!(status, Ok(ChildStatus::Stopped));
-    bench.quiet().await;
+    bench.settle().await;
     assert_eq!(bench.since(Mark::default(), failures), failed);
 }
 
 /// Asserts that every call that would start `a` fails while it is restarting.
-async fn stuck(bench: &Bench, top: &SupervisorRef) {
+async fn assert_restarting(bench: &Bench, top: &SupervisorRef) {
     let started = top.start_child(bench.worker("a")).await;
     let error = started.expect_err("the id is in use");
     assert_eq!(error, StartChildError::AlreadyPresent);

@@ -9,7 +9,7 @@ use steadfast::runtime::{Incarnation, NodeId};
 use steadfast_sim::World;
 use steadfast_sim::fault::{Fault, Target};
 
-use super::harness::{Cluster, Saying, Views, agree};
+use super::harness::{Cluster, Observation, Views, converged};
 
 const SECOND: Duration = Duration::from_secs(1);
 const MILLISECOND: Duration = Duration::from_millis(1);
@@ -18,14 +18,14 @@ const ALL: [u32; 5] = [1, 2, 3, 4, 5];
 const CUT: Fault = Fault::Cut { in_flight: true };
 
 /// Waits until these nodes agree that they are the cluster.
-pub(super) async fn agreement(
+pub(super) async fn convergence(
     world: &World,
     nodes: &[u32],
     limit: Duration,
 ) -> Result<Duration, String> {
-    let began = world.time();
-    if world.until(limit, || agree(world, nodes)).await {
-        return Ok(world.time().saturating_sub(began));
+    let started_at = world.time();
+    if world.until(limit, || converged(world, nodes)).await {
+        return Ok(world.time().saturating_sub(started_at));
     }
     let views = world.shared_state::<Views>();
     let seen = nodes.iter().map(|node| {
@@ -57,30 +57,32 @@ fn about(event: &MembershipEvent) -> Option<(&'static str, NodeId, Incarnation)>
 }
 
 /// Returns each observer's events about `node` in a time range, formatted like `up 1`.
-fn said_of(
-    sayings: &[Saying],
+fn observations_of(
+    observations: &[Observation],
     node: u32,
     (from, until): (Duration, Duration),
 ) -> BTreeMap<NodeId, Vec<String>> {
-    let mut said: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
-    for saying in sayings
+    let mut events: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
+    for observation in observations
         .iter()
-        .filter(|said| (from..until).contains(&said.at))
+        .filter(|events| (from..until).contains(&events.at))
     {
-        if let Some((word, about, incarnation)) = about(&saying.event)
+        if let Some((word, about, incarnation)) = about(&observation.event)
             && about == NodeId(node)
         {
             let line = format!("{word} {incarnation}");
-            said.entry(saying.observer).or_default().push(line);
+            events.entry(observation.observer).or_default().push(line);
         }
     }
-    said
+    events
 }
 
-fn count(sayings: &[Saying], word: &str, until: Duration) -> usize {
-    let early = sayings.iter().filter(|saying| saying.at < until);
-    let words = early.filter_map(|saying| about(&saying.event));
-    words.filter(|(said, _, _)| *said == word).count()
+fn count(observations: &[Observation], word: &str, until: Duration) -> usize {
+    let early = observations
+        .iter()
+        .filter(|observation| observation.at < until);
+    let words = early.filter_map(|observation| about(&observation.event));
+    words.filter(|(events, _, _)| *events == word).count()
 }
 
 #[test]
@@ -95,17 +97,25 @@ fn h02_a_suspect_that_lives_refutes_before_it_is_taken_for_dead() {
         )
         .length(end)
         .drive(|world| async move {
-            agreement(&world, &ALL, 2 * SECOND).await?;
+            convergence(&world, &ALL, 2 * SECOND).await?;
             world.sleep_until(6 * SECOND).await;
-            agreement(&world, &ALL, MILLISECOND).await.map(drop)
+            convergence(&world, &ALL, MILLISECOND).await.map(drop)
         });
     let mut suspected = 0;
     for seed in 0..SEEDS {
-        let sayings = cluster.run(seed).sayings();
-        suspected += count(&sayings, "suspected", end);
-        assert_eq!(count(&sayings, "down", end), 0, "seed {seed}: {sayings:#?}");
-        let refuted = count(&sayings, "refuted", end);
-        assert_eq!(refuted, count(&sayings, "suspected", end), "seed {seed}");
+        let observations = cluster.run(seed).observations();
+        suspected += count(&observations, "suspected", end);
+        assert_eq!(
+            count(&observations, "down", end),
+            0,
+            "seed {seed}: {observations:#?}"
+        );
+        let refuted = count(&observations, "refuted", end);
+        assert_eq!(
+            refuted,
+            count(&observations, "suspected", end),
+            "seed {seed}"
+        );
     }
     assert!(suspected > 10, "only {suspected} suspicions to refute");
 }
@@ -116,30 +126,34 @@ fn h04_a_live_member_that_was_taken_for_dead_comes_back_by_itself() {
         .fault(CUT, Target::Node(NodeId(3)), 3 * SECOND, Some(5 * SECOND))
         .length(20 * SECOND)
         .drive(|world| async move {
-            agreement(&world, &ALL, 2 * SECOND).await?;
+            convergence(&world, &ALL, 2 * SECOND).await?;
             world.sleep_until(7 * SECOND).await;
-            agreement(&world, &[1, 2, 4, 5], MILLISECOND).await?;
+            convergence(&world, &[1, 2, 4, 5], MILLISECOND).await?;
             world.sleep_until(8 * SECOND).await;
-            agreement(&world, &ALL, 5 * SECOND).await.map(drop)
+            convergence(&world, &ALL, 5 * SECOND).await.map(drop)
         });
     for seed in 0..SEEDS {
-        let sayings = cluster.run(seed).sayings();
-        let renewed = sayings.iter().any(|saying| {
-            saying.observer == NodeId(3)
+        let observations = cluster.run(seed).observations();
+        let renewed = observations.iter().any(|observation| {
+            observation.observer == NodeId(3)
                 && matches!(
-                    saying.event,
+                    observation.event,
                     MembershipEvent::IdentityRenewed { generation: 1, .. }
                 )
         });
-        assert!(renewed, "seed {seed}: {sayings:#?}");
-        let said = said_of(&sayings, 3, (Duration::ZERO, 19 * SECOND));
+        assert!(renewed, "seed {seed}: {observations:#?}");
+        let events = observations_of(&observations, 3, (Duration::ZERO, 19 * SECOND));
         for observer in [1, 2, 4, 5] {
-            let said: Vec<_> = said[&NodeId(observer)]
+            let events: Vec<_> = events[&NodeId(observer)]
                 .iter()
-                .filter(|said| !said.starts_with("suspected") && !said.starts_with("refuted"))
+                .filter(|events| !events.starts_with("suspected") && !events.starts_with("refuted"))
                 .collect();
             // Its incarnation is the same: it never restarted.
-            assert_eq!(said, ["up 1", "down 1", "up 1"], "seed {seed}, n{observer}");
+            assert_eq!(
+                events,
+                ["up 1", "down 1", "up 1"],
+                "seed {seed}, n{observer}"
+            );
         }
     }
 }
@@ -153,19 +167,23 @@ fn h05_a_restart_takes_the_place_of_the_old_and_no_old_news_marks_it() {
             .fault(crash, Target::Node(NodeId(3)), 3 * SECOND, Some(outage))
             .length(20 * SECOND)
             .drive(move |world| async move {
-                agreement(&world, &ALL, 2 * SECOND).await?;
+                convergence(&world, &ALL, 2 * SECOND).await?;
                 world.sleep_until(back + MILLISECOND).await;
-                agreement(&world, &ALL, SECOND).await.map(drop)
+                convergence(&world, &ALL, SECOND).await.map(drop)
             });
         for seed in 0..SEEDS {
-            let sayings = cluster.run(seed).sayings();
-            let said = said_of(&sayings, 3, (Duration::ZERO, 19 * SECOND));
+            let observations = cluster.run(seed).observations();
+            let events = observations_of(&observations, 3, (Duration::ZERO, 19 * SECOND));
             for observer in [1, 2, 4, 5] {
-                let said: Vec<_> = said[&NodeId(observer)]
+                let events: Vec<_> = events[&NodeId(observer)]
                     .iter()
-                    .filter(|said| *said != "suspected 1" && *said != "refuted 1")
+                    .filter(|events| *events != "suspected 1" && *events != "refuted 1")
                     .collect();
-                assert_eq!(said, ["up 1", "down 1", "up 2"], "seed {seed}, n{observer}");
+                assert_eq!(
+                    events,
+                    ["up 1", "down 1", "up 2"],
+                    "seed {seed}, n{observer}"
+                );
             }
         }
     }
@@ -176,24 +194,24 @@ fn h06_who_leaves_is_marked_left_fast_and_without_suspicion() {
     let cluster = Cluster::membership(5)
         .length(12 * SECOND)
         .drive(|world| async move {
-            agreement(&world, &ALL, 2 * SECOND).await?;
+            convergence(&world, &ALL, 2 * SECOND).await?;
             world.sleep_until(3 * SECOND).await;
             let leaver = world.shared_state::<Views>().of(3).membership;
             leaver
                 .leave(SECOND)
                 .await
                 .map_err(|error| error.to_string())?;
-            agreement(&world, &[1, 2, 4, 5], SECOND).await?;
+            convergence(&world, &[1, 2, 4, 5], SECOND).await?;
             if !leaver.members().is_empty() || leaver.is_up(NodeId(3)) {
                 return Err("who has left is not out".to_owned());
             }
             Ok(())
         });
     for seed in 0..SEEDS {
-        let sayings = cluster.run(seed).sayings();
-        let said = said_of(&sayings, 3, (Duration::ZERO, 11 * SECOND));
+        let observations = cluster.run(seed).observations();
+        let events = observations_of(&observations, 3, (Duration::ZERO, 11 * SECOND));
         for observer in [1, 2, 4, 5] {
-            assert_eq!(said[&NodeId(observer)], ["up 1", "left 1"], "seed {seed}");
+            assert_eq!(events[&NodeId(observer)], ["up 1", "left 1"], "seed {seed}");
         }
     }
 }
@@ -203,17 +221,17 @@ fn h06_who_has_left_can_join_again() {
     let cluster = Cluster::membership(3)
         .length(8 * SECOND)
         .drive(|world| async move {
-            agreement(&world, &[1, 2, 3], 2 * SECOND).await?;
+            convergence(&world, &[1, 2, 3], 2 * SECOND).await?;
             let leaver = world.shared_state::<Views>().of(3).membership;
             leaver
                 .leave(SECOND)
                 .await
                 .map_err(|error| error.to_string())?;
-            agreement(&world, &[1, 2], SECOND).await?;
+            convergence(&world, &[1, 2], SECOND).await?;
             world.sleep(2 * SECOND).await;
-            agreement(&world, &[1, 2], MILLISECOND).await?;
+            convergence(&world, &[1, 2], MILLISECOND).await?;
             leaver.join(NodeId(2)).map_err(|error| error.to_string())?;
-            agreement(&world, &[1, 2, 3], SECOND).await.map(drop)
+            convergence(&world, &[1, 2, 3], SECOND).await.map(drop)
         });
     for seed in 0..SEEDS {
         cluster.run(seed);
@@ -226,7 +244,7 @@ fn h09_the_changes_of_a_member_come_in_their_order() {
         .fault(CUT, Target::Node(NodeId(3)), 3 * SECOND, Some(4 * SECOND))
         .length(12 * SECOND)
         .drive(|world| async move {
-            agreement(&world, &[1, 2, 3], 2 * SECOND).await?;
+            convergence(&world, &[1, 2, 3], 2 * SECOND).await?;
             let membership = world.shared_state::<Views>().of(1).membership;
             let mut changes = membership.subscribe();
             world.sleep_until(11 * SECOND).await;

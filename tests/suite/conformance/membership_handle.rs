@@ -11,8 +11,8 @@ use steadfast_sim::World;
 use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::trace::TraceEvent;
 
-use super::harness::{Cluster, DRIVER, History, Views, agree};
-use super::membership::agreement;
+use super::harness::{Cluster, DRIVER, History, Views, converged};
+use super::membership::convergence;
 
 const SECOND: Duration = Duration::from_secs(1);
 const MILLISECOND: Duration = Duration::from_millis(1);
@@ -51,7 +51,7 @@ fn a_driver_that_crashes_loses_no_member_and_no_subscriber() {
         .length(20 * SECOND)
         .drive(|world| async move {
             let all = [1, 2, 3, 4, 5];
-            agreement(&world, &all, 2 * SECOND).await?;
+            convergence(&world, &all, 2 * SECOND).await?;
             let membership = world.shared_state::<Views>().of(3).membership;
             let mut changes = membership.subscribe();
             let before = membership.members();
@@ -61,7 +61,7 @@ fn a_driver_that_crashes_loses_no_member_and_no_subscriber() {
                     return Err("members were lost".to_owned());
                 }
                 world.sleep(2 * SECOND).await;
-                agreement(&world, &all, MILLISECOND).await?;
+                convergence(&world, &all, MILLISECOND).await?;
             }
             let first = changes.try_next();
             if !matches!(first, Some(MemberChange::Snapshot { resync: false, .. })) {
@@ -83,17 +83,19 @@ fn a_driver_that_crashes_loses_no_member_and_no_subscriber() {
             }
         });
     for seed in 0..10 {
-        let sayings = cluster.run(seed).sayings();
+        let observations = cluster.run(seed).observations();
         // No node declared a member down.
-        let early = sayings.iter().filter(|saying| saying.at < 12 * SECOND);
+        let early = observations
+            .iter()
+            .filter(|observation| observation.at < 12 * SECOND);
         let down = |event: &MembershipEvent| matches!(event, MembershipEvent::MemberDown { .. });
         assert!(
-            !early.clone().any(|saying| down(&saying.event)),
-            "{sayings:#?}"
+            !early.clone().any(|observation| down(&observation.event)),
+            "{observations:#?}"
         );
-        let renewals = early.filter(|saying| {
-            saying.observer == NodeId(3)
-                && matches!(saying.event, MembershipEvent::IdentityRenewed { .. })
+        let renewals = early.filter(|observation| {
+            observation.observer == NodeId(3)
+                && matches!(observation.event, MembershipEvent::IdentityRenewed { .. })
         });
         assert_eq!(renewals.count(), 5, "seed {seed}");
     }
@@ -104,7 +106,7 @@ fn who_has_left_stays_away_when_its_driver_crashes() {
     let cluster = Cluster::membership(3)
         .length(10 * SECOND)
         .drive(|world| async move {
-            agreement(&world, &[1, 2, 3], 2 * SECOND).await?;
+            convergence(&world, &[1, 2, 3], 2 * SECOND).await?;
             let leaver = world.shared_state::<Views>().of(3).membership;
             leaver
                 .leave(SECOND)
@@ -112,9 +114,9 @@ fn who_has_left_stays_away_when_its_driver_crashes() {
                 .map_err(|error| error.to_string())?;
             kill_driver(&world, 3).await?;
             world.sleep(3 * SECOND).await;
-            agreement(&world, &[1, 2], MILLISECOND).await?;
+            convergence(&world, &[1, 2], MILLISECOND).await?;
             leaver.join(NodeId(1)).map_err(|error| error.to_string())?;
-            agreement(&world, &[1, 2, 3], SECOND).await.map(drop)
+            convergence(&world, &[1, 2, 3], SECOND).await.map(drop)
         });
     for seed in 0..10 {
         cluster.run(seed);
@@ -126,7 +128,7 @@ fn a_wish_to_leave_that_was_refused_is_forgotten() {
     let cluster = Cluster::membership(3)
         .length(10 * SECOND)
         .drive(|world| async move {
-            agreement(&world, &[1, 2, 3], 2 * SECOND).await?;
+            convergence(&world, &[1, 2, 3], 2 * SECOND).await?;
             let view = world.shared_state::<Views>().of(3);
             let child = view.supervisor.which_child(DRIVER).await;
             let driver = child.ok().and_then(|child| child.process);
@@ -144,7 +146,7 @@ fn a_wish_to_leave_that_was_refused_is_forgotten() {
                 other => return Err(format!("{other:?}")),
             }
             world.sleep(3 * SECOND).await;
-            agreement(&world, &[1, 2, 3], MILLISECOND).await.map(drop)
+            convergence(&world, &[1, 2, 3], MILLISECOND).await.map(drop)
         });
     for seed in 0..10 {
         cluster.run(seed);
@@ -162,7 +164,7 @@ fn a_farewell_that_nobody_answers_says_so() {
         )
         .length(10 * SECOND)
         .drive(|world| async move {
-            agreement(&world, &[1, 2, 3], 2 * SECOND).await?;
+            convergence(&world, &[1, 2, 3], 2 * SECOND).await?;
             world.sleep_until(3 * SECOND + MILLISECOND).await;
             let leaver = world.shared_state::<Views>().of(3).membership;
             match leaver.leave(100 * MILLISECOND).await {
@@ -190,20 +192,20 @@ fn a_subscriber_that_does_not_read_gets_a_fresh_snapshot() {
         )
         .length(10 * SECOND)
         .drive(|world| async move {
-            agreement(&world, &[1, 2, 3, 4, 5], 2 * SECOND).await?;
+            convergence(&world, &[1, 2, 3, 4, 5], 2 * SECOND).await?;
             let membership = world.shared_state::<Views>().of(1).membership;
             let mut slow = membership.subscribe_with(2);
             let mut quick = membership.subscribe();
             world.sleep_until(9 * SECOND).await;
-            let told: Vec<_> = std::iter::from_fn(|| slow.try_next()).collect();
+            let received: Vec<_> = std::iter::from_fn(|| slow.try_next()).collect();
             let [
                 MemberChange::Snapshot {
                     peers,
                     resync: true,
                 },
-            ] = &told[..]
+            ] = &received[..]
             else {
-                return Err(format!("{told:?}"));
+                return Err(format!("{received:?}"));
             };
             let all: Vec<_> = std::iter::from_fn(|| quick.try_next()).collect();
             if *peers == membership.peers() && peers.len() == 3 && all.len() == 3 {
@@ -227,25 +229,24 @@ fn another_cluster_is_refused_and_named_once() {
         .length(10 * SECOND)
         .drive(|world| async move {
             world.sleep_until(5 * SECOND).await;
-            agreement(&world, &[1, 2, 3], MILLISECOND).await?;
-            agreement(&world, &[4], MILLISECOND).await?;
-            let refused = world
+            convergence(&world, &[1, 2, 3], MILLISECOND).await?;
+            convergence(&world, &[4], MILLISECOND).await?;
+            let rejected = world
                 .shared_state::<Views>()
                 .of(1)
                 .membership
                 .counts()
                 .foreign;
-            (refused > 5)
+            (rejected > 5)
                 .then_some(())
-                .ok_or(format!("{refused} refused"))
+                .ok_or(format!("{rejected} refused"))
         });
     for seed in 0..5 {
         let history = cluster.run(seed);
         assert_eq!(incidents(&history, "n4 belongs to another cluster"), 1);
-        let named = history
-            .sayings()
-            .into_iter()
-            .filter(|saying| saying.event == MembershipEvent::ForeignCluster { peer: NodeId(4) });
+        let named = history.observations().into_iter().filter(|observation| {
+            observation.event == MembershipEvent::ForeignCluster { peer: NodeId(4) }
+        });
         assert_eq!(named.count(), 1);
     }
 }
@@ -255,7 +256,7 @@ fn garbage_is_counted_and_changes_nothing() {
     let cluster = Cluster::membership(3)
         .length(10 * SECOND)
         .drive(|world| async move {
-            agreement(&world, &[1, 2, 3], 2 * SECOND).await?;
+            convergence(&world, &[1, 2, 3], 2 * SECOND).await?;
             let port = world.shared_state::<Views>().of(1).membership.config().port;
             let stranger = world.node(NodeId(2)).ok_or("n2 is down")?;
             for len in 0..200_usize {
@@ -277,7 +278,7 @@ fn garbage_is_counted_and_changes_nothing() {
             if (counts.garbage, counts.other_version) != expected {
                 return Err(format!("{counts:?}"));
             }
-            let all = agree(&world, &[1, 2, 3]);
+            let all = converged(&world, &[1, 2, 3]);
             all.then_some(())
                 .ok_or_else(|| "the view has changed".to_owned())
         });
@@ -285,9 +286,9 @@ fn garbage_is_counted_and_changes_nothing() {
     // Two other versions, but each peer is reported only once until it uses ours.
     assert!(incidents(&history, "n2 uses unsupported version") >= 1);
     let downs = history
-        .sayings()
+        .observations()
         .into_iter()
-        .filter(|saying| matches!(saying.event, MembershipEvent::MemberDown { .. }));
+        .filter(|observation| matches!(observation.event, MembershipEvent::MemberDown { .. }));
     assert_eq!(downs.count(), 0);
 }
 
@@ -318,19 +319,21 @@ fn who_shuts_down_in_order_is_told_from_who_crashes() {
     let cluster = Cluster::membership(3)
         .length(8 * SECOND)
         .drive(|world| async move {
-            agreement(&world, &[1, 2, 3], 2 * SECOND).await?;
+            convergence(&world, &[1, 2, 3], 2 * SECOND).await?;
             let supervisor = world.shared_state::<Views>().of(3).supervisor;
             supervisor
                 .stop(5 * SECOND)
                 .await
                 .map_err(|error| error.to_string())?;
-            agreement(&world, &[1, 2], SECOND).await.map(drop)
+            convergence(&world, &[1, 2], SECOND).await.map(drop)
         });
     for seed in 0..10 {
-        let sayings = cluster.run(seed).sayings();
-        let early = sayings.iter().filter(|saying| saying.at < 7 * SECOND);
-        let left =
-            early.filter(|saying| matches!(saying.event, MembershipEvent::MemberLeft { .. }));
-        assert_eq!(left.count(), 2, "seed {seed}: {sayings:#?}");
+        let observations = cluster.run(seed).observations();
+        let early = observations
+            .iter()
+            .filter(|observation| observation.at < 7 * SECOND);
+        let left = early
+            .filter(|observation| matches!(observation.event, MembershipEvent::MemberLeft { .. }));
+        assert_eq!(left.count(), 2, "seed {seed}: {observations:#?}");
     }
 }

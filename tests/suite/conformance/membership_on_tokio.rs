@@ -17,13 +17,13 @@ const SECOND: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(60);
 const DRIVER: &str = "membership";
 
-struct Site {
+struct TestNode {
     node: Node<TokioRuntime>,
     membership: Membership<TokioRuntime>,
     top: SupervisorRef<TokioRuntime>,
 }
 
-impl Site {
+impl TestNode {
     async fn start(network: &LocalNetwork, node: u32, incarnation: u32) -> Self {
         let runtime = TokioRuntime::builder(NodeId(node))
             .incarnation(Incarnation(incarnation))
@@ -33,7 +33,7 @@ impl Site {
         let config = MembershipConfig::fast("trio")
             .seeds((1..=3).map(NodeId))
             .leaves_at_shutdown(false);
-        let membership = Membership::new(node.runtime(), config).expect("it makes sense");
+        let membership = Membership::new(node.runtime(), config).expect("it is valid");
         let spec = SupervisorSpec::new(Strategy::OneForOne).child(membership.child_spec(DRIVER));
         let top = Supervisor::start(&node, "top", spec).await;
         let top = top.expect("the port is free");
@@ -47,39 +47,42 @@ impl Site {
     /// Waits until it sees this incarnation of a node, or none.
     async fn sees(&self, node: u32, incarnation: Option<u32>) -> Duration {
         let clock = self.node.runtime();
-        let begun = clock.now();
-        let wanted = incarnation.map(Incarnation);
-        while self.membership.incarnation_of(NodeId(node)) != wanted {
-            assert!(clock.now().since(begun) < LIMIT, "{wanted:?} of n{node}");
+        let started_at = clock.now();
+        let expected = incarnation.map(Incarnation);
+        while self.membership.incarnation_of(NodeId(node)) != expected {
+            assert!(
+                clock.now().since(started_at) < LIMIT,
+                "{expected:?} of n{node}"
+            );
             clock.sleep(Duration::from_millis(10)).await;
         }
-        clock.now().since(begun)
+        clock.now().since(started_at)
     }
 }
 
-async fn trio(network: &LocalNetwork) -> [Site; 3] {
-    let sites = [
-        Site::start(network, 1, 1).await,
-        Site::start(network, 2, 1).await,
-        Site::start(network, 3, 1).await,
+async fn trio(network: &LocalNetwork) -> [TestNode; 3] {
+    let test_nodes = [
+        TestNode::start(network, 1, 1).await,
+        TestNode::start(network, 2, 1).await,
+        TestNode::start(network, 3, 1).await,
     ];
-    for site in &sites {
+    for test_node in &test_nodes {
         for node in 1..=3 {
-            site.sees(node, Some(1)).await;
+            test_node.sees(node, Some(1)).await;
         }
     }
-    sites
+    test_nodes
 }
 
-fn play<F: Future<Output = ()>>(case: impl FnOnce(LocalNetwork) -> F) {
+fn run<F: Future<Output = ()>>(case: impl FnOnce(LocalNetwork) -> F) {
     paused_executor().block_on(case(LocalNetwork::new()));
 }
 
 /// Returns the changes received since the subscription began.
-fn told(changes: &mut MembershipSubscription<TokioRuntime>) -> Vec<MemberChange> {
-    let told = std::iter::from_fn(|| changes.try_next());
-    let is_news = |change: &MemberChange| !matches!(change, MemberChange::Snapshot { .. });
-    told.filter(is_news).collect()
+fn received(changes: &mut MembershipSubscription<TokioRuntime>) -> Vec<MemberChange> {
+    let received = std::iter::from_fn(|| changes.try_next());
+    let is_update = |change: &MemberChange| !matches!(change, MemberChange::Snapshot { .. });
+    received.filter(is_update).collect()
 }
 
 const fn third(incarnation: u32) -> Member {
@@ -91,34 +94,34 @@ const fn third(incarnation: u32) -> Member {
 
 #[test]
 fn h05_a_restart_takes_the_place_of_the_old_and_no_old_news_marks_it() {
-    play(|network| async move {
+    run(|network| async move {
         let [one, two, three] = trio(&network).await;
         let mut changes = one.membership.subscribe();
         assert!(three.node.stop(LIMIT).await);
         drop(three);
-        let again = Site::start(&network, 3, 2).await;
+        let again = TestNode::start(&network, 3, 2).await;
         one.sees(3, Some(2)).await;
         two.sees(3, Some(2)).await;
         again.sees(1, Some(1)).await;
         // Late gossip about the old incarnation has no effect.
         one.node.runtime().sleep(SECOND * 10).await;
-        let mut told = told(&mut changes);
-        told.retain(|change| *change != MemberChange::Suspected(third(1)));
+        let mut changes = received(&mut changes);
+        changes.retain(|change| *change != MemberChange::Suspected(third(1)));
         let expected = [MemberChange::Down(third(1)), MemberChange::Up(third(2))];
-        assert_eq!(told, expected);
+        assert_eq!(changes, expected);
     });
 }
 
 #[test]
 fn h06_who_leaves_is_marked_left_fast_and_without_suspicion() {
-    play(|network| async move {
+    run(|network| async move {
         let [one, two, three] = trio(&network).await;
         let mut changes = one.membership.subscribe();
         three.membership.leave(SECOND).await.expect("it is heard");
         assert!(one.sees(3, None).await < SECOND);
         assert!(two.sees(3, None).await < SECOND);
         one.node.runtime().sleep(SECOND * 5).await;
-        assert_eq!(told(&mut changes), [MemberChange::Left(third(1))]);
+        assert_eq!(received(&mut changes), [MemberChange::Left(third(1))]);
         // It can join again.
         three.membership.join(NodeId(1)).expect("it has left");
         one.sees(3, Some(1)).await;
@@ -127,7 +130,7 @@ fn h06_who_leaves_is_marked_left_fast_and_without_suspicion() {
 
 #[test]
 fn h09_the_changes_of_a_member_come_in_their_order() {
-    play(|network| async move {
+    run(|network| async move {
         let [one, _two, three] = trio(&network).await;
         let mut changes = one.membership.subscribe();
         let stopped = three.top.terminate_child(DRIVER).await;
@@ -141,6 +144,6 @@ fn h09_the_changes_of_a_member_come_in_their_order() {
             MemberChange::Down(third(1)),
             MemberChange::Up(third(1)),
         ];
-        assert_eq!(told(&mut changes), expected);
+        assert_eq!(received(&mut changes), expected);
     });
 }

@@ -9,7 +9,7 @@ use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::trace::{NetEvent, TraceEvent};
 
 use super::harness::{Cluster, History};
-use super::membership::agreement;
+use super::membership::convergence;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -39,7 +39,7 @@ fn h15_an_idle_cluster_sends_the_same_number_of_messages_whatever_its_size() {
             .length(35 * SECOND)
             .drive(move |world| async move {
                 let all: Vec<_> = (1..=size).collect();
-                agreement(&world, &all, 10 * SECOND).await.map(drop)
+                convergence(&world, &all, 10 * SECOND).await.map(drop)
             })
             .run(u64::from(size));
         let sends = sends(&history);
@@ -89,7 +89,7 @@ fn h15_a_tight_ration_is_kept_and_the_cluster_still_works() {
         .length(40 * SECOND)
         .drive(|world| async move {
             let all: Vec<_> = (1..=10).collect();
-            agreement(&world, &all, 20 * SECOND).await.map(drop)
+            convergence(&world, &all, 20 * SECOND).await.map(drop)
         })
         .run(1);
     for ((node, second), sends) in sends(&history).into_iter().filter(|((_, at), _)| *at < 39) {
@@ -108,7 +108,7 @@ fn h12_no_message_is_longer_than_the_limit_and_every_member_gets_known() {
         .length(30 * SECOND)
         .drive(|world| async move {
             let all: Vec<_> = (1..=40).collect();
-            agreement(&world, &all, 20 * SECOND).await.map(drop)
+            convergence(&world, &all, 20 * SECOND).await.map(drop)
         })
         .run(1);
     let mut longest = 0;

@@ -13,7 +13,7 @@ use steadfast::supervision::{
     ChildSpec, Restart, RestartLimit, ShutdownPolicy, Strategy, SupervisorSpec,
 };
 
-use super::harness::{Cue, LONG, LONG_BACKOFF, Ledger, Manner, Mark};
+use super::harness::{Command, LONG, LONG_BACKOFF, Mark, OnStop, SharedLog};
 use super::{Bench, cases};
 
 cases! {
@@ -39,11 +39,11 @@ enum Order {
 }
 
 /// Works for a second, then records every message and signal.
-async fn take_in(
+async fn record_inputs(
     context: Context,
     target: ProcessId,
-    addresses: Ledger<Address<u32>>,
-    seen: Ledger<String>,
+    addresses: SharedLog<Address<u32>>,
+    seen: SharedLog<String>,
 ) {
     let (address, mut mailbox) = context.mailbox(8, FullPolicy::Reject);
     addresses.write(address);
@@ -74,28 +74,30 @@ async fn take_in(
 
 /// A process that is busy for a second and by then has messages, notices and a
 /// request to stop, in this order of arrival.
-async fn busy(bench: &Bench) -> (ProcessId, Ledger<String>, Ledger<Address<u32>>) {
+async fn busy(bench: &Bench) -> (ProcessId, SharedLog<String>, SharedLog<Address<u32>>) {
     let target = bench.start(ProcessSpec::new("target"), |context| {
         bench
             .control()
             .clone()
-            .play("target".into(), Manner::Plain, context)
+            .run_child("target".into(), OnStop::Untrapped, context)
     });
-    let (addresses, seen) = (Ledger::default(), Ledger::default());
-    let (handed, told) = (addresses.clone(), seen.clone());
+    let (addresses, seen) = (SharedLog::default(), SharedLog::default());
+    let (sender, writer) = (addresses.clone(), seen.clone());
     let spec = ProcessSpec::new("receiver").trap_exit(true);
-    let receiver = bench.start(spec, |context| take_in(context, target, handed, told));
-    bench.quiet().await;
+    let receiver = bench.start(spec, |context| {
+        record_inputs(context, target, sender, writer)
+    });
+    bench.settle().await;
     let address = addresses.take_one();
     for number in 1..=3 {
         address.try_send(number).expect("there is room");
     }
-    bench.cue("target", Cue::End(ExitReason::failed("no")));
+    bench.command("target", Command::Exit(ExitReason::failed("no")));
     bench.exit_of(target).await;
-    bench.quiet().await;
+    bench.settle().await;
     bench.node().exit(receiver, &ExitReason::SHUTDOWN);
     address.try_send(4).expect("there is room");
-    bench.quiet().await;
+    bench.settle().await;
     assert_eq!(seen.len(), 0);
     addresses.write(address);
     (receiver, seen, addresses)
@@ -123,36 +125,36 @@ async fn c51_requests_go_before_notices_and_notices_before_messages(bench: Bench
 
 async fn c51_a_kill_goes_before_everything(bench: Bench) {
     let (receiver, seen, _addresses) = busy(&bench).await;
-    let began = bench.now();
+    let started_at = bench.now();
     bench.node().kill(receiver);
     assert_eq!(bench.exit_of(receiver).await, ExitReason::Killed);
     // Neither the work at hand nor anything queued holds it up.
-    assert!(bench.now().since(began) < STEP);
+    assert!(bench.now().since(started_at) < STEP);
     assert_eq!(seen.len(), 0);
 }
 
 async fn c51_a_request_to_stop_does_not_interrupt_the_work_at_hand(bench: Bench) {
-    let done = Ledger::default();
-    let told = done.clone();
+    let done = SharedLog::default();
+    let writer = done.clone();
     let spec = ProcessSpec::new("worker").trap_exit(true);
     let worker = bench.start(spec, |context| async move {
         context.runtime().sleep(10 * SECOND).await;
-        told.write(context.runtime().now());
+        writer.write(context.runtime().now());
         context.exit_requested().await
     });
-    let began = bench.now();
-    bench.pass(SECOND).await;
+    let started_at = bench.now();
+    bench.sleep(SECOND).await;
     bench.node().exit(worker, &ExitReason::SHUTDOWN);
     assert_eq!(bench.exit_of(worker).await, ExitReason::SHUTDOWN);
-    let took = done.take_one().since(began);
+    let took = done.take_one().since(started_at);
     assert!(took >= 10 * SECOND && took < 10 * SECOND + STEP, "{took:?}");
 }
 
 /// Handles one order per second until it receives an exit request, then drains its mailbox.
 async fn drain(
     context: Context,
-    addresses: Ledger<Address<Order>>,
-    handled: Ledger<u32>,
+    addresses: SharedLog<Address<Order>>,
+    handled: SharedLog<u32>,
 ) -> ExitReason {
     let (address, mut mailbox) = context.mailbox(3, FullPolicy::Wait);
     addresses.write(address);
@@ -175,40 +177,40 @@ async fn drain(
 }
 
 async fn c52_a_graceful_stop_handles_what_is_queued_and_refuses_the_rest(bench: Bench) {
-    let (addresses, handled) = (Ledger::default(), Ledger::default());
-    let (handed, told) = (addresses.clone(), handled.clone());
-    let body = move |context| drain(context, handed.clone(), told.clone());
+    let (addresses, handled) = (SharedLog::default(), SharedLog::default());
+    let (handed, writer) = (addresses.clone(), handled.clone());
+    let body = move |context| drain(context, handed.clone(), writer.clone());
     let child = ChildSpec::worker("a", body)
         .trap_exit(true)
         .shutdown(ShutdownPolicy::Timeout(10 * SECOND));
     let top = bench
         .supervise(SupervisorSpec::new(Strategy::OneForOne).child(child))
         .await;
-    bench.quiet().await;
+    bench.settle().await;
     let address: Address<Order> = addresses.take_one();
     let limit = 5 * SECOND;
-    let answer = address
+    let result = address
         .call(bench.node().runtime(), limit, Order::Ask)
         .await;
-    assert!(matches!(answer, Ok(7)), "{answer:?}");
+    assert!(matches!(result, Ok(7)), "{result:?}");
 
     // One is being handled, three are queued, and one waits for room.
     for number in 1..=4 {
         address.send(Order::Work(number)).await.expect("it is open");
     }
-    let (waiting, refused) = (address.clone(), Ledger::default());
-    let told = refused.clone();
+    let (waiting, rejected) = (address.clone(), SharedLog::default());
+    let writer = rejected.clone();
     let sender = bench.start(ProcessSpec::new("sender"), |_| async move {
-        told.write(waiting.send(Order::Work(5)).await);
+        writer.write(waiting.send(Order::Work(5)).await);
     });
-    bench.pass(SECOND / 2).await;
+    bench.sleep(SECOND / 2).await;
     let mark = bench.mark();
-    assert_eq!(refused.len(), 0);
+    assert_eq!(rejected.len(), 0);
     bench.node().exit(child_of(&bench), &ExitReason::SHUTDOWN);
 
     // The request is seen when the work at hand is done.
     bench.exit_of(sender).await;
-    let sent = refused.take_one();
+    let sent = rejected.take_one();
     assert!(matches!(sent, Err(DeliveryError::Closed(Order::Work(5)))));
     let late = address.try_send(Order::Work(6));
     assert!(matches!(late, Err(DeliveryError::Closed(Order::Work(6)))));
@@ -219,14 +221,14 @@ async fn c52_a_graceful_stop_handles_what_is_queued_and_refuses_the_rest(bench: 
     assert!(address.is_closed());
     assert_eq!(handled.take(), [1]);
     bench
-        .told(top.id(), mark, &["exit a: shutdown", "start a"])
+        .assert_log(top.id(), mark, &["exit a: shutdown", "start a"])
         .await;
     assert_eq!(handled.take(), [2, 3, 4]);
 }
 
 /// The process of the only child that runs.
 fn child_of(bench: &Bench) -> ProcessId {
-    let living = bench.living();
+    let living = bench.live_processes();
     let child = living.into_iter().find(|process| {
         let path = bench.node().path(*process);
         path.is_some_and(|path| &*path == "top/a")
@@ -236,7 +238,7 @@ fn child_of(bench: &Bench) -> ProcessId {
 
 /// Returns a child that handles numbers from a durable mailbox. 13 kills it and 100 blocks
 /// it forever.
-fn handler(orders: DurableMailbox<u32>, handled: &Ledger<(ProcessId, u32)>) -> ChildSpec {
+fn handler(orders: DurableMailbox<u32>, handled: &SharedLog<(ProcessId, u32)>) -> ChildSpec {
     let (orders, handled) = (Arc::new(orders), handled.clone());
     ChildSpec::worker("a", move |context: Context| {
         let (orders, handled) = (orders.clone(), handled.clone());
@@ -260,7 +262,7 @@ async fn c56_messages_survive_the_crash_of_their_receiver_except_the_poisonous_o
         Strategy::OneForAll,
         Strategy::RestForOne,
     ] {
-        let handled = Ledger::default();
+        let handled = SharedLog::default();
         let orders = DurableMailbox::new(16, FullPolicy::Reject);
         let address = orders.address();
         let spec = SupervisorSpec::new(strategy)
@@ -268,14 +270,14 @@ async fn c56_messages_survive_the_crash_of_their_receiver_except_the_poisonous_o
             .child(handler(orders, &handled))
             .child(bench.worker("b"));
         let top = bench.supervise(spec).await;
-        bench.quiet().await;
+        bench.settle().await;
         let first = child_of(&bench);
         for order in [1, 2, 13, 4, 13, 6] {
             address.try_send(order).expect("there is room");
         }
-        bench.quiet().await;
+        bench.settle().await;
         address.try_send(7).expect("there is room");
-        bench.quiet().await;
+        bench.settle().await;
         let lines = handled.take();
         let orders: Vec<_> = lines.iter().map(|(_, order)| *order).collect();
         assert_eq!(orders, [1, 2, 4, 6, 7]);
@@ -289,7 +291,7 @@ async fn c56_messages_survive_the_crash_of_their_receiver_except_the_poisonous_o
 }
 
 async fn c56_messages_survive_a_kill_and_arrive_while_nobody_receives(bench: Bench) {
-    let handled = Ledger::default();
+    let handled = SharedLog::default();
     let orders = DurableMailbox::new(16, FullPolicy::Reject);
     let address = orders.address();
     let spec = SupervisorSpec::new(Strategy::OneForOne)
@@ -297,31 +299,31 @@ async fn c56_messages_survive_a_kill_and_arrive_while_nobody_receives(bench: Ben
         .backoff(LONG_BACKOFF)
         .child(handler(orders, &handled));
     let top = bench.supervise(spec).await;
-    bench.quiet().await;
+    bench.settle().await;
     let first = child_of(&bench);
     address.try_send(100).expect("there is room");
     address.try_send(1).expect("there is room");
-    bench.quiet().await;
+    bench.settle().await;
     let mark = bench.mark();
     bench.node().kill(first);
-    bench.told(top.id(), mark, &["exit a: killed"]).await;
+    bench.assert_log(top.id(), mark, &["exit a: killed"]).await;
     address.try_send(2).expect("nobody need be there");
-    bench.pass(LONG).await;
+    bench.sleep(LONG).await;
     bench
-        .told(top.id(), mark, &["exit a: killed", "start a"])
+        .assert_log(top.id(), mark, &["exit a: killed", "start a"])
         .await;
     let second = child_of(&bench);
     assert_eq!(handled.take(), [(second, 1), (second, 2)]);
 }
 
 /// Returns a durable mailbox that records undelivered messages.
-fn durable(undelivered: &Ledger<Vec<u32>>) -> DurableMailbox<u32> {
-    let told = undelivered.clone();
-    DurableMailbox::new(16, FullPolicy::Reject).on_undelivered(move |left| told.write(left))
+fn durable(undelivered: &SharedLog<Vec<u32>>) -> DurableMailbox<u32> {
+    let writer = undelivered.clone();
+    DurableMailbox::new(16, FullPolicy::Reject).on_undelivered(move |left| writer.write(left))
 }
 
 async fn c57_undelivered_messages_are_given_up_once_with_the_supervisor(bench: Bench) {
-    let (handled, undelivered) = (Ledger::default(), Ledger::default());
+    let (handled, undelivered) = (SharedLog::default(), SharedLog::default());
     let orders = durable(&undelivered);
     let address = orders.address();
     let spec = SupervisorSpec::new(Strategy::OneForOne)
@@ -330,7 +332,7 @@ async fn c57_undelivered_messages_are_given_up_once_with_the_supervisor(bench: B
     let top = bench.supervise(spec).await;
     address.try_send(13).expect("there is room");
     address.try_send(1).expect("there is room");
-    bench.quiet().await;
+    bench.settle().await;
     // A restart discards no messages.
     assert_eq!(handled.take().len(), 1);
     assert_eq!(undelivered.len(), 0);
@@ -345,12 +347,12 @@ async fn c57_undelivered_messages_are_given_up_once_with_the_supervisor(bench: B
     let late = address.try_send(4);
     assert!(matches!(late, Err(DeliveryError::Closed(4))), "{late:?}");
     drop(address);
-    bench.quiet().await;
+    bench.settle().await;
     assert_eq!(undelivered.len(), 0);
 }
 
 async fn c57_messages_of_a_child_given_up_alone_wait_until_its_spec_is_deleted(bench: Bench) {
-    let (handled, undelivered) = (Ledger::default(), Ledger::default());
+    let (handled, undelivered) = (SharedLog::default(), SharedLog::default());
     let orders = durable(&undelivered);
     let address = orders.address();
     let limit = RestartLimit {
@@ -364,22 +366,22 @@ async fn c57_messages_of_a_child_given_up_alone_wait_until_its_spec_is_deleted(b
     for order in [13, 1, 13, 2] {
         address.try_send(order).expect("there is room");
     }
-    bench.quiet().await;
+    bench.settle().await;
     // It can still be restarted, so no messages are discarded.
     assert_eq!(handled.take(), []);
     assert_eq!(undelivered.len(), 0);
     let again = top.restart_child("a").await.expect("it starts").process;
-    bench.quiet().await;
+    bench.settle().await;
     assert_eq!(handled.take(), [(again, 1)]);
     assert_eq!(undelivered.len(), 0);
 
     assert_eq!(top.delete_child("a").await, Ok(()));
-    bench.quiet().await;
+    bench.settle().await;
     assert_eq!(undelivered.take(), [vec![2]]);
 }
 
 async fn c57_messages_of_a_temporary_child_are_given_up_with_it(bench: Bench) {
-    let (handled, undelivered) = (Ledger::default(), Ledger::default());
+    let (handled, undelivered) = (SharedLog::default(), SharedLog::default());
     let orders = durable(&undelivered);
     let address = orders.address();
     let child = handler(orders, &handled).restart(Restart::Temporary);
@@ -389,7 +391,7 @@ async fn c57_messages_of_a_temporary_child_are_given_up_with_it(bench: Bench) {
         address.try_send(order).expect("there is room");
     }
     bench
-        .told(
+        .assert_log(
             top.id(),
             Mark::default(),
             &["start a", "exit a: panic: poison"],

@@ -7,7 +7,7 @@ use steadfast::supervision::{
     Strategy, Supervisor, SupervisorInit, SupervisorRef, SupervisorSpec,
 };
 
-use super::harness::{Cue, Fact, LONG, Ledger, Mark, Opening, STOP_LIMIT};
+use super::harness::{Command, JournalEntry, LONG, Mark, OnStart, STOP_LIMIT, SharedLog};
 use super::{Bench, cases};
 
 cases! {
@@ -30,7 +30,7 @@ async fn c74_a_child_stopped_on_request_starts_again_with_its_group(bench: Bench
                 bench.worker("c").restart(restart),
             ]
         };
-        for (strategy, story) in [
+        for (strategy, expected) in [
             (
                 Strategy::OneForAll,
                 &["exit b: panic: boom", "start a", "start b", "start c"][..],
@@ -48,8 +48,8 @@ async fn c74_a_child_stopped_on_request_starts_again_with_its_group(bench: Bench
             assert_eq!(top.terminate_child("a").await, Ok(()));
             assert_eq!(top.terminate_child("c").await, Ok(()));
             let mark = bench.mark();
-            bench.cue("b", Cue::Panic("boom"));
-            bench.told(top.id(), mark, story).await;
+            bench.command("b", Command::Panic("boom"));
+            bench.assert_log(top.id(), mark, expected).await;
             let stopped = top.stop(STOP_LIMIT).await;
             assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
         }
@@ -75,16 +75,16 @@ async fn two_levels(
 }
 
 /// Which supervisors decided to shut down since `mark`, in order.
-fn decided(bench: &Bench, mark: Mark) -> Vec<ProcessId> {
-    bench.since(mark, |facts| {
-        let events = facts.iter().filter_map(Fact::supervision);
-        let decided = events.filter_map(|event| {
+fn auto_shutdowns(bench: &Bench, mark: Mark) -> Vec<ProcessId> {
+    bench.since(mark, |entries| {
+        let events = entries.iter().filter_map(JournalEntry::supervision);
+        let auto_shutdowns = events.filter_map(|event| {
             let SupervisionEvent::AutoShutdown { supervisor, .. } = event else {
                 return None;
             };
             Some(*supervisor)
         });
-        decided.collect()
+        auto_shutdowns.collect()
     })
 }
 
@@ -95,13 +95,13 @@ async fn c76_an_outer_supervisor_follows_a_significant_inner_one(bench: Bench) {
             let top = two_levels(&bench, change, auto_shutdown).await;
             let inner = top.child_supervisor("inner").await.expect("it runs");
             let mark = bench.mark();
-            bench.cue("a", Cue::End(ExitReason::Normal));
+            bench.command("a", Command::Exit(ExitReason::Normal));
             assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
-            let story = ["exit inner: shutdown", "exit b: shutdown"];
-            bench.told(top.id(), mark, &story).await;
-            let story = ["exit a: normal", "exit a2: shutdown"];
-            bench.told(inner.id(), mark, &story).await;
-            assert_eq!(decided(&bench, mark), [inner.id(), top.id()]);
+            let expected = ["exit inner: shutdown", "exit b: shutdown"];
+            bench.assert_log(top.id(), mark, &expected).await;
+            let expected = ["exit a: normal", "exit a2: shutdown"];
+            bench.assert_log(inner.id(), mark, &expected).await;
+            assert_eq!(auto_shutdowns(&bench, mark), [inner.id(), top.id()]);
         }
     }
 }
@@ -116,9 +116,11 @@ async fn c76_an_outer_supervisor_stays_when_an_insignificant_inner_one_shuts_dow
         let top = two_levels(&bench, change, auto_shutdown).await;
         let inner = top.child_supervisor("inner").await.expect("it runs");
         let mark = bench.mark();
-        bench.cue("a", Cue::End(ExitReason::Normal));
-        bench.told(top.id(), mark, &["exit inner: shutdown"]).await;
-        assert_eq!(decided(&bench, mark), [inner.id()]);
+        bench.command("a", Command::Exit(ExitReason::Normal));
+        bench
+            .assert_log(top.id(), mark, &["exit inner: shutdown"])
+            .await;
+        assert_eq!(auto_shutdowns(&bench, mark), [inner.id()]);
         let status = top.which_child("inner").await.map(|child| child.status);
         assert_eq!(status, Ok(ChildStatus::Stopped));
         let stopped = top.stop(STOP_LIMIT).await;
@@ -129,12 +131,14 @@ async fn c76_an_outer_supervisor_stays_when_an_insignificant_inner_one_shuts_dow
 async fn c76_a_permanent_inner_supervisor_that_shuts_down_is_restarted(bench: Bench) {
     let top = two_levels(&bench, |inner| inner, AutoShutdown::AnySignificant).await;
     let mark = bench.mark();
-    bench.cue("a", Cue::End(ExitReason::Normal));
+    bench.command("a", Command::Exit(ExitReason::Normal));
     bench
-        .told(top.id(), mark, &["exit inner: shutdown", "start inner"])
+        .assert_log(top.id(), mark, &["exit inner: shutdown", "start inner"])
         .await;
     let inner = top.child_supervisor("inner").await.expect("it runs");
-    bench.told(inner.id(), mark, &["start a", "start a2"]).await;
+    bench
+        .assert_log(inner.id(), mark, &["start a", "start a2"])
+        .await;
 }
 
 /// Starts a supervisor from a process that traps exits, checks the signals that it
@@ -143,23 +147,23 @@ async fn start_from_a_process(
     bench: &Bench,
     init: impl FnOnce() -> SupervisorInit + Send + 'static,
 ) -> Option<StartError> {
-    let (answers, settled) = (Ledger::default(), bench.clone());
-    let told = answers.clone();
+    let (results, settled) = (SharedLog::default(), bench.clone());
+    let writer = results.clone();
     let spec = ProcessSpec::new("caller").trap_exit(true);
     let caller = bench.start(spec, |context| async move {
         let started = Supervisor::start_with(context.node(), "top", init).await;
-        told.write(started.err());
-        settled.quiet().await;
+        writer.write(started.err());
+        settled.settle().await;
         assert_eq!(context.try_signal(), None);
     });
     assert_eq!(bench.exit_of(caller).await, ExitReason::Normal);
     assert_eq!(bench.node().process_count(), 0);
-    answers.take_one()
+    results.take_one()
 }
 
 async fn c79_a_supervisor_whose_init_answers_ignore_is_not_there(bench: Bench) {
-    let answer = start_from_a_process(&bench, || SupervisorInit::Ignore).await;
-    assert_eq!(answer, Some(StartError::Ignored));
+    let result = start_from_a_process(&bench, || SupervisorInit::Ignore).await;
+    assert_eq!(result, Some(StartError::Ignored));
     let ends = bench.exits(Mark::default());
     assert_eq!(ends[0].1, ExitReason::Normal);
     assert_eq!(bench.incidents(Mark::default()), []);
@@ -171,34 +175,34 @@ async fn c79_a_supervisor_with_a_wrong_spec_says_what_is_wrong(bench: Bench) {
         let spec = SupervisorSpec::new(Strategy::OneForOne).child(twin.clone());
         spec.child(twin).into()
     };
-    let answer = start_from_a_process(&bench, init).await;
+    let result = start_from_a_process(&bench, init).await;
     let error = SpecError::DuplicateId { child: "a".into() };
-    assert_eq!(answer, Some(StartError::Invalid(error)));
+    assert_eq!(result, Some(StartError::Invalid(error)));
 
     // A failing child is also returned as an error, without a signal.
-    bench.next_openings("b", [Opening::Fail("no")]);
+    bench.script_starts("b", [OnStart::Fail("no")]);
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("a"))
         .child(bench.worker("b"));
-    let answer = start_from_a_process(&bench, move || spec.into()).await;
+    let result = start_from_a_process(&bench, move || spec.into()).await;
     let error = StartError::ChildFailed {
         child: "b".into(),
         reason: ExitReason::failed("no"),
     };
-    assert_eq!(answer, Some(error));
+    assert_eq!(result, Some(error));
 }
 
 async fn c79_a_supervisor_whose_init_panics_tells_the_text(bench: Bench) {
-    let answer = start_from_a_process(&bench, || panic!("no plan")).await;
+    let result = start_from_a_process(&bench, || panic!("no plan")).await;
     let reason = ExitReason::Panic("no plan".into());
-    assert_eq!(answer, Some(StartError::Exited(reason)));
+    assert_eq!(result, Some(StartError::Exited(reason)));
 }
 
 async fn c79_a_nested_supervisor_that_does_not_come_up_is_a_failed_child(bench: Bench) {
     let top = bench
         .supervise(SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a")))
         .await;
-    let before = bench.living();
+    let before = bench.live_processes();
     let ignoring = ChildSpec::supervisor_with("inner", || SupervisorInit::Ignore);
     let ignored = top.start_child(ignoring.restart(Restart::Temporary)).await;
     assert_eq!(ignored.err(), Some(StartChildError::Ignored));
@@ -217,8 +221,8 @@ async fn c79_a_nested_supervisor_that_does_not_come_up_is_a_failed_child(bench: 
     let reason = ExitReason::Panic("no plan".into());
     assert_eq!(failed, Some(StartChildError::Failed(reason)));
 
-    bench.quiet().await;
-    assert_eq!(bench.living(), before);
-    let count = top.count_children().await.expect("it answers");
+    bench.settle().await;
+    assert_eq!(bench.live_processes(), before);
+    let count = top.count_children().await.expect("the supervisor responds");
     assert_eq!(count.specs, 1);
 }

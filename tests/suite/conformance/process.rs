@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason, FullPolicy, ProcessSpec, Signal, mailbox};
 
-use super::harness::{Cue, Manner};
+use super::harness::{Command, OnStop};
 use super::{Bench, cases};
 
 cases! {
@@ -18,11 +18,11 @@ cases! {
 }
 
 /// Starts a scripted child without a supervisor.
-fn player(bench: &Bench, name: &'static str) -> steadfast::process::ProcessId {
+fn scripted(bench: &Bench, name: &'static str) -> steadfast::process::ProcessId {
     let control = bench.control().clone();
-    let body = |context| control.play(name.into(), Manner::Plain, context);
+    let body = |context| control.run_child(name.into(), OnStop::Untrapped, context);
     let process = bench.node().start(ProcessSpec::new(name), body);
-    process.expect("the node takes processes")
+    process.expect("the node is running")
 }
 
 /// The signals that a watcher has received.
@@ -44,7 +44,7 @@ fn watcher(bench: &Bench, first: impl FnOnce(&Context) + Send + 'static) -> Rece
         collect(context, collected).await
     };
     let started = bench.node().start(ProcessSpec::new("watcher"), body);
-    started.expect("the node takes processes");
+    started.expect("the node is running");
     received
 }
 
@@ -58,39 +58,39 @@ fn downs(received: &Received) -> Vec<ExitReason> {
 }
 
 async fn c50_a_monitor_gives_one_down_with_the_reason(bench: Bench) {
-    let target = player(&bench, "target");
+    let target = scripted(&bench, "target");
     let received = watcher(&bench, move |context| {
         context.monitor(target);
     });
-    bench.quiet().await;
-    bench.cue("target", Cue::Panic("boom"));
+    bench.settle().await;
+    bench.command("target", Command::Panic("boom"));
     let reason = bench.exit_of(target).await;
     assert_eq!(reason, ExitReason::Panic("boom".into()));
-    bench.quiet().await;
+    bench.settle().await;
     assert_eq!(downs(&received), [reason]);
 }
 
 async fn c50_a_withdrawn_monitor_gives_no_down(bench: Bench) {
-    let target = player(&bench, "target");
+    let target = scripted(&bench, "target");
     let received = watcher(&bench, move |context| {
         let kept = context.monitor(target);
         context.demonitor(kept);
     });
-    bench.quiet().await;
-    bench.cue("target", Cue::End(ExitReason::Normal));
+    bench.settle().await;
+    bench.command("target", Command::Exit(ExitReason::Normal));
     bench.exit_of(target).await;
-    bench.quiet().await;
+    bench.settle().await;
     assert_eq!(downs(&received), []);
 }
 
 async fn c50_a_monitor_of_a_dead_process_gives_down_at_once(bench: Bench) {
-    let target = player(&bench, "target");
-    bench.cue("target", Cue::End(ExitReason::Normal));
+    let target = scripted(&bench, "target");
+    bench.command("target", Command::Exit(ExitReason::Normal));
     bench.exit_of(target).await;
     let received = watcher(&bench, move |context| {
         context.monitor(target);
     });
-    bench.quiet().await;
+    bench.settle().await;
     assert_eq!(downs(&received), [ExitReason::NoProcess]);
 }
 
@@ -101,11 +101,11 @@ async fn a_panic_before_the_first_step_is_the_end_of_the_process_alone(bench: Be
     }
     let panicked = ExitReason::Panic("no body".into());
     let root = bench.node().start(ProcessSpec::new("root"), body);
-    let root = root.expect("the node takes processes");
+    let root = root.expect("the node is running");
     assert_eq!(bench.exit_of(root).await, panicked);
 
-    let told = Received::default();
-    let signals = told.clone();
+    let writer = Received::default();
+    let signals = writer.clone();
     let parent = |context: Context| async move {
         let child = context.spawn_child(ProcessSpec::new("child"), body);
         let child = child.expect("the parent lives");
@@ -114,10 +114,10 @@ async fn a_panic_before_the_first_step_is_the_end_of_the_process_alone(bench: Be
         ExitReason::failed(child.to_string())
     };
     let parent = bench.node().start(ProcessSpec::new("parent"), parent);
-    let parent = parent.expect("the node takes processes");
+    let parent = parent.expect("the node is running");
     let ended = bench.exit_of(parent).await;
     assert!(matches!(ended, ExitReason::Error(_)), "{ended}");
-    let signals = told.lock().expect("no holder panics").clone();
+    let signals = writer.lock().expect("no holder panics").clone();
     let [Signal::ChildExited { reason, .. }] = &signals[..] else {
         panic!("{signals:?}");
     };
@@ -135,13 +135,13 @@ async fn a_repeated_request_to_exit_waits_once(bench: Bench) {
     };
     let spec = ProcessSpec::new("busy").trap_exit(true);
     let busy = bench.node().start(spec, busy);
-    let busy = busy.expect("the node takes processes");
+    let busy = busy.expect("the node is running");
     let (first, second) = (ExitReason::SHUTDOWN, ExitReason::failed("again"));
     for reason in [&first, &second, &first, &second, &first] {
         bench.node().exit(busy, reason);
     }
     gate.try_send(()).expect("there is room");
-    bench.quiet().await;
+    bench.settle().await;
     let request = |reason: &ExitReason| Signal::Exit {
         from: None,
         reason: reason.clone(),
@@ -151,7 +151,7 @@ async fn a_repeated_request_to_exit_waits_once(bench: Bench) {
     assert_eq!(waited, [request(&first), request(&second)]);
     // An exit request that was already received does not mask the next one.
     bench.node().exit(busy, &first);
-    bench.quiet().await;
+    bench.settle().await;
     let last = received.lock().expect("no holder panics").last().cloned();
     assert_eq!(last, Some(request(&first)));
     assert_eq!(received.lock().expect("no holder panics").len(), 3);
@@ -160,17 +160,17 @@ async fn a_repeated_request_to_exit_waits_once(bench: Bench) {
 }
 
 async fn time_stands_still_while_anything_can_run(bench: Bench) {
-    let began = bench.now();
-    let target = player(&bench, "target");
-    bench.quiet().await;
-    bench.pass(Duration::from_secs(60)).await;
-    bench.cue("target", Cue::End(ExitReason::failed("late")));
+    let started_at = bench.now();
+    let target = scripted(&bench, "target");
+    bench.settle().await;
+    bench.sleep(Duration::from_secs(60)).await;
+    bench.command("target", Command::Exit(ExitReason::failed("late")));
     bench.exit_of(target).await;
     let ended = bench.exit_time(target).expect("it has ended");
     let minute = Duration::from_secs(60) + Duration::from_millis(10);
-    let error = ended.since(began + minute);
+    let error = ended.since(started_at + minute);
     assert!(
-        ended >= began + minute && error < Duration::from_millis(1),
+        ended >= started_at + minute && error < Duration::from_millis(1),
         "{error:?}"
     );
 }

@@ -8,7 +8,7 @@ use steadfast::runtime::{
 };
 
 use super::Bench;
-use super::harness::{LONG, Ledger, Peer, cases_with_a_peer};
+use super::harness::{LONG, Peer, SharedLog, cases_with_a_peer};
 use super::tasks::task_supervisor;
 
 cases_with_a_peer! {
@@ -20,13 +20,13 @@ cases_with_a_peer! {
 const SECOND: Duration = Duration::from_secs(1);
 /// Tolerance for the simulated time that polling takes.
 const STEP: Duration = Duration::from_millis(1);
-const ANSWERS: Port = Port(1);
+const RESPONSES: Port = Port(1);
 const REQUESTS: Port = Port(2);
 
 /// Starts a process on the peer that records requests and never responds.
-fn silent(peer: &Peer) -> Ledger<Vec<u8>> {
-    let taken = Ledger::default();
-    let told = taken.clone();
+fn silent(peer: &Peer) -> SharedLog<Vec<u8>> {
+    let taken = SharedLog::default();
+    let writer = taken.clone();
     let started = peer
         .node
         .start(ProcessSpec::new("silent"), |context| async move {
@@ -35,7 +35,7 @@ fn silent(peer: &Peer) -> Ledger<Vec<u8>> {
             // A dropped request would also leave the requester waiting.
             let mut kept = Vec::new();
             while let Some(request) = responder.receive().await {
-                told.write(request.payload.clone());
+                writer.write(request.payload.clone());
                 kept.push(request);
             }
         });
@@ -48,28 +48,28 @@ fn limits() -> RequestLimits {
 }
 
 /// The result of a request and its completion time.
-type Answer = (Result<Vec<u8>, RequestError>, Timestamp);
+type Response = (Result<Vec<u8>, RequestError>, Timestamp);
 
 /// Asserts that the next probe detected the loss, long before the request's timeout.
-fn noticed(bench: &Bench, answer: &Answer, expected: RequestError, lost: Timestamp) {
-    assert_eq!(answer.0, Err(expected));
-    let took = answer.1.since(lost);
-    assert!(answer.1 >= lost && took <= SECOND + STEP, "{took:?}");
+fn assert_detected(bench: &Bench, result: &Response, expected: RequestError, lost: Timestamp) {
+    assert_eq!(result.0, Err(expected));
+    let took = result.1.since(lost);
+    assert!(result.1 >= lost && took <= SECOND + STEP, "{took:?}");
 }
 
 async fn d15_a_request_whose_peer_is_lost_ends_with_no_connection(bench: Bench, peer: Peer) {
-    let (taken, answers, id) = (silent(&peer), Ledger::<Answer>::default(), peer.id());
-    bench.quiet().await;
-    let told = answers.clone();
+    let (taken, results, id) = (silent(&peer), SharedLog::<Response>::default(), peer.id());
+    bench.settle().await;
+    let writer = results.clone();
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
         let runtime = context.runtime();
-        let requester = Requester::open(runtime, ANSWERS, limits()).expect("the port is free");
+        let requester = Requester::open(runtime, RESPONSES, limits()).expect("the port is free");
         let request = requester.request(id, REQUESTS, b"are you there?".to_vec(), LONG);
-        told.write((request.await, runtime.now()));
+        writer.write((request.await, runtime.now()));
         // It has left nothing behind.
         assert_eq!(requester.in_flight(), 0);
     });
-    bench.pass(5 * SECOND / 2).await;
+    bench.sleep(5 * SECOND / 2).await;
     assert_eq!(taken.take_one(), b"are you there?".to_vec());
     assert!(bench.node().is_alive(caller), "it waits");
     let lost = bench.now();
@@ -77,45 +77,46 @@ async fn d15_a_request_whose_peer_is_lost_ends_with_no_connection(bench: Bench, 
     let reason = bench.exit_of(caller).await;
     assert_eq!(reason, ExitReason::Normal);
     let expected = RequestError::NoConnection { peer: id };
-    noticed(&bench, &answers.take_one(), expected, lost);
+    assert_detected(&bench, &results.take_one(), expected, lost);
 }
 
 async fn d15_a_task_that_waits_for_a_lost_peer_answers_no_connection(bench: Bench, peer: Peer) {
-    let (taken, answers, id) = (silent(&peer), Ledger::<Answer>::default(), peer.id());
-    bench.quiet().await;
-    let (tasks, told) = (task_supervisor(&bench), answers.clone());
+    let (taken, results, id) = (silent(&peer), SharedLog::<Response>::default(), peer.id());
+    bench.settle().await;
+    let (tasks, writer) = (task_supervisor(&bench), results.clone());
     let counted = tasks.clone();
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
         let task = tasks.spawn_async(&context, "remote", move |own| async move {
             let runtime = own.runtime();
-            let requester = Requester::open(runtime, ANSWERS, limits()).expect("the port is free");
+            let requester =
+                Requester::open(runtime, RESPONSES, limits()).expect("the port is free");
             let request = requester.request(id, REQUESTS, b"work".to_vec(), LONG);
             request.await
         });
-        let answer = task.expect("it starts").wait(LONG).await;
-        let answer = answer.expect("the task has ended normally");
-        told.write((answer, context.runtime().now()));
+        let result = task.expect("it starts").wait(LONG).await;
+        let result = result.expect("the task has ended normally");
+        writer.write((result, context.runtime().now()));
     });
-    bench.pass(5 * SECOND / 2).await;
+    bench.sleep(5 * SECOND / 2).await;
     assert_eq!(taken.len(), 1);
     let lost = bench.now();
     peer.lose().await;
     let reason = bench.exit_of(caller).await;
     assert_eq!(reason, ExitReason::Normal);
     let expected = RequestError::NoConnection { peer: id };
-    noticed(&bench, &answers.take_one(), expected, lost);
+    assert_detected(&bench, &results.take_one(), expected, lost);
     assert_eq!(counted.task_count(), 0);
 }
 
 async fn d15_a_request_to_a_peer_that_is_gone_ends_at_once(bench: Bench, peer: Peer) {
     let id = peer.id();
     peer.lose().await;
-    bench.quiet().await;
-    let began = bench.now();
-    let requester = Requester::open(bench.node().runtime(), ANSWERS, limits());
+    bench.settle().await;
+    let started_at = bench.now();
+    let requester = Requester::open(bench.node().runtime(), RESPONSES, limits());
     let requester = requester.expect("the port is free");
-    let answer = requester.request(id, REQUESTS, Vec::new(), LONG).await;
+    let result = requester.request(id, REQUESTS, Vec::new(), LONG).await;
     let expected = RequestError::NoConnection { peer: id };
-    assert_eq!(answer, Err(expected));
-    assert!(bench.now().since(began) < STEP);
+    assert_eq!(result, Err(expected));
+    assert!(bench.now().since(started_at) < STEP);
 }

@@ -3,7 +3,7 @@
 use steadfast::process::ExitReason;
 use steadfast::supervision::{ChildStatus, Restart, Strategy, SupervisorRef, SupervisorSpec};
 
-use super::harness::{Cue, LONG};
+use super::harness::{Command, LONG};
 use super::{Bench, cases, cases_on_threads};
 
 cases! {
@@ -21,19 +21,19 @@ cases_on_threads! {
 }
 
 /// Returns every way for a child to exit by itself, with the resulting reason.
-fn ends() -> Vec<(Cue, ExitReason)> {
-    let end = |reason: ExitReason| (Cue::End(reason.clone()), reason);
+fn exits() -> Vec<(Command, ExitReason)> {
+    let end = |reason: ExitReason| (Command::Exit(reason.clone()), reason);
     vec![
         end(ExitReason::Normal),
         end(ExitReason::SHUTDOWN),
         end(ExitReason::Shutdown(Some("done".into()))),
         end(ExitReason::failed("no")),
-        (Cue::Panic("boom"), ExitReason::Panic("boom".into())),
+        (Command::Panic("boom"), ExitReason::Panic("boom".into())),
     ]
 }
 
 /// A supervisor that never gives up, over one child.
-fn over(bench: &Bench, restart: Restart) -> SupervisorSpec {
+fn supervisor_of(bench: &Bench, restart: Restart) -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, LONG)
         .child(bench.worker("a").restart(restart))
@@ -46,58 +46,64 @@ async fn kill(bench: &Bench, top: &SupervisorRef, child: &str) {
 }
 
 async fn c11_a_permanent_child_is_restarted_after_any_end(bench: Bench) {
-    let top = bench.supervise(over(&bench, Restart::Permanent)).await;
-    for (cue, reason) in ends() {
+    let top = bench
+        .supervise(supervisor_of(&bench, Restart::Permanent))
+        .await;
+    for (command, reason) in exits() {
         let mark = bench.mark();
-        bench.cue("a", cue);
+        bench.command("a", command);
         let exit = format!("exit a: {reason}");
-        bench.told(top.id(), mark, &[&exit, "start a"]).await;
+        bench.assert_log(top.id(), mark, &[&exit, "start a"]).await;
     }
     let mark = bench.mark();
     kill(&bench, &top, "a").await;
     bench
-        .told(top.id(), mark, &["exit a: killed", "start a"])
+        .assert_log(top.id(), mark, &["exit a: killed", "start a"])
         .await;
 }
 
 async fn c12_a_transient_child_is_restarted_only_after_an_abnormal_end(bench: Bench) {
-    let top = bench.supervise(over(&bench, Restart::Transient)).await;
-    for (cue, reason) in ends() {
+    let top = bench
+        .supervise(supervisor_of(&bench, Restart::Transient))
+        .await;
+    for (command, reason) in exits() {
         let mark = bench.mark();
-        bench.cue("a", cue);
+        bench.command("a", command);
         let exit = format!("exit a: {reason}");
         if matches!(reason, ExitReason::Normal | ExitReason::Shutdown(_)) {
-            bench.told(top.id(), mark, &[&exit]).await;
+            bench.assert_log(top.id(), mark, &[&exit]).await;
             // The spec stays, without a process.
             let info = top.which_child("a").await.expect("the spec stays");
             assert_eq!(info.status, ChildStatus::Stopped);
             top.restart_child("a").await.expect("it can be started");
         } else {
-            bench.told(top.id(), mark, &[&exit, "start a"]).await;
+            bench.assert_log(top.id(), mark, &[&exit, "start a"]).await;
         }
     }
     let mark = bench.mark();
     kill(&bench, &top, "a").await;
     bench
-        .told(top.id(), mark, &["exit a: killed", "start a"])
+        .assert_log(top.id(), mark, &["exit a: killed", "start a"])
         .await;
 }
 
 async fn a_temporary_child_is_never_restarted(bench: Bench) {
-    let top = bench.supervise(over(&bench, Restart::Temporary)).await;
-    for (cue, reason) in ends() {
+    let top = bench
+        .supervise(supervisor_of(&bench, Restart::Temporary))
+        .await;
+    for (command, reason) in exits() {
         let mark = bench.mark();
-        bench.cue("a", cue);
+        bench.command("a", command);
         let exit = format!("exit a: {reason}");
-        bench.told(top.id(), mark, &[&exit]).await;
-        let count = top.count_children().await.expect("it answers");
+        bench.assert_log(top.id(), mark, &[&exit]).await;
+        let count = top.count_children().await.expect("the supervisor responds");
         assert_eq!(count.specs, 0);
         let again = bench.worker("a").restart(Restart::Temporary);
         top.start_child(again).await.expect("the id is free");
     }
     let mark = bench.mark();
     kill(&bench, &top, "a").await;
-    bench.told(top.id(), mark, &["exit a: killed"]).await;
+    bench.assert_log(top.id(), mark, &["exit a: killed"]).await;
 }
 
 async fn c14_a_temporary_bystander_is_stopped_and_not_brought_back(bench: Bench) {
@@ -107,15 +113,15 @@ async fn c14_a_temporary_bystander_is_stopped_and_not_brought_back(bench: Bench)
             .child(bench.worker("t").restart(Restart::Temporary));
         let top = bench.supervise(spec).await;
         let mark = bench.mark();
-        bench.cue("a", Cue::Panic("boom"));
+        bench.command("a", Command::Panic("boom"));
         bench
-            .told(
+            .assert_log(
                 top.id(),
                 mark,
                 &["exit a: panic: boom", "exit t: shutdown", "start a"],
             )
             .await;
-        let children = top.which_children().await.expect("it answers");
+        let children = top.which_children().await.expect("the supervisor responds");
         let ids: Vec<_> = children.iter().map(|child| child.id.as_str()).collect();
         assert_eq!(ids, ["a"]);
     }

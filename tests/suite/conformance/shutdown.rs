@@ -10,7 +10,7 @@ use steadfast::supervision::{
     SupervisorSpec,
 };
 
-use super::harness::{Cue, LONG, Manner, Mark, STOP_LIMIT};
+use super::harness::{Command, LONG, Mark, OnStop, STOP_LIMIT};
 use super::{Bench, cases, cases_on_threads};
 
 cases! {
@@ -34,7 +34,7 @@ const SECOND: Duration = Duration::from_secs(1);
 /// Tolerance for the simulated time that polling takes.
 const STEP: Duration = Duration::from_millis(1);
 
-fn under(child: ChildSpec) -> SupervisorSpec {
+fn supervisor_of(child: ChildSpec) -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne).child(child)
 }
 
@@ -55,7 +55,7 @@ fn errors(bench: &Bench, mark: Mark) -> usize {
 }
 
 /// Counts how often a supervisor observed the exit of a process, expected or not.
-fn seen(bench: &Bench, ended: ProcessId) -> usize {
+fn times_observed(bench: &Bench, ended: ProcessId) -> usize {
     bench.count(Mark::default(), |event| {
         let Event::Supervision(event) = event else {
             return false;
@@ -65,49 +65,53 @@ fn seen(bench: &Bench, ended: ProcessId) -> usize {
 }
 
 async fn c25_a_brutal_stop_kills_at_once_and_is_no_error(bench: Bench) {
-    let child = bench.player("a", Manner::Defy);
-    let spec = under(child.shutdown(ShutdownPolicy::Brutal));
+    let child = bench.scripted("a", OnStop::Ignore);
+    let spec = supervisor_of(child.shutdown(ShutdownPolicy::Brutal));
     let top = bench.supervise(spec).await;
-    let (mark, began) = (bench.mark(), bench.now());
+    let (mark, started_at) = (bench.mark(), bench.now());
     assert_eq!(top.terminate_child("a").await, Ok(()));
-    assert!(bench.now().since(began) < STEP);
-    bench.told(top.id(), mark, &["exit a: killed"]).await;
+    assert!(bench.now().since(started_at) < STEP);
+    bench.assert_log(top.id(), mark, &["exit a: killed"]).await;
     assert_eq!(errors(&bench, mark), 0);
     let status = top.which_child("a").await.map(|child| child.status);
     assert_eq!(status, Ok(ChildStatus::Stopped));
 }
 
 async fn c26_a_child_that_ignores_its_stop_is_killed_after_the_limit_and_not_before(bench: Bench) {
-    let child = bench.player("a", Manner::Defy);
-    let spec = under(child.shutdown(ShutdownPolicy::Timeout(3 * SECOND)));
+    let child = bench.scripted("a", OnStop::Ignore);
+    let spec = supervisor_of(child.shutdown(ShutdownPolicy::Timeout(3 * SECOND)));
     let top = bench.supervise(spec).await;
-    let (mark, began) = (bench.mark(), bench.now());
+    let (mark, started_at) = (bench.mark(), bench.now());
     assert_eq!(top.terminate_child("a").await, Ok(()));
-    let took = bench.now().since(began);
+    let took = bench.now().since(started_at);
     assert!(took >= 3 * SECOND && took < 3 * SECOND + STEP, "{took:?}");
-    bench.told(top.id(), mark, &["exit a: killed"]).await;
+    bench.assert_log(top.id(), mark, &["exit a: killed"]).await;
     assert_eq!(errors(&bench, mark), 1);
 }
 
 async fn c26_a_child_that_stops_within_the_limit_is_not_killed(bench: Bench) {
-    let child = bench.player("a", Manner::Linger(3 * SECOND - STEP));
-    let spec = under(child.shutdown(ShutdownPolicy::Timeout(3 * SECOND)));
+    let child = bench.scripted("a", OnStop::ExitAfter(3 * SECOND - STEP));
+    let spec = supervisor_of(child.shutdown(ShutdownPolicy::Timeout(3 * SECOND)));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
     assert_eq!(top.terminate_child("a").await, Ok(()));
-    bench.told(top.id(), mark, &["exit a: shutdown"]).await;
+    bench
+        .assert_log(top.id(), mark, &["exit a: shutdown"])
+        .await;
     assert_eq!(errors(&bench, mark), 0);
 }
 
 async fn c27_an_infinite_stop_waits_as_long_as_it_takes(bench: Bench) {
-    let child = bench.player("a", Manner::Linger(LONG));
-    let spec = under(child.shutdown(ShutdownPolicy::Infinite));
+    let child = bench.scripted("a", OnStop::ExitAfter(LONG));
+    let spec = supervisor_of(child.shutdown(ShutdownPolicy::Infinite));
     let top = bench.supervise(spec).await;
-    let (mark, began) = (bench.mark(), bench.now());
+    let (mark, started_at) = (bench.mark(), bench.now());
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
-    let took = bench.now().since(began);
+    let took = bench.now().since(started_at);
     assert!(took >= LONG && took < LONG + STEP, "{took:?}");
-    bench.told(top.id(), mark, &["exit a: shutdown"]).await;
+    bench
+        .assert_log(top.id(), mark, &["exit a: shutdown"])
+        .await;
     assert_eq!(errors(&bench, mark), 0);
 }
 
@@ -115,80 +119,80 @@ async fn c29_dynamic_children_stop_side_by_side(bench: Bench) {
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     let names = ["a", "b", "c", "d", "e"];
     for (name, seconds) in names.into_iter().zip(1..) {
-        let child = bench.player(name, Manner::Linger(seconds * SECOND));
+        let child = bench.scripted(name, OnStop::ExitAfter(seconds * SECOND));
         let child = child.shutdown(ShutdownPolicy::Timeout(10 * SECOND));
         top.start_child(child).await.expect("it starts");
     }
     // One of each other kind among them.
-    let defiant = bench.player("f", Manner::Defy);
+    let defiant = bench.scripted("f", OnStop::Ignore);
     let defiant = defiant.shutdown(ShutdownPolicy::Timeout(2 * SECOND));
     top.start_child(defiant).await.expect("it starts");
-    let brutal = bench.player("g", Manner::Defy);
+    let brutal = bench.scripted("g", OnStop::Ignore);
     let brutal = brutal.shutdown(ShutdownPolicy::Brutal);
     top.start_child(brutal).await.expect("it starts");
 
-    let began = bench.now();
+    let started_at = bench.now();
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
-    let took = bench.now().since(began);
+    let took = bench.now().since(started_at);
     // The longest takes five seconds; one after the other they would take 17.
     assert!(took >= 5 * SECOND && took < 5 * SECOND + STEP, "{took:?}");
     assert_eq!(bench.node().process_count(), 0);
 }
 
 /// Ways in which a child ends by itself.
-fn own_ends() -> [Cue; 3] {
+fn own_exits() -> [Command; 3] {
     [
-        Cue::End(ExitReason::Normal),
-        Cue::End(ExitReason::failed("no")),
-        Cue::Panic("boom"),
+        Command::Exit(ExitReason::Normal),
+        Command::Exit(ExitReason::failed("no")),
+        Command::Panic("boom"),
     ]
 }
 
 async fn c30_a_child_that_ends_by_itself_while_being_stopped_is_seen_once(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(100, LONG);
     let top = bench.supervise(spec).await;
-    for cue in own_ends() {
+    for command in own_exits() {
         for restart in [Restart::Permanent, Restart::Temporary] {
-            let child = bench.player("a", Manner::Obey).restart(restart);
+            let child = bench.scripted("a", OnStop::Exit).restart(restart);
             let started = top.start_child(child).await.expect("it starts");
             let mark = bench.mark();
             // The exit and the stop request race; the schedule decides which comes first.
-            bench.cue("a", cue.clone());
+            bench.command("a", command.clone());
             let stopped = top.terminate_child("a").await;
             if restart == Restart::Permanent {
                 assert_eq!(stopped, Ok(()));
                 assert_eq!(top.delete_child("a").await, Ok(()));
             }
-            let count = top.count_children().await.expect("it answers");
+            let count = top.count_children().await.expect("the supervisor responds");
             assert_eq!(count.specs, 0);
-            assert_eq!(seen(&bench, started.process), 1);
+            assert_eq!(times_observed(&bench, started.process), 1);
             assert!(errors(&bench, mark) <= 1);
             // Discard an unconsumed command so that the next incarnation does not receive
             // it.
-            bench.clear_cues("a");
+            bench.clear_commands("a");
         }
     }
 }
 
 async fn c30_a_dynamic_child_that_ends_by_itself_while_being_stopped_is_seen_once(bench: Bench) {
-    for cue in own_ends() {
+    for command in own_exits() {
         let spec = DynamicSupervisorSpec::new().intensity(100, LONG);
         let top = bench.supervise_dynamic(spec).await;
         let mut processes = Vec::new();
         for name in ["a", "b", "c"] {
-            let child = bench.player(name, Manner::Obey);
+            let child = bench.scripted(name, OnStop::Exit);
             processes.push(top.start_child(child).await.expect("it starts").process);
         }
         for name in ["a", "b", "c"] {
-            bench.cue(name, cue.clone());
+            bench.command(name, command.clone());
         }
         let stopped = top.stop(STOP_LIMIT).await;
         assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
         for process in processes {
-            assert_eq!(seen(&bench, process), 1);
+            assert_eq!(times_observed(&bench, process), 1);
         }
         for name in ["a", "b", "c"] {
-            bench.clear_cues(name);
+            bench.clear_commands(name);
         }
     }
 }
@@ -196,13 +200,13 @@ async fn c30_a_dynamic_child_that_ends_by_itself_while_being_stopped_is_seen_onc
 async fn c31_a_dynamic_child_that_stops_badly_is_reported_and_the_others_still_stop(bench: Bench) {
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     let mut processes = Vec::new();
-    for (name, manner) in [
-        ("a", Manner::Obey),
-        ("b", Manner::Answer(ExitReason::failed("no"))),
-        ("c", Manner::Linger(SECOND)),
-        ("d", Manner::Answer(ExitReason::Panic("boom".into()))),
+    for (name, on_stop) in [
+        ("a", OnStop::Exit),
+        ("b", OnStop::ExitWith(ExitReason::failed("no"))),
+        ("c", OnStop::ExitAfter(SECOND)),
+        ("d", OnStop::ExitWith(ExitReason::Panic("boom".into()))),
     ] {
-        let started = top.start_child(bench.player(name, manner)).await;
+        let started = top.start_child(bench.scripted(name, on_stop)).await;
         let StartedChild { process, .. } = started.expect("it starts");
         processes.push(process);
     }
@@ -210,7 +214,7 @@ async fn c31_a_dynamic_child_that_stops_badly_is_reported_and_the_others_still_s
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     assert_eq!(errors(&bench, mark), 2);
     for process in processes {
-        assert_eq!(seen(&bench, process), 1);
+        assert_eq!(times_observed(&bench, process), 1);
     }
 }
 
@@ -226,11 +230,13 @@ async fn c32_a_child_that_unlinked_itself_is_stopped_all_the_same(bench: Bench) 
             context.exit_requested().await
         }
     });
-    let top = bench.supervise(under(child.trap_exit(true))).await;
-    bench.quiet().await;
-    let (mark, began) = (bench.mark(), bench.now());
+    let top = bench.supervise(supervisor_of(child.trap_exit(true))).await;
+    bench.settle().await;
+    let (mark, started_at) = (bench.mark(), bench.now());
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
-    assert!(bench.now().since(began) < STEP);
-    bench.told(top.id(), mark, &["exit a: shutdown"]).await;
+    assert!(bench.now().since(started_at) < STEP);
+    bench
+        .assert_log(top.id(), mark, &["exit a: shutdown"])
+        .await;
     assert_eq!(errors(&bench, mark), 0);
 }

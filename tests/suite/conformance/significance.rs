@@ -6,7 +6,7 @@ use steadfast::supervision::{
     AutoShutdown, ChildSpec, Restart, Strategy, SupervisorRef, SupervisorSpec,
 };
 
-use super::harness::{Cue, LONG, Mark, STOP_LIMIT};
+use super::harness::{Command, LONG, Mark, STOP_LIMIT};
 use super::{Bench, cases};
 
 cases! {
@@ -31,7 +31,7 @@ fn significant(bench: &Bench, name: &'static str, restart: Restart) -> ChildSpec
 }
 
 /// A permanent child, then two significant ones, then a permanent one.
-fn family(
+fn with_significant_children(
     bench: &Bench,
     strategy: Strategy,
     auto_shutdown: AutoShutdown,
@@ -47,16 +47,16 @@ fn family(
 }
 
 /// Asserts that the supervisor stopped its children and shut down automatically.
-async fn shut_down(bench: &Bench, top: &SupervisorRef, mark: Mark, story: &[&str]) {
+async fn assert_auto_shutdown(bench: &Bench, top: &SupervisorRef, mark: Mark, expected: &[&str]) {
     let reason = bench.exit_of(top.id()).await;
     assert_eq!(reason, ExitReason::SHUTDOWN);
-    bench.told(top.id(), mark, story).await;
-    assert_eq!(decided(bench, mark), 1);
+    bench.assert_log(top.id(), mark, expected).await;
+    assert_eq!(auto_shutdowns(bench, mark), 1);
     assert_eq!(bench.node().process_count(), 0);
 }
 
 /// How often a supervisor decided to shut down.
-fn decided(bench: &Bench, mark: Mark) -> usize {
+fn auto_shutdowns(bench: &Bench, mark: Mark) -> usize {
     bench.count(mark, |event| {
         matches!(
             event,
@@ -66,21 +66,24 @@ fn decided(bench: &Bench, mark: Mark) -> usize {
 }
 
 /// Returns the exits that do not restart a transient child.
-fn orderly_ends() -> [(Cue, &'static str); 3] {
+fn normal_exits() -> [(Command, &'static str); 3] {
     [
-        (Cue::End(ExitReason::Normal), "exit s1: normal"),
-        (Cue::End(ExitReason::SHUTDOWN), "exit s1: shutdown"),
+        (Command::Exit(ExitReason::Normal), "exit s1: normal"),
+        (Command::Exit(ExitReason::SHUTDOWN), "exit s1: shutdown"),
         (
-            Cue::End(ExitReason::Shutdown(Some("done".into()))),
+            Command::Exit(ExitReason::Shutdown(Some("done".into()))),
             "exit s1: shutdown: done",
         ),
     ]
 }
 
-fn disorderly_ends() -> [(Cue, &'static str); 2] {
+fn abnormal_exits() -> [(Command, &'static str); 2] {
     [
-        (Cue::End(ExitReason::failed("no")), "exit s1: error: no"),
-        (Cue::Panic("boom"), "exit s1: panic: boom"),
+        (
+            Command::Exit(ExitReason::failed("no")),
+            "exit s1: error: no",
+        ),
+        (Command::Panic("boom"), "exit s1: panic: boom"),
     ]
 }
 
@@ -88,8 +91,8 @@ async fn c40_any_a_significant_transient_child_that_ends_normally_ends_the_super
     bench: Bench,
 ) {
     for strategy in STRATEGIES {
-        for (cue, exit) in orderly_ends() {
-            let spec = family(
+        for (command, exit) in normal_exits() {
+            let spec = with_significant_children(
                 &bench,
                 strategy,
                 AutoShutdown::AnySignificant,
@@ -97,67 +100,67 @@ async fn c40_any_a_significant_transient_child_that_ends_normally_ends_the_super
             );
             let top = bench.supervise(spec).await;
             let mark = bench.mark();
-            bench.cue("s1", cue);
-            let story = [
+            bench.command("s1", command);
+            let expected = [
                 exit,
                 "exit last: shutdown",
                 "exit s2: shutdown",
                 "exit first: shutdown",
             ];
-            shut_down(&bench, &top, mark, &story).await;
+            assert_auto_shutdown(&bench, &top, mark, &expected).await;
         }
     }
 }
 
 async fn c40_any_a_significant_transient_child_that_crashes_is_restarted(bench: Bench) {
     let any = AutoShutdown::AnySignificant;
-    let spec = family(&bench, Strategy::OneForOne, any, Restart::Transient);
+    let spec = with_significant_children(&bench, Strategy::OneForOne, any, Restart::Transient);
     let top = bench.supervise(spec).await;
-    for (cue, exit) in disorderly_ends() {
+    for (command, exit) in abnormal_exits() {
         let mark = bench.mark();
-        bench.cue("s1", cue);
-        bench.told(top.id(), mark, &[exit, "start s1"]).await;
+        bench.command("s1", command);
+        bench.assert_log(top.id(), mark, &[exit, "start s1"]).await;
     }
     let mark = bench.mark();
     let info = top.which_child("s1").await.expect("it is there");
     bench.node().kill(info.process.expect("it runs"));
     bench
-        .told(top.id(), mark, &["exit s1: killed", "start s1"])
+        .assert_log(top.id(), mark, &["exit s1: killed", "start s1"])
         .await;
-    assert_eq!(decided(&bench, Mark::default()), 0);
+    assert_eq!(auto_shutdowns(&bench, Mark::default()), 0);
 }
 
 async fn c40_any_a_significant_temporary_child_ends_the_supervisor_however_it_ends(bench: Bench) {
-    for (cue, exit) in orderly_ends().into_iter().chain(disorderly_ends()) {
+    for (command, exit) in normal_exits().into_iter().chain(abnormal_exits()) {
         let any = AutoShutdown::AnySignificant;
-        let spec = family(&bench, Strategy::OneForOne, any, Restart::Temporary);
+        let spec = with_significant_children(&bench, Strategy::OneForOne, any, Restart::Temporary);
         let top = bench.supervise(spec).await;
         let mark = bench.mark();
-        bench.cue("s1", cue);
-        let story = [
+        bench.command("s1", command);
+        let expected = [
             exit,
             "exit last: shutdown",
             "exit s2: shutdown",
             "exit first: shutdown",
         ];
-        shut_down(&bench, &top, mark, &story).await;
+        assert_auto_shutdown(&bench, &top, mark, &expected).await;
     }
 }
 
 async fn c40_any_an_insignificant_child_ends_nothing(bench: Bench) {
     let any = AutoShutdown::AnySignificant;
-    let spec = family(&bench, Strategy::OneForOne, any, Restart::Transient)
+    let spec = with_significant_children(&bench, Strategy::OneForOne, any, Restart::Transient)
         .child(bench.worker("x").restart(Restart::Transient))
         .child(bench.worker("y").restart(Restart::Temporary));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
-    bench.cue("x", Cue::End(ExitReason::Normal));
-    bench.quiet().await;
-    bench.cue("y", Cue::Panic("boom"));
+    bench.command("x", Command::Exit(ExitReason::Normal));
+    bench.settle().await;
+    bench.command("y", Command::Panic("boom"));
     bench
-        .told(top.id(), mark, &["exit x: normal", "exit y: panic: boom"])
+        .assert_log(top.id(), mark, &["exit x: normal", "exit y: panic: boom"])
         .await;
-    assert_eq!(decided(&bench, mark), 0);
+    assert_eq!(auto_shutdowns(&bench, mark), 0);
 }
 
 async fn c41_all_only_the_last_significant_end_ends_the_supervisor(bench: Bench) {
@@ -165,20 +168,20 @@ async fn c41_all_only_the_last_significant_end_ends_the_supervisor(bench: Bench)
         for restart in [Restart::Transient, Restart::Temporary] {
             let all = AutoShutdown::AllSignificant;
             let top = bench
-                .supervise(family(&bench, strategy, all, restart))
+                .supervise(with_significant_children(&bench, strategy, all, restart))
                 .await;
             let mark = bench.mark();
-            bench.cue("s2", Cue::End(ExitReason::Normal));
-            bench.told(top.id(), mark, &["exit s2: normal"]).await;
-            assert_eq!(decided(&bench, mark), 0);
+            bench.command("s2", Command::Exit(ExitReason::Normal));
+            bench.assert_log(top.id(), mark, &["exit s2: normal"]).await;
+            assert_eq!(auto_shutdowns(&bench, mark), 0);
             let mark = bench.mark();
-            bench.cue("s1", Cue::End(ExitReason::Normal));
-            let story = [
+            bench.command("s1", Command::Exit(ExitReason::Normal));
+            let expected = [
                 "exit s1: normal",
                 "exit last: shutdown",
                 "exit first: shutdown",
             ];
-            shut_down(&bench, &top, mark, &story).await;
+            assert_auto_shutdown(&bench, &top, mark, &expected).await;
         }
     }
 }
@@ -186,19 +189,21 @@ async fn c41_all_only_the_last_significant_end_ends_the_supervisor(bench: Bench)
 async fn c41_all_the_last_one_that_runs_counts_even_if_another_was_terminated(bench: Bench) {
     for restart in [Restart::Transient, Restart::Temporary] {
         let all = AutoShutdown::AllSignificant;
-        let spec = family(&bench, Strategy::OneForOne, all, restart);
+        let spec = with_significant_children(&bench, Strategy::OneForOne, all, restart);
         let top = bench.supervise(spec).await;
         let mark = bench.mark();
         assert_eq!(top.terminate_child("s2").await, Ok(()));
-        bench.told(top.id(), mark, &["exit s2: shutdown"]).await;
+        bench
+            .assert_log(top.id(), mark, &["exit s2: shutdown"])
+            .await;
         let mark = bench.mark();
-        bench.cue("s1", Cue::End(ExitReason::Normal));
-        let story = [
+        bench.command("s1", Command::Exit(ExitReason::Normal));
+        let expected = [
             "exit s1: normal",
             "exit last: shutdown",
             "exit first: shutdown",
         ];
-        shut_down(&bench, &top, mark, &story).await;
+        assert_auto_shutdown(&bench, &top, mark, &expected).await;
     }
 }
 
@@ -206,14 +211,14 @@ async fn c42_a_significant_child_that_is_terminated_ends_nothing(bench: Bench) {
     for strategy in STRATEGIES {
         for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
             for restart in [Restart::Transient, Restart::Temporary] {
-                let spec = family(&bench, strategy, auto_shutdown, restart);
+                let spec = with_significant_children(&bench, strategy, auto_shutdown, restart);
                 let top = bench.supervise(spec).await;
                 let mark = bench.mark();
                 assert_eq!(top.terminate_child("s1").await, Ok(()));
                 assert_eq!(top.terminate_child("s2").await, Ok(()));
-                let story = ["exit s1: shutdown", "exit s2: shutdown"];
-                bench.told(top.id(), mark, &story).await;
-                assert_eq!(decided(&bench, mark), 0);
+                let expected = ["exit s1: shutdown", "exit s2: shutdown"];
+                bench.assert_log(top.id(), mark, &expected).await;
+                assert_eq!(auto_shutdowns(&bench, mark), 0);
                 let stopped = top.stop(STOP_LIMIT).await;
                 assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
             }
@@ -225,11 +230,11 @@ async fn c42_a_significant_bystander_of_a_restart_ends_nothing(bench: Bench) {
     for strategy in [Strategy::OneForAll, Strategy::RestForOne] {
         for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
             for restart in [Restart::Transient, Restart::Temporary] {
-                let spec = family(&bench, strategy, auto_shutdown, restart);
+                let spec = with_significant_children(&bench, strategy, auto_shutdown, restart);
                 let top = bench.supervise(spec).await;
                 let mark = bench.mark();
-                bench.cue("first", Cue::Panic("boom"));
-                let mut story = vec![
+                bench.command("first", Command::Panic("boom"));
+                let mut expected = vec![
                     "exit first: panic: boom",
                     "exit last: shutdown",
                     "exit s2: shutdown",
@@ -238,11 +243,11 @@ async fn c42_a_significant_bystander_of_a_restart_ends_nothing(bench: Bench) {
                 ];
                 // A temporary child is not restarted, and its exit does not count.
                 if restart == Restart::Transient {
-                    story.extend(["start s1", "start s2"]);
+                    expected.extend(["start s1", "start s2"]);
                 }
-                story.push("start last");
-                bench.told(top.id(), mark, &story).await;
-                assert_eq!(decided(&bench, mark), 0);
+                expected.push("start last");
+                bench.assert_log(top.id(), mark, &expected).await;
+                assert_eq!(auto_shutdowns(&bench, mark), 0);
                 let stopped = top.stop(STOP_LIMIT).await;
                 assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
             }

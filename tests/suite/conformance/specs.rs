@@ -46,7 +46,7 @@ async fn c01_the_defaults_of_a_spec_are_those_of_otp(_bench: Bench) {
 
 /// Returns specs with one error each, and that error. Each begins with a valid child, which
 /// must not be started.
-fn wrong_specs(bench: &Bench) -> Vec<(SupervisorSpec, SpecError)> {
+fn invalid_specs(bench: &Bench) -> Vec<(SupervisorSpec, SpecError)> {
     let spec = || SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("good"));
     let any = || spec().auto_shutdown(AutoShutdown::AnySignificant);
     let too_many = RestartLimit::INTENSITY_MAX + 1;
@@ -104,18 +104,18 @@ fn wrong_specs(bench: &Bench) -> Vec<(SupervisorSpec, SpecError)> {
 }
 
 async fn c02_an_invalid_spec_is_refused_by_name_and_starts_nothing(bench: Bench) {
-    for (spec, error) in wrong_specs(&bench) {
+    for (spec, error) in invalid_specs(&bench) {
         assert_eq!(spec.validate(), Err(error.clone()));
         let started = Supervisor::start(bench.node(), "top", spec).await;
         assert_eq!(started.err(), Some(StartError::Invalid(error)));
     }
-    bench.quiet().await;
+    bench.settle().await;
     let any_start = |event: &Event| matches!(event, Event::Supervision(_) | Event::Process(_));
     assert_eq!(bench.count(Mark::default(), any_start), 0);
 }
 
 async fn c02_an_invalid_nested_spec_is_refused_with_the_outer_one(bench: Bench) {
-    for (inner, error) in wrong_specs(&bench) {
+    for (inner, error) in invalid_specs(&bench) {
         let outer = SupervisorSpec::new(Strategy::OneForOne)
             .child(bench.worker("first"))
             .child(ChildSpec::supervisor("inner", inner));
@@ -126,7 +126,7 @@ async fn c02_an_invalid_nested_spec_is_refused_with_the_outer_one(bench: Bench) 
         let started = Supervisor::start(bench.node(), "top", outer).await;
         assert_eq!(started.err(), Some(StartError::Invalid(nested)));
     }
-    bench.quiet().await;
+    bench.settle().await;
     assert_eq!(bench.node().process_count(), 0);
 }
 
@@ -134,14 +134,14 @@ async fn c02_an_invalid_child_is_refused_and_the_others_stay(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("good"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
-    let refused = top.start_child(bench.worker("")).await.err();
+    let rejected = top.start_child(bench.worker("")).await.err();
     let missing = StartChildError::Invalid(SpecError::MissingId);
-    assert_eq!(refused, Some(missing));
+    assert_eq!(rejected, Some(missing));
     let significant = bench.worker("s").restart(Restart::Temporary);
-    let refused = top.start_child(significant.significant(true)).await.err();
+    let rejected = top.start_child(significant.significant(true)).await.err();
     let under_never = SpecError::SignificantUnderNever { child: "s".into() };
-    assert_eq!(refused, Some(StartChildError::Invalid(under_never)));
-    bench.told(top.id(), mark, &[]).await;
+    assert_eq!(rejected, Some(StartChildError::Invalid(under_never)));
+    bench.assert_log(top.id(), mark, &[]).await;
     let added = |event: &Event| {
         let Event::Supervision(event) = event else {
             return false;

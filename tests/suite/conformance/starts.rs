@@ -11,7 +11,7 @@ use steadfast::supervision::{
     TerminateChildError, WhichChildError,
 };
 
-use super::harness::{Cue, LONG, LONG_BACKOFF, Ledger, Mark, Opening, STOP_LIMIT};
+use super::harness::{Command, LONG, LONG_BACKOFF, Mark, OnStart, STOP_LIMIT, SharedLog};
 use super::{Bench, cases};
 
 cases! {
@@ -56,7 +56,7 @@ fn empty() -> SupervisorSpec {
 
 async fn c04_a_permanent_or_transient_child_that_ignores_its_start_keeps_its_spec(bench: Bench) {
     for name in ["a", "b", "d"] {
-        bench.next_openings(name, [Opening::Ignore]);
+        bench.script_starts(name, [OnStart::Ignore]);
     }
     let spec = empty()
         .child(bench.worker("a"))
@@ -64,7 +64,7 @@ async fn c04_a_permanent_or_transient_child_that_ignores_its_start_keeps_its_spe
         .child(bench.worker("c"));
     let top = bench.supervise(spec).await;
     bench
-        .told(
+        .assert_log(
             top.id(),
             Mark::default(),
             &["ignore a", "ignore b", "start c"],
@@ -73,8 +73,8 @@ async fn c04_a_permanent_or_transient_child_that_ignores_its_start_keeps_its_spe
     assert_eq!(status(&top, "a").await, Some(ChildStatus::Stopped));
     assert_eq!(status(&top, "b").await, Some(ChildStatus::Stopped));
 
-    let refused = top.start_child(bench.worker("d")).await.err();
-    assert_eq!(refused, Some(StartChildError::Ignored));
+    let rejected = top.start_child(bench.worker("d")).await.err();
+    assert_eq!(rejected, Some(StartChildError::Ignored));
     assert_eq!(status(&top, "d").await, Some(ChildStatus::Stopped));
     // A spec that is kept can be started later.
     let started = top.restart_child("d").await.map(|_| ());
@@ -82,13 +82,13 @@ async fn c04_a_permanent_or_transient_child_that_ignores_its_start_keeps_its_spe
 }
 
 async fn c04_a_temporary_child_that_ignores_its_start_loses_its_spec(bench: Bench) {
-    bench.next_openings("a", [Opening::Ignore]);
-    bench.next_openings("b", [Opening::Ignore]);
+    bench.script_starts("a", [OnStart::Ignore]);
+    bench.script_starts("b", [OnStart::Ignore]);
     let temporary = |name| bench.worker(name).restart(Restart::Temporary);
     let top = bench.supervise(empty().child(temporary("a"))).await;
     assert_eq!(status(&top, "a").await, None);
-    let refused = top.start_child(temporary("b")).await.err();
-    assert_eq!(refused, Some(StartChildError::Ignored));
+    let rejected = top.start_child(temporary("b")).await.err();
+    assert_eq!(rejected, Some(StartChildError::Ignored));
     assert_eq!(status(&top, "b").await, None);
     // Their IDs can be reused.
     let started = top.start_child(temporary("a")).await.map(|_| ());
@@ -98,11 +98,11 @@ async fn c04_a_temporary_child_that_ignores_its_start_loses_its_spec(bench: Benc
 async fn c04_a_dynamic_child_that_ignores_its_start_is_dropped(bench: Bench) {
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     for restart in [Restart::Permanent, Restart::Transient, Restart::Temporary] {
-        bench.next_openings("a", [Opening::Ignore]);
-        let refused = top.start_child(bench.worker("a").restart(restart)).await;
-        assert_eq!(refused.err(), Some(StartChildError::Ignored));
+        bench.script_starts("a", [OnStart::Ignore]);
+        let rejected = top.start_child(bench.worker("a").restart(restart)).await;
+        assert_eq!(rejected.err(), Some(StartChildError::Ignored));
     }
-    let count = top.count_children().await.expect("it answers");
+    let count = top.count_children().await.expect("the supervisor responds");
     assert_eq!(count.specs, 0);
     // A later stop is clean.
     let stopped = top.stop(STOP_LIMIT).await;
@@ -110,17 +110,21 @@ async fn c04_a_dynamic_child_that_ignores_its_start_is_dropped(bench: Bench) {
 }
 
 async fn c05_what_a_child_hands_over_reaches_whoever_started_it(bench: Bench) {
-    let numbers = [Opening::UpWith(1), Opening::UpWith(2), Opening::UpWith(3)];
-    bench.next_openings("a", numbers);
+    let numbers = [
+        OnStart::ReadyWith(1),
+        OnStart::ReadyWith(2),
+        OnStart::ReadyWith(3),
+    ];
+    bench.script_starts("a", numbers);
     let top = bench.supervise(empty()).await;
     let started = top.start_child(bench.worker("a")).await;
     assert_eq!(started.ok().as_ref().and_then(number), Some(1));
 
     // The start info does not affect an automatic restart.
     let mark = bench.mark();
-    bench.cue("a", Cue::Panic("boom"));
+    bench.command("a", Command::Panic("boom"));
     bench
-        .told(top.id(), mark, &["exit a: panic: boom", "start a"])
+        .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
         .await;
 
     assert_eq!(top.terminate_child("a").await, Ok(()));
@@ -128,7 +132,7 @@ async fn c05_what_a_child_hands_over_reaches_whoever_started_it(bench: Bench) {
     assert_eq!(started.ok().as_ref().and_then(number), Some(3));
 
     let dynamic = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
-    bench.next_openings("b", [Opening::UpWith(4)]);
+    bench.script_starts("b", [OnStart::ReadyWith(4)]);
     let started = dynamic.start_child(bench.worker("b")).await;
     assert_eq!(started.ok().as_ref().and_then(number), Some(4));
 }
@@ -137,20 +141,23 @@ async fn c06_a_child_that_fails_to_start_leaves_no_spec(bench: Bench) {
     let top = bench.supervise(empty()).await;
     let dynamic = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     let late = ExitReason::failed("the start was not acknowledged in time");
-    for (opening, reason) in [
-        (Opening::Fail("no"), ExitReason::failed("no")),
-        (Opening::Panic("boom"), ExitReason::Panic("boom".into())),
-        (Opening::Return, ExitReason::Normal),
-        (Opening::Hang, late),
+    for (on_start, reason) in [
+        (OnStart::Fail("no"), ExitReason::failed("no")),
+        (OnStart::Panic("boom"), ExitReason::Panic("boom".into())),
+        (OnStart::Return, ExitReason::Normal),
+        (OnStart::Hang, late),
     ] {
-        bench.next_openings("a", [opening.clone(), opening]);
+        bench.script_starts("a", [on_start.clone(), on_start]);
         let failed = Some(StartChildError::Failed(reason));
-        let refused = top.start_child(bench.worker("a")).await.err();
-        assert_eq!(refused, failed);
+        let rejected = top.start_child(bench.worker("a")).await.err();
+        assert_eq!(rejected, failed);
         assert_eq!(status(&top, "a").await, None);
-        let refused = dynamic.start_child(bench.worker("a")).await.err();
-        assert_eq!(refused, failed);
-        let count = dynamic.count_children().await.expect("it answers");
+        let rejected = dynamic.start_child(bench.worker("a")).await.err();
+        assert_eq!(rejected, failed);
+        let count = dynamic
+            .count_children()
+            .await
+            .expect("the supervisor responds");
         assert_eq!(count.specs, 0);
     }
     let started = top.start_child(bench.worker("a")).await.map(|_| ());
@@ -160,13 +167,13 @@ async fn c06_a_child_that_fails_to_start_leaves_no_spec(bench: Bench) {
 async fn c06_a_failed_restart_on_request_keeps_the_spec(bench: Bench) {
     let top = bench.supervise(empty().child(bench.worker("a"))).await;
     assert_eq!(top.terminate_child("a").await, Ok(()));
-    for (opening, reason) in [
-        (Opening::Fail("no"), ExitReason::failed("no")),
-        (Opening::Panic("boom"), ExitReason::Panic("boom".into())),
+    for (on_start, reason) in [
+        (OnStart::Fail("no"), ExitReason::failed("no")),
+        (OnStart::Panic("boom"), ExitReason::Panic("boom".into())),
     ] {
-        bench.next_openings("a", [opening]);
-        let refused = top.restart_child("a").await.err();
-        assert_eq!(refused, Some(RestartChildError::Failed(reason)));
+        bench.script_starts("a", [on_start]);
+        let rejected = top.restart_child("a").await.err();
+        assert_eq!(rejected, Some(RestartChildError::Failed(reason)));
         assert_eq!(status(&top, "a").await, Some(ChildStatus::Stopped));
     }
     // The failed starts were on request, so none of them counted as a restart, of
@@ -179,13 +186,13 @@ async fn c07_an_id_in_use_is_refused(bench: Bench) {
     let running = top.which_child("a").await.expect("it is there").process;
     let running = running.expect("it runs");
     let mark = bench.mark();
-    let refused = top.start_child(bench.worker("a")).await.err();
-    assert_eq!(refused, Some(StartChildError::AlreadyStarted(running)));
-    bench.told(top.id(), mark, &[]).await;
+    let rejected = top.start_child(bench.worker("a")).await.err();
+    assert_eq!(rejected, Some(StartChildError::AlreadyStarted(running)));
+    bench.assert_log(top.id(), mark, &[]).await;
 
     assert_eq!(top.terminate_child("a").await, Ok(()));
-    let refused = top.start_child(bench.worker("a")).await.err();
-    assert_eq!(refused, Some(StartChildError::AlreadyPresent));
+    let rejected = top.start_child(bench.worker("a")).await.err();
+    assert_eq!(rejected, Some(StartChildError::AlreadyPresent));
 
     // Once the spec is deleted the id is free.
     assert_eq!(top.delete_child("a").await, Ok(()));
@@ -199,7 +206,7 @@ async fn c09_a_restart_on_request_names_what_is_in_its_way(bench: Bench) {
         .child(bench.worker("a"))
         .child(bench.worker("t").restart(Restart::Temporary));
     let top = bench.supervise(spec).await;
-    let error = |answer: Result<StartedChild, RestartChildError>| answer.err();
+    let error = |result: Result<StartedChild, RestartChildError>| result.err();
 
     let running = Some(RestartChildError::Running);
     assert_eq!(error(top.restart_child("a").await), running);
@@ -207,14 +214,14 @@ async fn c09_a_restart_on_request_names_what_is_in_its_way(bench: Bench) {
     let unknown = Some(RestartChildError::NotFound);
     assert_eq!(error(top.restart_child("nobody").await), unknown);
 
-    bench.cue("a", Cue::Panic("boom"));
-    bench.quiet().await;
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
     let restarting = Some(RestartChildError::Restarting);
     assert_eq!(error(top.restart_child("a").await), restarting);
 
     // A temporary child leaves no spec behind.
-    bench.cue("t", Cue::End(ExitReason::Normal));
-    bench.quiet().await;
+    bench.command("t", Command::Exit(ExitReason::Normal));
+    bench.settle().await;
     assert_eq!(error(top.restart_child("t").await), unknown);
 }
 
@@ -230,17 +237,19 @@ async fn c10_a_child_is_stopped_once_and_again_without_complaint(bench: Bench) {
         assert_eq!(top.terminate_child("a").await, Ok(()));
         assert_eq!(status(&top, "a").await, Some(ChildStatus::Stopped));
     }
-    bench.told(top.id(), mark, &["exit a: shutdown"]).await;
+    bench
+        .assert_log(top.id(), mark, &["exit a: shutdown"])
+        .await;
 
     // A child that is terminated while restarting stays stopped.
-    bench.cue("b", Cue::Panic("boom"));
-    bench.quiet().await;
+    bench.command("b", Command::Panic("boom"));
+    bench.settle().await;
     assert_eq!(status(&top, "b").await, Some(ChildStatus::Restarting));
     let mark = bench.mark();
     assert_eq!(top.terminate_child("b").await, Ok(()));
     assert_eq!(status(&top, "b").await, Some(ChildStatus::Stopped));
-    bench.pass(LONG).await;
-    bench.told(top.id(), mark, &[]).await;
+    bench.sleep(LONG).await;
+    bench.assert_log(top.id(), mark, &[]).await;
 
     assert_eq!(top.terminate_child("t").await, Ok(()));
     assert_eq!(status(&top, "t").await, None);
@@ -254,48 +263,48 @@ async fn c10_a_dynamic_child_is_stopped_even_while_it_is_being_restarted(bench: 
     let a = top.start_child(bench.worker("a")).await.expect("it starts");
     let b = top.start_child(bench.worker("b")).await.expect("it starts");
     let mark = bench.mark();
-    bench.cue("a", Cue::Panic("boom"));
-    bench.quiet().await;
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
     // It is identified by its previous process.
     assert_eq!(top.terminate_child(a.process).await, Ok(()));
     assert_eq!(top.terminate_child(b.process).await, Ok(()));
-    bench.pass(LONG).await;
-    let story = ["exit a#1: panic: boom", "exit b#2: shutdown"];
-    bench.told(top.id(), mark, &story).await;
+    bench.sleep(LONG).await;
+    let expected = ["exit a#1: panic: boom", "exit b#2: shutdown"];
+    bench.assert_log(top.id(), mark, &expected).await;
     // A terminated dynamic child is removed, so a second call returns `NotFound`, as in
     // Elixir.
     let unknown = Err(TerminateChildError::NotFound);
     assert_eq!(top.terminate_child(a.process).await, unknown);
     assert_eq!(top.terminate_child(b.process).await, unknown);
-    let count = top.count_children().await.expect("it answers");
+    let count = top.count_children().await.expect("the supervisor responds");
     assert_eq!(count.specs, 0);
 }
 
 async fn c54_a_child_that_calls_the_supervisor_that_awaits_it_is_refused_at_once(bench: Bench) {
     let above = Arc::new(OnceLock::<SupervisorRef>::new());
-    let told = Ledger::default();
-    let (place, answers) = (above.clone(), told.clone());
+    let writer = SharedLog::default();
+    let (place, results) = (above.clone(), writer.clone());
     let asks = ChildSpec::worker("asks", move |context: Context| {
-        let (above, answers) = (place.clone(), answers.clone());
+        let (above, results) = (place.clone(), results.clone());
         async move {
             let idle = |id| ChildSpec::worker(id, |_context| std::future::pending::<()>());
             if let Some(above) = above.get() {
-                answers.write(above.start_child(idle("early")).await.err());
+                results.write(above.start_child(idle("early")).await.err());
             }
             context.ready();
             context.exit_requested().await;
             if let Some(above) = above.get() {
-                answers.write(above.start_child(idle("late")).await.err());
+                results.write(above.start_child(idle("late")).await.err());
             }
         }
     });
     let asks = asks.acknowledged(LONG).trap_exit(true);
     let top = bench.supervise(empty().child(asks)).await;
     assert!(above.set(top.clone()).is_ok());
-    let begun = bench.now();
+    let started_at = bench.now();
     assert_eq!(top.restart_group("asks").await, Ok(()));
-    bench.quiet().await;
-    assert!(bench.now().since(begun) < Duration::from_secs(1));
-    let refused = Some(StartChildError::Call(SupervisorCallError::WouldDeadlock));
-    assert_eq!(told.take(), [refused.clone(), refused]);
+    bench.settle().await;
+    assert!(bench.now().since(started_at) < Duration::from_secs(1));
+    let rejected = Some(StartChildError::Call(SupervisorCallError::WouldDeadlock));
+    assert_eq!(writer.take(), [rejected.clone(), rejected]);
 }

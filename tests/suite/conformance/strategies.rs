@@ -2,7 +2,7 @@
 
 use steadfast::supervision::{Strategy, SupervisorSpec};
 
-use super::harness::{Cue, LONG, Mark, Opening};
+use super::harness::{Command, LONG, Mark, OnStart};
 use super::{Bench, cases, cases_on_threads};
 
 cases! {
@@ -31,12 +31,14 @@ fn three(bench: &Bench, strategy: Strategy) -> SupervisorSpec {
 
 async fn c15_under_one_for_one_only_the_failed_child_is_new(bench: Bench) {
     let top = bench.supervise(three(&bench, Strategy::OneForOne)).await;
-    let began = ["start a", "start b", "start c"];
-    bench.told(top.id(), Mark::default(), &began).await;
-    let mark = bench.mark();
-    bench.cue("b", Cue::Panic("boom"));
+    let started_at = ["start a", "start b", "start c"];
     bench
-        .told(top.id(), mark, &["exit b: panic: boom", "start b"])
+        .assert_log(top.id(), Mark::default(), &started_at)
+        .await;
+    let mark = bench.mark();
+    bench.command("b", Command::Panic("boom"));
+    bench
+        .assert_log(top.id(), mark, &["exit b: panic: boom", "start b"])
         .await;
 }
 
@@ -44,20 +46,20 @@ async fn c16_under_one_for_all_all_are_stopped_in_reverse_and_started_in_order(b
     let top = bench.supervise(three(&bench, Strategy::OneForAll)).await;
     for (failed, others) in [("a", ["c", "b"]), ("b", ["c", "a"]), ("c", ["b", "a"])] {
         let mark = bench.mark();
-        bench.cue(failed, Cue::Panic("boom"));
+        bench.command(failed, Command::Panic("boom"));
         let exit = format!("exit {failed}: panic: boom");
         let [last, first] = others.map(|other| format!("exit {other}: shutdown"));
-        let story = [&exit, &last, &first, "start a", "start b", "start c"];
-        bench.told(top.id(), mark, &story).await;
+        let expected = [&exit, &last, &first, "start a", "start b", "start c"];
+        bench.assert_log(top.id(), mark, &expected).await;
     }
 }
 
 async fn c17_a_failed_start_within_a_restart_of_all_starts_the_whole_set_again(bench: Bench) {
     let top = bench.supervise(three(&bench, Strategy::OneForAll)).await;
     let mark = bench.mark();
-    bench.next_openings("b", [Opening::Fail("no"), Opening::Panic("no!")]);
-    bench.cue("c", Cue::Panic("boom"));
-    let story = [
+    bench.script_starts("b", [OnStart::Fail("no"), OnStart::Panic("no!")]);
+    bench.command("c", Command::Panic("boom"));
+    let expected = [
         "exit c: panic: boom",
         "exit b: shutdown",
         "exit a: shutdown",
@@ -72,7 +74,7 @@ async fn c17_a_failed_start_within_a_restart_of_all_starts_the_whole_set_again(b
         "start b",
         "start c",
     ];
-    bench.told(top.id(), mark, &story).await;
+    bench.assert_log(top.id(), mark, &expected).await;
 }
 
 async fn under_rest_for_one_the_later_ones_are_stopped_in_reverse_and_started_in_order(
@@ -81,8 +83,8 @@ async fn under_rest_for_one_the_later_ones_are_stopped_in_reverse_and_started_in
     let spec = three(&bench, Strategy::RestForOne).child(bench.worker("d"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
-    bench.cue("b", Cue::Panic("boom"));
-    let story = [
+    bench.command("b", Command::Panic("boom"));
+    let expected = [
         "exit b: panic: boom",
         "exit d: shutdown",
         "exit c: shutdown",
@@ -90,11 +92,11 @@ async fn under_rest_for_one_the_later_ones_are_stopped_in_reverse_and_started_in
         "start c",
         "start d",
     ];
-    bench.told(top.id(), mark, &story).await;
+    bench.assert_log(top.id(), mark, &expected).await;
     let mark = bench.mark();
-    bench.cue("d", Cue::Panic("boom"));
+    bench.command("d", Command::Panic("boom"));
     bench
-        .told(top.id(), mark, &["exit d: panic: boom", "start d"])
+        .assert_log(top.id(), mark, &["exit d: panic: boom", "start d"])
         .await;
 }
 
@@ -102,9 +104,9 @@ async fn c19_a_failed_start_within_a_restart_of_the_rest_does_not_touch_earlier_
     let spec = three(&bench, Strategy::RestForOne).child(bench.worker("d"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
-    bench.next_openings("c", [Opening::Fail("no"), Opening::Panic("no!")]);
-    bench.cue("b", Cue::Panic("boom"));
-    let story = [
+    bench.script_starts("c", [OnStart::Fail("no"), OnStart::Panic("no!")]);
+    bench.command("b", Command::Panic("boom"));
+    let expected = [
         "exit b: panic: boom",
         "exit d: shutdown",
         "exit c: shutdown",
@@ -114,5 +116,5 @@ async fn c19_a_failed_start_within_a_restart_of_the_rest_does_not_touch_earlier_
         "start c",
         "start d",
     ];
-    bench.told(top.id(), mark, &story).await;
+    bench.assert_log(top.id(), mark, &expected).await;
 }

@@ -11,7 +11,7 @@ use steadfast::supervision::tasks::{
     OnTimeout, StreamError, StreamOptions, StreamOptionsError, TaskError,
 };
 
-use super::harness::{LONG, Ledger, Mark};
+use super::harness::{LONG, Mark, SharedLog};
 use super::tasks::{forever, task_supervisor};
 use super::{Bench, cases};
 
@@ -45,13 +45,13 @@ fn options<I>(max_concurrency: usize) -> StreamOptions<I> {
 
 /// Returns the peak number of concurrent tasks according to the journal.
 fn most(bench: &Bench, mark: Mark) -> usize {
-    bench.since(mark, |facts| {
+    bench.since(mark, |entries| {
         let (mut present, mut most) = (0_usize, 0);
-        for fact in facts {
-            if let Event::Process(ProcessEvent::Spawned { path, .. }) = &fact.event {
+        for entry in entries {
+            if let Event::Process(ProcessEvent::Spawned { path, .. }) = &entry.event {
                 present += usize::from(path.starts_with("tasks/stream#"));
             }
-            if fact.exited().is_some() {
+            if entry.exited().is_some() {
                 present = present.saturating_sub(1);
             }
             most = most.max(present);
@@ -64,7 +64,7 @@ async fn d10_never_more_tasks_run_than_allowed(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let mark = bench.mark();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let running = Arc::new(AtomicUsize::new(0));
             let work = move |own: Context, seconds: u32| {
                 let running = running.clone();
@@ -78,10 +78,10 @@ async fn d10_never_more_tasks_run_than_allowed(bench: Bench) {
             let inputs = (0..40).map(|number| number % 7);
             let mut stream = tasks
                 .stream(&context, inputs, options(4), work)
-                .expect("the options are right");
+                .expect("the options are valid");
             let mut seen = Vec::new();
             while let Some(item) = stream.next().await {
-                seen.push(item.expect("it answers"));
+                seen.push(item.expect("the supervisor responds"));
             }
             assert_eq!(seen.len(), 40);
             assert_eq!(seen.into_iter().max(), Some(4));
@@ -92,20 +92,20 @@ async fn d10_never_more_tasks_run_than_allowed(bench: Bench) {
 
 async fn d10_an_ordered_stream_keeps_the_order_though_the_slowest_is_first(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
-            let began = watched.now();
+        .run_process(|context| async move {
+            let started_at = observer.now();
             let mut stream = tasks
                 .stream(&context, [9, 1, 5, 2], options(2), work)
-                .expect("the options are right");
-            let mut given = Vec::new();
+                .expect("the options are valid");
+            let mut result = Vec::new();
             while let Some(item) = stream.next().await {
-                given.push(item.expect("it answers"));
+                result.push(item.expect("the supervisor responds"));
             }
-            assert_eq!(given, [9, 1, 5, 2]);
+            assert_eq!(result, [9, 1, 5, 2]);
             // Two at once: the first beside the other three.
-            let took = watched.now().since(began);
+            let took = observer.now().since(started_at);
             assert!(took >= 9 * SECOND && took < 9 * SECOND + STEP, "{took:?}");
             assert!(stream.next().await.is_none());
         })
@@ -114,19 +114,19 @@ async fn d10_an_ordered_stream_keeps_the_order_though_the_slowest_is_first(bench
 
 async fn d10_an_unordered_stream_gives_what_is_done_first(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
-            let began = watched.now();
+        .run_process(|context| async move {
+            let started_at = observer.now();
             let mut stream = tasks
                 .stream(&context, [9, 1, 5, 2], options(2).ordered(false), work)
-                .expect("the options are right");
-            let mut given = Vec::new();
+                .expect("the options are valid");
+            let mut result = Vec::new();
             while let Some(item) = stream.next().await {
-                let second = watched.now().since(began).as_secs();
-                given.push((item.expect("it answers"), second));
+                let second = observer.now().since(started_at).as_secs();
+                result.push((item.expect("the supervisor responds"), second));
             }
-            assert_eq!(given, [(1, 1), (5, 6), (2, 8), (9, 9)]);
+            assert_eq!(result, [(1, 1), (5, 6), (2, 8), (9, 9)]);
         })
         .await;
 }
@@ -136,7 +136,7 @@ async fn d10_results_that_wait_for_their_turn_are_bounded(bench: Bench) {
     let started = Arc::new(AtomicUsize::new(0));
     let (counted, count) = (started.clone(), started);
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let work = move |own: Context, seconds: u32| {
                 counted.fetch_add(1, Ordering::Relaxed);
                 work(own, seconds)
@@ -144,7 +144,7 @@ async fn d10_results_that_wait_for_their_turn_are_bounded(bench: Bench) {
             let inputs = std::iter::once(60).chain(std::iter::repeat_n(1, 100));
             let mut stream = tasks
                 .stream(&context, inputs, options(2).waiting_max(5), work)
-                .expect("the options are right");
+                .expect("the options are valid");
             assert_eq!(stream.next().await, Some(Ok(60)));
             // The slow one, and as many after it as there is room for.
             assert_eq!(count.load(Ordering::Relaxed), 6);
@@ -160,22 +160,22 @@ async fn d10_results_that_wait_for_their_turn_are_bounded(bench: Bench) {
 
 async fn d11_a_consumer_that_stops_early_ends_the_rest_and_hears_nothing_more(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     let mark = bench.mark();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             context.trap_exit(true);
             for ordered in [true, false] {
                 let options = options(8).ordered(ordered);
                 let mut stream = tasks
                     .stream(&context, 1.., options, work)
-                    .expect("the options are right");
+                    .expect("the options are valid");
                 assert_eq!(stream.next().await, Some(Ok(1)));
                 assert_eq!(stream.next().await, Some(Ok(2)));
                 drop(stream);
-                watched.quiet().await;
+                observer.settle().await;
                 assert_eq!(tasks.task_count(), 0);
-                watched.pass(LONG).await;
+                observer.sleep(LONG).await;
                 assert_eq!(context.try_signal(), None);
             }
         })
@@ -185,19 +185,19 @@ async fn d11_a_consumer_that_stops_early_ends_the_rest_and_hears_nothing_more(be
 
 async fn d11_a_consumer_that_crashes_ends_the_rest(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let (streaming, count) = (tasks.clone(), Ledger::default());
-    let told = count.clone();
+    let (streaming, count) = (tasks.clone(), SharedLog::default());
+    let writer = count.clone();
     let consumer = bench.start(ProcessSpec::new("consumer"), |context| async move {
         let mut stream = streaming
             .stream_nolink(&context, 1.., options(8), work)
-            .expect("the options are right");
+            .expect("the options are valid");
         let first = stream.next().await;
-        told.write(streaming.task_count());
+        writer.write(streaming.task_count());
         assert!(first.is_none(), "{first:?}");
     });
     let reason = bench.exit_of(consumer).await;
     assert_eq!(reason, ExitReason::Panic("Some(Ok(1))".into()));
-    bench.quiet().await;
+    bench.settle().await;
     assert!(count.take_one() > 0, "others were running");
     assert_eq!(tasks.task_count(), 0);
 }
@@ -205,19 +205,19 @@ async fn d11_a_consumer_that_crashes_ends_the_rest(bench: Bench) {
 async fn d11_a_stream_that_is_read_to_its_end_leaves_nothing(bench: Bench) {
     let tasks = task_supervisor(&bench);
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             context.trap_exit(true);
             let mut stream = tasks
                 .stream(&context, 0..5, options(2), work)
-                .expect("the options are right");
+                .expect("the options are valid");
             while let Some(item) = stream.next().await {
-                item.expect("it answers");
+                item.expect("the supervisor responds");
             }
             assert_eq!(tasks.task_count(), 0);
             assert_eq!(context.try_signal(), None);
             let mut empty = tasks
                 .stream(&context, std::iter::empty(), options(2), work)
-                .expect("the options are right");
+                .expect("the options are valid");
             assert_eq!(empty.next().await, None);
         })
         .await;
@@ -227,7 +227,7 @@ async fn d12_a_late_task_is_killed_and_its_place_says_so_with_its_input(bench: B
     let tasks = task_supervisor(&bench);
     let mark = bench.mark();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             for keep in [true, false] {
                 let limit = 5 * SECOND;
                 let mut options = StreamOptions::new(2).timeout(limit, OnTimeout::Kill);
@@ -236,10 +236,10 @@ async fn d12_a_late_task_is_killed_and_its_place_says_so_with_its_input(bench: B
                 }
                 let mut stream = tasks
                     .stream(&context, [1, 50, 4, 60, 2], options, work)
-                    .expect("the options are right");
-                let mut given = Vec::new();
+                    .expect("the options are valid");
+                let mut result = Vec::new();
                 while let Some(item) = stream.next().await {
-                    given.push(item.map_err(|late| {
+                    result.push(item.map_err(|late| {
                         let timed_out = matches!(
                             late.error,
                             TaskError::TimedOut { limit: set, .. } if set == limit
@@ -250,7 +250,7 @@ async fn d12_a_late_task_is_killed_and_its_place_says_so_with_its_input(bench: B
                 }
                 let input = |number: u32| keep.then_some(number);
                 let expected = [Ok(1), Err(input(50)), Ok(4), Err(input(60)), Ok(2)];
-                assert_eq!(given, expected);
+                assert_eq!(result, expected);
                 assert_eq!(tasks.task_count(), 0);
                 assert_eq!(context.try_signal(), None);
             }
@@ -266,29 +266,29 @@ async fn d12_a_late_task_ends_the_stream_and_its_caller_if_told_to(bench: Bench)
     let tasks = task_supervisor(&bench);
     // The default, as in Elixir: five seconds, then the caller exits.
     let streaming = tasks.clone();
-    let began = bench.now();
+    let started_at = bench.now();
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
         let mut stream = streaming
             .stream(&context, [1, 50, 2], StreamOptions::new(3), work)
-            .expect("the options are right");
+            .expect("the options are valid");
         while stream.next().await.is_some() {}
         forever().await;
     });
     let reason = bench.exit_of(caller).await;
     let text = reason.to_string();
     assert!(text.contains("timed out after 5s"), "{text}");
-    let took = bench.now().since(began);
+    let took = bench.now().since(started_at);
     assert!(took >= 5 * SECOND && took < 5 * SECOND + STEP, "{took:?}");
-    bench.quiet().await;
+    bench.settle().await;
     assert_eq!(tasks.task_count(), 0);
 
     // A caller that traps exits sees the failure and receives an exit request.
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             context.trap_exit(true);
             let mut stream = tasks
                 .stream(&context, [1, 50, 2], StreamOptions::new(3), work)
-                .expect("the options are right");
+                .expect("the options are valid");
             assert_eq!(stream.next().await, Some(Ok(1)));
             let late = stream.next().await;
             let is_late = matches!(
@@ -309,7 +309,7 @@ async fn d12_a_late_task_ends_the_stream_and_its_caller_if_told_to(bench: Bench)
 
 async fn d12_a_failure_takes_its_place_or_fails_the_caller(bench: Bench) {
     /// The second of three tasks fails.
-    async fn picky(own: Context, number: u32) -> (ProcessId, u32) {
+    async fn fails_on_two(own: Context, number: u32) -> (ProcessId, u32) {
         assert!(number != 2, "not two");
         (own.id(), number)
     }
@@ -317,14 +317,14 @@ async fn d12_a_failure_takes_its_place_or_fails_the_caller(bench: Bench) {
     let reason = ExitReason::Panic("not two".into());
     let (loose, expected) = (tasks.clone(), reason.clone());
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let options = options(1).keep_inputs();
             let mut stream = loose
-                .stream_nolink(&context, [1, 2, 3], options, picky)
-                .expect("the options are right");
-            let mut given = Vec::new();
+                .stream_nolink(&context, [1, 2, 3], options, fails_on_two)
+                .expect("the options are valid");
+            let mut result = Vec::new();
             while let Some(item) = stream.next().await {
-                given.push(item.map(|(_, number)| number).map_err(|failed| {
+                result.push(item.map(|(_, number)| number).map_err(|failed| {
                     let TaskError::Exited { reason, .. } = failed.error else {
                         panic!("{failed}");
                     };
@@ -332,13 +332,13 @@ async fn d12_a_failure_takes_its_place_or_fails_the_caller(bench: Bench) {
                     failed.input
                 }));
             }
-            assert_eq!(given, [Ok(1), Err(Some(2)), Ok(3)]);
+            assert_eq!(result, [Ok(1), Err(Some(2)), Ok(3)]);
         })
         .await;
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
         let mut stream = tasks
-            .stream(&context, [1, 2, 3], options(1), picky)
-            .expect("the options are right");
+            .stream(&context, [1, 2, 3], options(1), fails_on_two)
+            .expect("the options are valid");
         while stream.next().await.is_some() {}
     });
     assert_eq!(bench.exit_of(caller).await, reason);
@@ -348,7 +348,7 @@ async fn d14_wrong_options_are_refused_and_start_nothing(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let mark = bench.mark();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let zero = Duration::ZERO;
             for (options, error) in [
                 (StreamOptions::new(0), StreamOptionsError::NoConcurrency),
@@ -365,8 +365,8 @@ async fn d14_wrong_options_are_refused_and_start_nothing(bench: Bench) {
                     StreamOptionsError::NoRoom,
                 ),
             ] {
-                let refused = tasks.stream(&context, [1], options, work);
-                assert_eq!(refused.err(), Some(error));
+                let rejected = tasks.stream(&context, [1], options, work);
+                assert_eq!(rejected.err(), Some(error));
             }
         })
         .await;

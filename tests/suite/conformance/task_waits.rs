@@ -9,7 +9,7 @@ use steadfast::supervision::tasks::{
     LateTasks, Task, TaskError, TaskSupervisorRef, WaitMany, Waited, wait_many,
 };
 
-use super::harness::{LONG, Ledger, Mark};
+use super::harness::{LONG, Mark, SharedLog};
 use super::tasks::{forever, task_supervisor};
 use super::{Bench, cases};
 
@@ -43,26 +43,26 @@ fn after(tasks: &TaskSupervisorRef, caller: &Context, number: u32) -> Task<AnyRu
 
 async fn d04_a_wait_that_is_over_leaves_nothing_behind(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let task = after(&tasks, &context, 60);
             let process = task.id();
-            let (mark, began) = (watched.mark(), watched.now());
+            let (mark, started_at) = (observer.mark(), observer.now());
             let late = TaskError::TimedOut {
                 name: "slow".into(),
                 process,
                 limit: 5 * SECOND,
             };
             assert_eq!(task.wait(5 * SECOND).await, Err(late));
-            let took = watched.now().since(began);
+            let took = observer.now().since(started_at);
             assert!(took >= 5 * SECOND && took < 5 * SECOND + STEP, "{took:?}");
-            watched.quiet().await;
+            observer.settle().await;
             // The task was stopped silently.
-            assert_eq!(watched.exits(mark), [(process, ExitReason::SHUTDOWN)]);
+            assert_eq!(observer.exits(mark), [(process, ExitReason::SHUTDOWN)]);
             assert_eq!(tasks.task_count(), 0);
             assert_eq!(context.try_signal(), None);
-            watched.pass(LONG).await;
+            observer.sleep(LONG).await;
             assert_eq!(context.try_signal(), None);
         })
         .await;
@@ -71,9 +71,9 @@ async fn d04_a_wait_that_is_over_leaves_nothing_behind(bench: Bench) {
 
 async fn d04_a_late_answer_is_discarded(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             // This task returns a result despite the stop request.
             let task = tasks.spawn_async(&context, "deaf", |own| async move {
                 own.trap_exit(true);
@@ -82,13 +82,13 @@ async fn d04_a_late_answer_is_discarded(bench: Bench) {
             });
             let task = task.expect("it starts");
             let process = task.id();
-            let answer = task.wait(SECOND).await;
+            let result = task.wait(SECOND).await;
             assert!(
-                matches!(answer, Err(TaskError::TimedOut { .. })),
-                "{answer:?}"
+                matches!(result, Err(TaskError::TimedOut { .. })),
+                "{result:?}"
             );
-            assert_eq!(watched.exit_of(process).await, ExitReason::Normal);
-            watched.quiet().await;
+            assert_eq!(observer.exit_of(process).await, ExitReason::Normal);
+            observer.settle().await;
             assert_eq!(context.try_signal(), None);
             assert_eq!(tasks.task_count(), 0);
         })
@@ -98,12 +98,12 @@ async fn d04_a_late_answer_is_discarded(bench: Bench) {
 
 async fn d04_an_answer_at_the_last_instant_is_taken(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let task = tasks.spawn_async(&context, "quick", |_| async { 7 });
             let task = task.expect("it starts");
-            watched.quiet().await;
+            observer.settle().await;
             assert_eq!(task.wait(Duration::ZERO).await, Ok(7));
         })
         .await;
@@ -112,7 +112,7 @@ async fn d04_an_answer_at_the_last_instant_is_taken(bench: Bench) {
 async fn d05_a_poll_that_finds_nothing_leaves_the_answer_for_later(bench: Bench) {
     let tasks = task_supervisor(&bench);
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let mut task = after(&tasks, &context, 3);
             let process = task.id();
             assert_eq!(task.poll_for(Duration::ZERO).await, None);
@@ -133,15 +133,15 @@ async fn d05_a_poll_that_finds_nothing_leaves_the_answer_for_later(bench: Bench)
 
 async fn d05_an_answer_and_an_end_that_are_both_there_are_one_answer(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let mut task = tasks
                 .spawn_async(&context, "quick", |_| async { 7 })
                 .expect("it starts");
             let monitor = context.monitor(task.id());
-            watched.exit_of(task.id()).await;
-            watched.quiet().await;
+            observer.exit_of(task.id()).await;
+            observer.settle().await;
             assert_eq!(task.poll_for(Duration::ZERO).await, Some(Ok(7)));
             context.demonitor(monitor);
             assert_eq!(context.try_signal(), None);
@@ -149,12 +149,12 @@ async fn d05_an_answer_and_an_end_that_are_both_there_are_one_answer(bench: Benc
             let mut bad = tasks
                 .spawn_async_nolink(&context, "bad", |_| async { panic!("boom") })
                 .expect("it starts");
-            watched.exit_of(bad.id()).await;
-            watched.quiet().await;
-            let answer: Option<Result<(), _>> = bad.poll_for(Duration::ZERO).await;
+            observer.exit_of(bad.id()).await;
+            observer.settle().await;
+            let result: Option<Result<(), _>> = bad.poll_for(Duration::ZERO).await;
             assert!(
-                matches!(answer, Some(Err(TaskError::Exited { .. }))),
-                "{answer:?}"
+                matches!(result, Some(Err(TaskError::Exited { .. }))),
+                "{result:?}"
             );
         })
         .await;
@@ -162,9 +162,9 @@ async fn d05_an_answer_and_an_end_that_are_both_there_are_one_answer(bench: Benc
 
 async fn d06_a_stop_gives_the_answer_that_is_there(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             for policy in [
                 ShutdownPolicy::Brutal,
                 ShutdownPolicy::Timeout(SECOND),
@@ -172,7 +172,7 @@ async fn d06_a_stop_gives_the_answer_that_is_there(bench: Bench) {
             ] {
                 let task = tasks.spawn_async(&context, "quick", |_| async { 7 });
                 let task = task.expect("it starts");
-                watched.quiet().await;
+                observer.settle().await;
                 assert_eq!(task.shutdown(policy).await, Ok(Some(7)));
             }
             // A result returned during the stop is also delivered.
@@ -182,18 +182,18 @@ async fn d06_a_stop_gives_the_answer_that_is_there(bench: Bench) {
                 8
             });
             let task = task.expect("it starts");
-            watched.quiet().await;
-            let answer = task.shutdown(ShutdownPolicy::Timeout(SECOND)).await;
-            assert_eq!(answer, Ok(Some(8)));
+            observer.settle().await;
+            let result = task.shutdown(ShutdownPolicy::Timeout(SECOND)).await;
+            assert_eq!(result, Ok(Some(8)));
         })
         .await;
 }
 
 async fn d06_a_stop_of_a_task_without_an_answer_gives_none(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             for (policy, reason) in [
                 (ShutdownPolicy::Brutal, ExitReason::Killed),
                 (ShutdownPolicy::Timeout(SECOND), ExitReason::SHUTDOWN),
@@ -202,11 +202,11 @@ async fn d06_a_stop_of_a_task_without_an_answer_gives_none(bench: Bench) {
                 let task = tasks.spawn_async(&context, "idle", |_| forever());
                 let task = task.expect("it starts");
                 let process = task.id();
-                watched.quiet().await;
+                observer.settle().await;
                 assert_eq!(task.shutdown(policy).await, Ok(None));
                 // It is gone when the stop returns, and the link sent no signal.
                 assert!(!context.node().is_alive(process));
-                assert_eq!(watched.exit_of(process).await, reason);
+                assert_eq!(observer.exit_of(process).await, reason);
                 assert_eq!(context.try_signal(), None);
             }
         })
@@ -216,21 +216,21 @@ async fn d06_a_stop_of_a_task_without_an_answer_gives_none(bench: Bench) {
 
 async fn d06_a_stop_of_a_task_that_fails_gives_its_failure(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let task = tasks.spawn_async_nolink(&context, "bad", |_| async { panic!("boom") });
             let task: Task<AnyRuntime, ()> = task.expect("it starts");
             let (name, process) = (task.name().clone(), task.id());
-            watched.quiet().await;
-            let answer = task.shutdown(ShutdownPolicy::Infinite).await;
+            observer.settle().await;
+            let result = task.shutdown(ShutdownPolicy::Infinite).await;
             let reason = ExitReason::Panic("boom".into());
             let failed = TaskError::Exited {
                 name,
                 process,
                 reason,
             };
-            assert_eq!(answer, Err(failed));
+            assert_eq!(result, Err(failed));
             // The same holds for a task that fails during the stop.
             let task = tasks.spawn_async(&context, "rude", |own| async move {
                 own.trap_exit(true);
@@ -239,15 +239,15 @@ async fn d06_a_stop_of_a_task_that_fails_gives_its_failure(bench: Bench) {
             });
             let task = task.expect("it starts");
             let (name, process) = (task.name().clone(), task.id());
-            watched.quiet().await;
-            let answer = task.shutdown(ShutdownPolicy::Infinite).await;
+            observer.settle().await;
+            let result = task.shutdown(ShutdownPolicy::Infinite).await;
             let reason = ExitReason::Panic("not now".into());
             let failed = TaskError::Exited {
                 name,
                 process,
                 reason,
             };
-            assert_eq!(answer, Err(failed));
+            assert_eq!(result, Err(failed));
             assert_eq!(context.try_signal(), None);
         })
         .await;
@@ -256,19 +256,19 @@ async fn d06_a_stop_of_a_task_that_fails_gives_its_failure(bench: Bench) {
 
 async fn d06_a_stop_that_takes_too_long_kills(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let task = tasks.spawn_async(&context, "deaf", |own| async move {
                 own.trap_exit(true);
                 forever().await;
             });
             let task = task.expect("it starts");
             let (name, process) = (task.name().clone(), task.id());
-            watched.quiet().await;
-            let began = watched.now();
-            let answer = task.shutdown(ShutdownPolicy::Timeout(3 * SECOND)).await;
-            let took = watched.now().since(began);
+            observer.settle().await;
+            let started_at = observer.now();
+            let result = task.shutdown(ShutdownPolicy::Timeout(3 * SECOND)).await;
+            let took = observer.now().since(started_at);
             assert!(took >= 3 * SECOND && took < 3 * SECOND + STEP, "{took:?}");
             // As in Elixir, a task that had to be killed exits with `Killed`.
             let reason = ExitReason::Killed;
@@ -277,7 +277,7 @@ async fn d06_a_stop_that_takes_too_long_kills(bench: Bench) {
                 process,
                 reason,
             };
-            assert_eq!(answer, Err(failed));
+            assert_eq!(result, Err(failed));
             assert_eq!(context.try_signal(), None);
         })
         .await;
@@ -298,20 +298,20 @@ async fn d07_a_task_has_one_owner_who_can_pass_it_on(bench: Bench) {
     // Ambiguous, and so an error, if a task could be cloned.
     let () = <Task<AnyRuntime, u32> as Single<_>>::PROVED;
     let tasks = task_supervisor(&bench);
-    let (answers, handles) = (Ledger::default(), Ledger::default());
-    let (given, handed) = (answers.clone(), handles.clone());
+    let (results, handles) = (SharedLog::default(), SharedLog::default());
+    let (result, writer) = (results.clone(), handles.clone());
     let first = bench.start(ProcessSpec::new("first"), |context| async move {
-        handed.write(after(&tasks, &context, 3));
+        writer.write(after(&tasks, &context, 3));
         forever().await;
     });
-    bench.quiet().await;
+    bench.settle().await;
     let task: Task<AnyRuntime, u32> = handles.take_one();
     // The holder of the handle owns the task, and waiting consumes the handle.
     let second = bench.start(ProcessSpec::new("second"), |_| async move {
-        given.write(task.wait(LONG).await);
+        result.write(task.wait(LONG).await);
     });
     assert_eq!(bench.exit_of(second).await, ExitReason::Normal);
-    assert_eq!(answers.take_one(), Ok(3));
+    assert_eq!(results.take_one(), Ok(3));
     assert!(bench.node().is_alive(first));
 }
 
@@ -330,14 +330,14 @@ fn words(waited: &[Waited<AnyRuntime, u32>]) -> Vec<String> {
 
 async fn d09_enough_answers_are_enough(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let started = [5, 1, 9, 3, 7].map(|number| after(&tasks, &context, number));
-            let began = watched.now();
+            let started_at = observer.now();
             let options = WaitMany::new(LONG).count(3).late(LateTasks::Kill);
             let waited = wait_many(started.into(), options).await;
-            let took = watched.now().since(began);
+            let took = observer.now().since(started_at);
             assert!(took >= 5 * SECOND && took < 5 * SECOND + STEP, "{took:?}");
             assert_eq!(words(&waited), ["5", "1", "pending", "3", "pending"]);
             // Pending tasks keep running and can be awaited again.
@@ -347,7 +347,7 @@ async fn d09_enough_answers_are_enough(bench: Bench) {
             });
             let waited = wait_many(left.collect(), WaitMany::new(LONG)).await;
             assert_eq!(words(&waited), ["9", "7"]);
-            let took = watched.now().since(began);
+            let took = observer.now().since(started_at);
             assert!(took >= 9 * SECOND && took < 9 * SECOND + STEP, "{took:?}");
             assert!(
                 wait_many::<AnyRuntime, u32>(Vec::new(), options)
@@ -360,9 +360,9 @@ async fn d09_enough_answers_are_enough(bench: Bench) {
 
 async fn d09_late_tasks_are_kept_ignored_or_killed_as_told(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             for (late, word, left) in [
                 (LateTasks::Keep, "pending", 2),
                 (LateTasks::Ignore, "ignored", 2),
@@ -370,23 +370,23 @@ async fn d09_late_tasks_are_kept_ignored_or_killed_as_told(bench: Bench) {
             ] {
                 let started = [1, 50, 2, 60].map(|number| after(&tasks, &context, number));
                 let processes = started.each_ref().map(Task::id);
-                let began = watched.now();
+                let started_at = observer.now();
                 let options = WaitMany::new(10 * SECOND).late(late);
                 let waited = wait_many(started.into(), options).await;
-                let took = watched.now().since(began);
+                let took = observer.now().since(started_at);
                 assert!(took >= 10 * SECOND && took < 10 * SECOND + STEP, "{took:?}");
                 assert_eq!(words(&waited), ["1", word, "2", word]);
                 assert_eq!(tasks.task_count(), left, "{late:?}");
                 // Ignored tasks run to completion; dropped tasks are stopped.
                 drop(waited);
-                watched.pass(LONG).await;
+                observer.sleep(LONG).await;
                 assert_eq!(tasks.task_count(), 0);
                 let reason = match late {
                     LateTasks::Keep => ExitReason::SHUTDOWN,
                     LateTasks::Ignore => ExitReason::Normal,
                     LateTasks::Kill => ExitReason::Killed,
                 };
-                assert_eq!(watched.exit_of(processes[3]).await, reason);
+                assert_eq!(observer.exit_of(processes[3]).await, reason);
                 assert_eq!(context.try_signal(), None);
             }
         })

@@ -10,7 +10,7 @@ use steadfast::supervision::tasks::{
 };
 use steadfast::supervision::{Strategy, SupervisorSpec};
 
-use super::harness::{LONG, Ledger, Mark, STOP_LIMIT};
+use super::harness::{LONG, Mark, STOP_LIMIT, SharedLog};
 use super::{Bench, cases, cases_on_threads};
 
 cases! {
@@ -54,7 +54,7 @@ async fn d01_an_awaited_task_gives_its_value_and_is_a_child_of_the_supervisor(be
     let tasks = task_supervisor(&bench);
     let journal = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let task = tasks.spawn_async(&context, "answer", |own| async move {
                 own.runtime().sleep(SECOND).await;
                 own.id()
@@ -75,24 +75,24 @@ async fn d01_an_awaited_task_gives_its_value_and_is_a_child_of_the_supervisor(be
 
 async fn d01_a_task_is_linked_to_its_caller(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let (processes, started) = (Ledger::default(), tasks.clone());
-    let told = processes.clone();
+    let (processes, started) = (SharedLog::default(), tasks.clone());
+    let writer = processes.clone();
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
         let linked = started.spawn_async(&context, "linked", |_| forever());
         let linked = linked.expect("it starts");
-        told.write(linked.id());
+        writer.write(linked.id());
         linked.ignore();
         let linked = started.spawn_async(&context, "linked", |_| forever());
         let linked = linked.expect("it starts");
-        told.write(linked.id());
+        writer.write(linked.id());
         forever().await;
         drop(linked);
     });
-    bench.quiet().await;
+    bench.settle().await;
     let processes: Vec<ProcessId> = processes.take();
     let mark = bench.mark();
     bench.node().exit(caller, &ExitReason::failed("no"));
-    bench.quiet().await;
+    bench.settle().await;
     // The task that was handed over to the supervisor is no longer linked.
     let ended: Vec<_> = bench.exits(mark);
     assert!(ended.contains(&(caller, ExitReason::failed("no"))));
@@ -110,7 +110,7 @@ async fn d02_a_linked_task_that_panics_fails_its_caller_with_the_reason(bench: B
         let _never: Result<(), _> = task.expect("it starts").wait(LONG).await;
     });
     assert_eq!(bench.exit_of(caller).await, boom());
-    bench.quiet().await;
+    bench.settle().await;
     // The link delivered the failure, so no incident is reported.
     assert_eq!(bench.exits(mark).len(), 2);
     assert_eq!(bench.incidents(mark), []);
@@ -119,15 +119,15 @@ async fn d02_a_linked_task_that_panics_fails_its_caller_with_the_reason(bench: B
 async fn d02_a_linked_task_that_panics_is_a_signal_for_a_caller_that_traps_exits(bench: Bench) {
     let tasks = task_supervisor(&bench);
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             context.trap_exit(true);
             let task = tasks.spawn_async(&context, "bad", |_| async { panic!("boom") });
             let task = task.expect("it starts");
             let process = task.id();
-            let answer: Result<(), _> = task.wait(LONG).await;
+            let result: Result<(), _> = task.wait(LONG).await;
             assert!(
-                matches!(answer, Err(TaskError::Exited { .. })),
-                "{answer:?}"
+                matches!(result, Err(TaskError::Exited { .. })),
+                "{result:?}"
             );
             let signal = Signal::Exit {
                 from: Some(process),
@@ -144,7 +144,7 @@ async fn d02_an_unlinked_task_that_panics_is_an_error_for_its_caller_only(bench:
     let tasks = task_supervisor(&bench);
     let mark = bench.mark();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let bystander = tasks.spawn_async_nolink(&context, "good", |own| async move {
                 own.runtime().sleep(SECOND).await;
                 7
@@ -157,8 +157,8 @@ async fn d02_an_unlinked_task_that_panics_is_an_error_for_its_caller_only(bench:
                 process: bad.id(),
                 reason: boom(),
             };
-            let answer: Result<(), _> = bad.wait(LONG).await;
-            assert_eq!(answer, Err(expected));
+            let result: Result<(), _> = bad.wait(LONG).await;
+            assert_eq!(result, Err(expected));
             assert_eq!(context.try_signal(), None);
             assert_eq!(bystander.wait(LONG).await, Ok(7));
         })
@@ -169,14 +169,14 @@ async fn d02_an_unlinked_task_that_panics_is_an_error_for_its_caller_only(bench:
     let tasks = task_supervisor(&bench);
     let mark = bench.mark();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let started = tasks.start_child(&context, "bad", |_| async {
                 Err::<(), _>(ExitReason::failed("no"))
             });
             started.expect("it starts");
         })
         .await;
-    bench.quiet().await;
+    bench.settle().await;
     let reported = bench.incidents(mark);
     assert_eq!(reported.len(), 1);
     assert_eq!(reported[0].0, Severity::Error);
@@ -191,7 +191,7 @@ fn ancestry(own: &Context) -> Vec<ProcessId> {
 async fn d16_a_task_knows_on_whose_behalf_it_works(bench: Bench) {
     let tasks = task_supervisor(&bench);
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             assert!(context.callers().is_empty());
             let caller = context.id();
             let inner = tasks.clone();
@@ -200,25 +200,25 @@ async fn d16_a_task_knows_on_whose_behalf_it_works(bench: Bench) {
                 let below = below.expect("it starts").wait(LONG).await;
                 (own.id(), ancestry(&own), below)
             });
-            let answer = task.expect("it starts").wait(LONG).await;
-            let (process, outer, below) = answer.expect("it answers");
+            let result = task.expect("it starts").wait(LONG).await;
+            let (process, outer, below) = result.expect("the supervisor responds");
             assert_eq!(outer, [caller]);
             assert_eq!(below, Ok(vec![process, caller]));
 
             // So do children and the tasks of a stream.
-            let seen = Ledger::default();
-            let told = seen.clone();
+            let seen = SharedLog::default();
+            let writer = seen.clone();
             let child = tasks.start_child(&context, "child", |own| async move {
-                told.write(ancestry(&own));
+                writer.write(ancestry(&own));
             });
             context.node().exited(child.expect("it starts")).await;
             let options = StreamOptions::new(2);
             let work = |own: Context, _: u32| async move { ancestry(&own) };
             let mut stream = tasks
                 .stream(&context, 0..3, options, work)
-                .expect("the options are right");
+                .expect("the options are valid");
             while let Some(item) = stream.next().await {
-                seen.write(item.expect("it answers"));
+                seen.write(item.expect("the supervisor responds"));
             }
             assert_eq!(seen.take(), vec![vec![caller]; 4]);
         })
@@ -228,8 +228,8 @@ async fn d16_a_task_knows_on_whose_behalf_it_works(bench: Bench) {
 async fn d17_a_supervisor_that_is_killed_takes_all_its_tasks_along(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let supervisor = tasks.id().expect("it runs");
-    let (started, answers) = (tasks.clone(), Ledger::default());
-    let told = answers.clone();
+    let (started, results) = (tasks.clone(), SharedLog::default());
+    let writer = results.clone();
     let waiting = bench.start(ProcessSpec::new("caller"), |context| async move {
         for _ in 0..5 {
             // Tasks that would not stop by themselves.
@@ -242,18 +242,18 @@ async fn d17_a_supervisor_that_is_killed_takes_all_its_tasks_along(bench: Bench)
         let task = started.spawn_async_nolink(&context, "task", |_| forever());
         let task = task.expect("it starts");
         let (name, process) = (task.name().clone(), task.id());
-        let answer = task.wait(LONG).await;
-        assert_eq!(answer, Err(TaskError::SupervisorEnded { name, process }));
-        told.write(context.runtime().now());
+        let result = task.wait(LONG).await;
+        assert_eq!(result, Err(TaskError::SupervisorEnded { name, process }));
+        writer.write(context.runtime().now());
     });
-    bench.quiet().await;
+    bench.settle().await;
     assert_eq!(tasks.task_count(), 6);
-    let (mark, began) = (bench.mark(), bench.now());
+    let (mark, started_at) = (bench.mark(), bench.now());
     bench.node().kill(supervisor);
     assert_eq!(bench.exit_of(supervisor).await, ExitReason::Killed);
     // The waiting caller is notified, and no task outlives its supervisor.
     assert_eq!(bench.exit_of(waiting).await, ExitReason::Normal);
-    assert!(answers.take_one().since(began) < STEP);
+    assert!(results.take_one().since(started_at) < STEP);
     assert_eq!(bench.node().process_count(), 0);
     let ends = bench.exits(mark);
     let order = ends.iter().position(|(process, _)| *process == supervisor);
@@ -269,7 +269,7 @@ async fn d17_a_supervisor_that_is_stopped_takes_all_its_tasks_along(bench: Bench
         .await;
     let started = tasks.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             for _ in 0..5 {
                 let task = started.start_child(&context, "task", |_| forever());
                 task.expect("it starts");

@@ -10,7 +10,7 @@ use steadfast::supervision::{
     SupervisorRef, SupervisorSpec,
 };
 
-use super::harness::{Cue, Fact, LONG, Manner, Mark, STOP_LIMIT};
+use super::harness::{Command, JournalEntry, LONG, Mark, OnStop, STOP_LIMIT};
 use super::{Bench, cases};
 
 cases! {
@@ -39,16 +39,16 @@ fn any(bench: &Bench) -> SupervisorSpec {
 }
 
 /// Crashes `b` and asserts the supervisor's reaction.
-async fn crash_of_b(bench: &Bench, top: &SupervisorRef, story: &[&str]) {
+async fn crash_of_b(bench: &Bench, top: &SupervisorRef, expected: &[&str]) {
     let mark = bench.mark();
-    bench.cue("b", Cue::Panic("boom"));
-    bench.told(top.id(), mark, story).await;
+    bench.command("b", Command::Panic("boom"));
+    bench.assert_log(top.id(), mark, expected).await;
 }
 
 /// Counts the settings events since `mark`.
-fn taken_over(bench: &Bench, mark: Mark) -> usize {
-    bench.since(mark, |facts| {
-        let events = facts.iter().filter_map(Fact::supervision);
+fn reconfigurations(bench: &Bench, mark: Mark) -> usize {
+    bench.since(mark, |entries| {
+        let events = entries.iter().filter_map(JournalEntry::supervision);
         events
             .filter(|event| matches!(event, SupervisionEvent::SupervisorReconfigured { .. }))
             .count()
@@ -57,7 +57,7 @@ fn taken_over(bench: &Bench, mark: Mark) -> usize {
 
 /// The processes of all children, newest first.
 async fn processes(top: &SupervisorRef) -> Vec<Option<ProcessId>> {
-    let children = top.which_children().await.expect("it answers");
+    let children = top.which_children().await.expect("the supervisor responds");
     children.iter().map(|child| child.process).collect()
 }
 
@@ -70,7 +70,7 @@ async fn c66_a_new_strategy_applies_to_later_failures(bench: Bench) {
     flags.strategy = Strategy::OneForAll;
     let mark = bench.mark();
     assert_eq!(top.reconfigure(flags).await, Ok(()));
-    assert_eq!(taken_over(&bench, mark), 1);
+    assert_eq!(reconfigurations(&bench, mark), 1);
     assert_eq!(processes(&top).await, before);
     let all = [
         "exit b: panic: boom",
@@ -103,14 +103,14 @@ async fn c66_a_new_intensity_counts_what_was_before(bench: Bench) {
     flags.limit.intensity = 4;
     assert_eq!(top.reconfigure(flags).await, Ok(()));
     crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
-    bench.cue("b", Cue::Panic("boom"));
+    bench.command("b", Command::Panic("boom"));
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
 }
 
 async fn c66_new_child_specs_apply_to_later_ends_and_stops(bench: Bench) {
     let top = bench.supervise(any(&bench)).await;
     let before = processes(&top).await;
-    let slow = bench.player("c", Manner::Linger(3 * SECOND));
+    let slow = bench.scripted("c", OnStop::ExitAfter(3 * SECOND));
     let upgrade = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(10, LONG)
         .child(bench.worker("b").restart(Restart::Temporary))
@@ -120,19 +120,19 @@ async fn c66_new_child_specs_apply_to_later_ends_and_stops(bench: Bench) {
     assert_eq!(processes(&top).await, before);
 
     let mark = bench.mark();
-    bench.cue("b", Cue::Panic("boom"));
-    bench.cue("a", Cue::Panic("boom"));
-    bench.quiet().await;
-    let children = top.which_children().await.expect("it answers");
+    bench.command("b", Command::Panic("boom"));
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
+    let children = top.which_children().await.expect("the supervisor responds");
     let ids: Vec<_> = children.iter().map(|child| child.id.to_string()).collect();
     assert_eq!(ids, ["c".to_owned(), "a".to_owned()]);
 
     // The process of `c` is the old one, its next is new.
-    bench.cue("c", Cue::Panic("boom"));
-    bench.quiet().await;
-    let began = bench.now();
+    bench.command("c", Command::Panic("boom"));
+    bench.settle().await;
+    let started_at = bench.now();
     assert_eq!(top.terminate_child("c").await, Ok(()));
-    let took = bench.now().since(began);
+    let took = bench.now().since(started_at);
     assert!(took >= 3 * SECOND, "{took:?}");
     let exits = bench.exits(mark);
     assert_eq!(exits.len(), 4);
@@ -152,7 +152,7 @@ async fn c66_new_children_come_without_a_process_and_others_stay(bench: Bench) {
     expected.extend(before);
     assert_eq!(processes(&top).await, expected);
     // From now on it belongs to the group.
-    let story = [
+    let expected_log = [
         "exit b: panic: boom",
         "exit c: shutdown",
         "exit a: shutdown",
@@ -161,12 +161,17 @@ async fn c66_new_children_come_without_a_process_and_others_stay(bench: Bench) {
         "start c",
         "start d",
     ];
-    crash_of_b(&bench, &top, &story).await;
+    crash_of_b(&bench, &top, &expected_log).await;
 }
 
 /// Asserts that the supervisor's processes and strategy are unchanged.
-async fn unharmed(bench: &Bench, top: &SupervisorRef, mark: Mark, before: &Vec<Option<ProcessId>>) {
-    assert_eq!(taken_over(bench, mark), 0);
+async fn assert_unchanged(
+    bench: &Bench,
+    top: &SupervisorRef,
+    mark: Mark,
+    before: &Vec<Option<ProcessId>>,
+) {
+    assert_eq!(reconfigurations(bench, mark), 0);
     assert_eq!(processes(top).await, *before);
     assert_eq!(bench.exits(mark), []);
 }
@@ -216,10 +221,10 @@ async fn c66_wrong_settings_are_refused_without_damage(bench: Bench) {
         ),
     ];
     for (flags, error) in bad {
-        let refused = top.reconfigure(flags).await;
-        assert_eq!(refused, Err(error.into()));
+        let rejected = top.reconfigure(flags).await;
+        assert_eq!(rejected, Err(error.into()));
     }
-    unharmed(&bench, &top, mark, &before).await;
+    assert_unchanged(&bench, &top, mark, &before).await;
     crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
 }
 
@@ -249,10 +254,10 @@ async fn c66_an_upgrade_with_a_wrong_child_is_refused_without_damage(bench: Benc
         for child in children {
             upgrade = upgrade.child(child);
         }
-        let refused = top.upgrade(upgrade).await;
-        assert_eq!(refused, Err(error.into()));
+        let rejected = top.upgrade(upgrade).await;
+        assert_eq!(rejected, Err(error.into()));
     }
-    unharmed(&bench, &top, mark, &before).await;
+    assert_unchanged(&bench, &top, mark, &before).await;
     crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
 }
 
@@ -265,8 +270,8 @@ async fn c66_a_dynamic_supervisor_takes_over_new_settings(bench: Bench) {
     }
     flags.max_children = 2;
     flags.limit.period = Duration::ZERO;
-    let refused = top.reconfigure(flags).await;
-    assert_eq!(refused, Err(SpecError::ZeroPeriod.into()));
+    let rejected = top.reconfigure(flags).await;
+    assert_eq!(rejected, Err(SpecError::ZeroPeriod.into()));
     top.start_child(bench.worker("b")).await.expect("it starts");
 
     flags.limit = RestartLimit {
@@ -275,11 +280,11 @@ async fn c66_a_dynamic_supervisor_takes_over_new_settings(bench: Bench) {
     };
     assert_eq!(top.reconfigure(flags).await, Ok(()));
     // Children above the new maximum keep running, but new ones are rejected.
-    let count = top.count_children().await.expect("it answers");
+    let count = top.count_children().await.expect("the supervisor responds");
     assert_eq!(count.active, 4);
     let full = top.start_child(bench.worker("c")).await.err();
     assert_eq!(full, Some(StartChildError::MaxChildren { limit: 2 }));
-    bench.cue("b", Cue::Panic("boom"));
+    bench.command("b", Command::Panic("boom"));
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
 }
 
@@ -288,7 +293,7 @@ fn significant(bench: &Bench, name: &'static str) -> ChildSpec {
     child.significant(true)
 }
 
-fn family(bench: &Bench, auto_shutdown: AutoShutdown) -> SupervisorSpec {
+fn with_significant_children(bench: &Bench, auto_shutdown: AutoShutdown) -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne)
         .auto_shutdown(auto_shutdown)
         .child(significant(bench, "s1"))
@@ -298,9 +303,9 @@ fn family(bench: &Bench, auto_shutdown: AutoShutdown) -> SupervisorSpec {
 }
 
 /// Makes `name` exit normally. Returns whether its supervisor exited too.
-async fn ends_with(bench: &Bench, top: &SupervisorRef, name: &'static str) -> bool {
-    bench.cue(name, Cue::End(ExitReason::Normal));
-    bench.quiet().await;
+async fn exit_stops_supervisor(bench: &Bench, top: &SupervisorRef, name: &'static str) -> bool {
+    bench.command(name, Command::Exit(ExitReason::Normal));
+    bench.settle().await;
     let ended = !bench.node().is_alive(top.id());
     if ended {
         assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
@@ -323,29 +328,31 @@ async fn c77_auto_shutdown_that_is_turned_on_applies_to_later_exits(bench: Bench
             .child(transient("s2"))
             .child(bench.worker("last"));
         let top = bench.supervise(spec).await;
-        assert!(!ends_with(&bench, &top, "s1").await);
+        assert!(!exit_stops_supervisor(&bench, &top, "s1").await);
         // From here on `s2` is significant, and `s1`, which has ended, is too.
         let upgrade = SupervisorSpec::new(Strategy::OneForOne)
             .auto_shutdown(auto_shutdown)
             .child(significant(&bench, "s1"))
             .child(significant(&bench, "s2"));
         assert_eq!(top.upgrade(upgrade).await, Ok(()));
-        bench.quiet().await;
+        bench.settle().await;
         assert!(bench.node().is_alive(top.id()), "nothing has ended since");
-        assert!(ends_with(&bench, &top, "s2").await);
+        assert!(exit_stops_supervisor(&bench, &top, "s2").await);
     }
 }
 
 async fn c77_auto_shutdown_that_is_turned_off_applies_to_later_exits(bench: Bench) {
     for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
-        let top = bench.supervise(family(&bench, auto_shutdown)).await;
+        let top = bench
+            .supervise(with_significant_children(&bench, auto_shutdown))
+            .await;
         let upgrade = SupervisorSpec::new(Strategy::OneForOne)
             .child(bench.worker("s1").restart(Restart::Transient))
             .child(bench.worker("s2").restart(Restart::Temporary))
             .child(bench.worker("s3").restart(Restart::Transient));
         assert_eq!(top.upgrade(upgrade).await, Ok(()));
         for name in ["s1", "s2", "s3"] {
-            assert!(!ends_with(&bench, &top, name).await, "{name}");
+            assert!(!exit_stops_supervisor(&bench, &top, name).await, "{name}");
         }
         let stopped = top.stop(STOP_LIMIT).await;
         assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
@@ -354,24 +361,30 @@ async fn c77_auto_shutdown_that_is_turned_off_applies_to_later_exits(bench: Benc
 
 async fn c77_auto_shutdown_from_any_to_all_and_back(bench: Bench) {
     let (any, all) = (AutoShutdown::AnySignificant, AutoShutdown::AllSignificant);
-    let top = bench.supervise(family(&bench, any)).await;
+    let top = bench
+        .supervise(with_significant_children(&bench, any))
+        .await;
     assert_eq!(set(&top, all).await, Ok(()));
-    assert!(!ends_with(&bench, &top, "s1").await);
-    assert!(!ends_with(&bench, &top, "s2").await);
-    assert!(ends_with(&bench, &top, "s3").await);
+    assert!(!exit_stops_supervisor(&bench, &top, "s1").await);
+    assert!(!exit_stops_supervisor(&bench, &top, "s2").await);
+    assert!(exit_stops_supervisor(&bench, &top, "s3").await);
 
-    let top = bench.supervise(family(&bench, all)).await;
-    assert!(!ends_with(&bench, &top, "s1").await);
+    let top = bench
+        .supervise(with_significant_children(&bench, all))
+        .await;
+    assert!(!exit_stops_supervisor(&bench, &top, "s1").await);
     // The exit that was before does not count now.
     assert_eq!(set(&top, any).await, Ok(()));
-    bench.quiet().await;
+    bench.settle().await;
     assert!(bench.node().is_alive(top.id()));
-    assert!(ends_with(&bench, &top, "s2").await);
+    assert!(exit_stops_supervisor(&bench, &top, "s2").await);
 }
 
 async fn c77_significance_that_is_changed_applies_to_later_exits(bench: Bench) {
     let any = AutoShutdown::AnySignificant;
-    let top = bench.supervise(family(&bench, any)).await;
+    let top = bench
+        .supervise(with_significant_children(&bench, any))
+        .await;
     let upgrade = SupervisorSpec::new(Strategy::OneForOne)
         .auto_shutdown(any)
         .child(bench.worker("s1").restart(Restart::Transient))
@@ -382,27 +395,29 @@ async fn c77_significance_that_is_changed_applies_to_later_exits(bench: Bench) {
                 .significant(true),
         );
     assert_eq!(top.upgrade(upgrade).await, Ok(()));
-    assert!(!ends_with(&bench, &top, "s1").await);
-    assert!(ends_with(&bench, &top, "last").await);
+    assert!(!exit_stops_supervisor(&bench, &top, "s1").await);
+    assert!(exit_stops_supervisor(&bench, &top, "last").await);
 }
 
 async fn c77_auto_shutdown_never_is_refused_while_a_child_is_significant(bench: Bench) {
     let any = AutoShutdown::AnySignificant;
-    let top = bench.supervise(family(&bench, any)).await;
+    let top = bench
+        .supervise(with_significant_children(&bench, any))
+        .await;
     let (mark, before) = (bench.mark(), processes(&top).await);
-    let refused = |child: &str| {
+    let rejected = |child: &str| {
         let child = child.into();
         Err(ReconfigureError::Invalid(
             SpecError::SignificantUnderNever { child },
         ))
     };
     let never = AutoShutdown::Never;
-    assert_eq!(set(&top, never).await, refused("s1"));
+    assert_eq!(set(&top, never).await, rejected("s1"));
     // Nor can an upgrade leave one behind, or make a permanent child significant.
     let upgrade = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("s1"))
         .child(bench.worker("s2"));
-    assert_eq!(top.upgrade(upgrade).await, refused("s3"));
+    assert_eq!(top.upgrade(upgrade).await, rejected("s3"));
     let upgrade = SupervisorSpec::new(Strategy::OneForOne)
         .auto_shutdown(any)
         .child(bench.worker("last").significant(true));
@@ -410,7 +425,7 @@ async fn c77_auto_shutdown_never_is_refused_while_a_child_is_significant(bench: 
         child: "last".into(),
     };
     assert_eq!(top.upgrade(upgrade).await, Err(permanent.into()));
-    unharmed(&bench, &top, mark, &before).await;
+    assert_unchanged(&bench, &top, mark, &before).await;
 
     for child in ["s1", "s2", "s3"] {
         assert_eq!(top.terminate_child(child).await, Ok(()));

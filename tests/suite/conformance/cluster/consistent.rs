@@ -21,7 +21,7 @@ const LIMIT: Duration = Duration::from_secs(3);
 const NODES: u32 = 3;
 
 /// The registry of each node.
-type Made = Mutex<BTreeMap<NodeId, Registry<SimRuntime>>>;
+type Registries = Mutex<BTreeMap<NodeId, Registry<SimRuntime>>>;
 
 async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     let runtime = node.runtime();
@@ -41,7 +41,7 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
         .child(child)
         .child(session.child_spec("session", raft.store()));
     Supervisor::start(&node, "top", spec).await?;
-    let all = runtime.shared_state::<Made>();
+    let all = runtime.shared_state::<Registries>();
     let mut all = all.lock().unwrap_or_else(PoisonError::into_inner);
     all.insert(runtime.node(), registry);
     Ok(())
@@ -50,16 +50,16 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
 /// Registers a fresh process of a node.
 async fn register(world: &World, node: u32, name: &str) -> Result<ProcessId, RegistryError> {
     let node = NodeId(node);
-    let all = world.shared_state::<Made>();
+    let all = world.shared_state::<Registries>();
     let registry = {
         let all = all.lock().unwrap_or_else(PoisonError::into_inner);
         all[&node].clone()
     };
     let idle = |_context| std::future::pending::<()>();
     let process = registry.node().start(ProcessSpec::new("holder"), idle);
-    let process = process.expect("the node takes processes");
-    let wanted = Registration::new("services", name, process);
-    registry.register(wanted).await.map(|_| process)
+    let process = process.expect("the node is running");
+    let registration = Registration::new("services", name, process);
+    registry.register(registration).await.map(|_| process)
 }
 
 #[test]
@@ -83,10 +83,10 @@ fn b35_a_minority_is_refused_in_time_and_the_majority_goes_on() {
             let before = register(&world, 3, "before").await?;
             world.sleep_until(SECOND * 4).await;
             let asked = world.time();
-            let refused = register(&world, 3, "k").await;
+            let rejected = register(&world, 3, "k").await;
             assert!(
-                matches!(refused, Err(RegistryError::Unavailable { .. })),
-                "{refused:?}"
+                matches!(rejected, Err(RegistryError::Unavailable { .. })),
+                "{rejected:?}"
             );
             assert!(world.time() <= asked + LIMIT);
             // A leader in the minority has to be replaced first.
@@ -116,11 +116,11 @@ fn b36_every_history_of_a_name_has_an_order() {
     for seed in 0..2 {
         let catalogue = steadfast_scenarios::catalogue();
         let mut stories = catalogue.into_iter();
-        let story = stories.find(|story| story.name() == "registry_consistent");
-        let story = story.expect("the catalogue has it");
-        let plan = story.plan(seed);
+        let expected = stories.find(|expected| expected.name() == "registry_consistent");
+        let expected = expected.expect("the catalogue has it");
+        let plan = expected.plan(seed);
         let outcome = std::thread::scope(|scope| {
-            let run = scope.spawn(|| run_plan(&*story, &plan, Capture::Nothing));
+            let run = scope.spawn(|| run_plan(&*expected, &plan, Capture::Nothing));
             run.join().expect("a run never panics").report.outcome
         });
         assert_eq!(outcome, Outcome::Passed, "seed {seed}");

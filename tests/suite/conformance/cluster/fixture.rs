@@ -17,7 +17,7 @@ use crate::conformance::harness::{Case, Cluster, SCHEDULES};
 
 /// Generates tests that run the named cases in simulation under several schedules.
 macro_rules! cluster_cases {
-    ($($case:ident: $setting:expr),+ $(,)?) => {
+    ($($case:ident: $setup:expr),+ $(,)?) => {
         mod simulation {
             use super::*;
 
@@ -25,7 +25,7 @@ macro_rules! cluster_cases {
                 #[test]
                 fn $case() {
                     let case = $crate::conformance::harness::boxed(super::$case);
-                    $crate::conformance::cluster::fixture::passes($setting, case);
+                    $crate::conformance::cluster::fixture::passes($setup, case);
                 }
             )+
         }
@@ -36,28 +36,28 @@ pub(super) use cluster_cases;
 pub(super) const NAMES: &str = "names";
 pub(super) const GROUPS: &str = "groups";
 /// Timeout for convergence.
-pub(super) const AGREEMENT: Duration = Duration::from_secs(30);
+pub(super) const CONVERGENCE: Duration = Duration::from_secs(30);
 
 /// The cluster configuration of a case.
 #[derive(Debug, Clone)]
-pub(super) struct Setting {
+pub(super) struct Setup {
     nodes: u32,
     faults: Vec<Episode>,
     resolver: Option<Resolver>,
-    losers_live: bool,
+    notify_losers: bool,
 }
 
 /// Returns a setting with this many nodes.
-pub(super) fn nodes(nodes: u32) -> Setting {
-    Setting {
+pub(super) fn nodes(nodes: u32) -> Setup {
+    Setup {
         nodes,
         faults: Vec::new(),
         resolver: None,
-        losers_live: false,
+        notify_losers: false,
     }
 }
 
-impl Setting {
+impl Setup {
     /// Adds a fault that starts when the case emits `note` and lasts `seconds`.
     pub(super) fn on(mut self, note: &str, fault: Fault, target: Target, seconds: u64) -> Self {
         let event = Trigger::Note(note.into());
@@ -97,7 +97,7 @@ impl Setting {
     }
 
     /// Drops, duplicates and reorders messages for the first minute.
-    pub(super) fn weather(mut self) -> Self {
+    pub(super) fn lossy(mut self) -> Self {
         let probability = 0.05;
         let window = Duration::from_millis(50);
         for fault in [
@@ -123,15 +123,15 @@ impl Setting {
         self
     }
 
-    pub(super) const fn losers_live(mut self) -> Self {
-        self.losers_live = true;
+    pub(super) const fn notify_losers(mut self) -> Self {
+        self.notify_losers = true;
         self
     }
 }
 
 /// The components of one node.
 #[derive(Clone)]
-pub(super) struct Office {
+pub(super) struct Handles {
     pub(super) registry: Registry<SimRuntime>,
     pub(super) backend: Replicated,
     pub(super) membership: Membership<SimRuntime>,
@@ -139,7 +139,7 @@ pub(super) struct Office {
 }
 
 #[derive(Default)]
-struct Offices(Mutex<BTreeMap<NodeId, Office>>);
+struct HandlesByNode(Mutex<BTreeMap<NodeId, Handles>>);
 
 /// The cluster, as a case sees it.
 #[derive(Clone)]
@@ -149,10 +149,10 @@ pub(super) struct Fixture {
 }
 
 impl Fixture {
-    pub(super) fn office(&self, node: u32) -> Office {
-        let offices = self.world.shared_state::<Offices>();
-        let offices = offices.0.lock().unwrap_or_else(PoisonError::into_inner);
-        offices[&NodeId(node)].clone()
+    pub(super) fn handles(&self, node: u32) -> Handles {
+        let by_node = self.world.shared_state::<HandlesByNode>();
+        let by_node = by_node.0.lock().unwrap_or_else(PoisonError::into_inner);
+        by_node[&NodeId(node)].clone()
     }
 
     pub(super) fn node(&self, node: u32) -> Node<SimRuntime> {
@@ -166,28 +166,28 @@ impl Fixture {
             .start(ProcessSpec::new("person"), |_context| {
                 std::future::pending::<()>()
             });
-        started.expect("the node takes processes")
+        started.expect("the node is running")
     }
 
     /// Registers a fresh process.
     pub(super) async fn register(&self, node: u32, name: &str) -> Result<ProcessId, RegistryError> {
         let process = self.process(node);
-        self.enter(node, Registration::new(NAMES, name, process))
+        self.register_with(node, Registration::new(NAMES, name, process))
             .await
             .map(|_| process)
     }
 
-    pub(super) async fn enter(
+    pub(super) async fn register_with(
         &self,
         node: u32,
-        wanted: Registration,
+        registration: Registration,
     ) -> Result<Registered, RegistryError> {
-        self.office(node).registry.register(wanted).await
+        self.handles(node).registry.register(registration).await
     }
 
     pub(super) async fn unregister(&self, node: u32, name: &str) {
         let gone = self
-            .office(node)
+            .handles(node)
             .registry
             .unregister(Removal::new(NAMES, name))
             .await;
@@ -195,7 +195,7 @@ impl Fixture {
     }
 
     pub(super) fn holder(&self, node: u32, name: &str) -> Option<ProcessId> {
-        let holder = self.office(node).registry.whereis(NAMES, name);
+        let holder = self.handles(node).registry.whereis(NAMES, name);
         holder.expect("the scope is open")
     }
 
@@ -205,7 +205,7 @@ impl Fixture {
     }
 
     /// Returns the holder of a name if all nodes agree on it.
-    pub(super) fn common(&self, name: &str) -> Option<Option<ProcessId>> {
+    pub(super) fn common_holder(&self, name: &str) -> Option<Option<ProcessId>> {
         let mut seen: Vec<_> = self
             .up()
             .iter()
@@ -216,10 +216,10 @@ impl Fixture {
     }
 
     /// Waits until all nodes see this under a name.
-    pub(super) async fn agree(&self, name: &str, holder: Option<ProcessId>) {
+    pub(super) async fn converge_on(&self, name: &str, holder: Option<ProcessId>) {
         let agreed = self
             .world
-            .until(AGREEMENT, || self.common(name) == Some(holder));
+            .until(CONVERGENCE, || self.common_holder(name) == Some(holder));
         assert!(
             agreed.await,
             "{name}: {:?}, not {holder:?}",
@@ -229,12 +229,12 @@ impl Fixture {
     }
 
     /// Waits until all nodes agree on the holder of a name, and returns it.
-    pub(super) async fn agreed(&self, name: &str) -> ProcessId {
-        let agreed = self
-            .world
-            .until(AGREEMENT, || matches!(self.common(name), Some(Some(_))));
+    pub(super) async fn converged_holder(&self, name: &str) -> ProcessId {
+        let agreed = self.world.until(CONVERGENCE, || {
+            matches!(self.common_holder(name), Some(Some(_)))
+        });
         assert!(agreed.await, "{name}: {:?}", self.seen(name));
-        self.common(name).flatten().expect("they agree")
+        self.common_holder(name).flatten().expect("they agree")
     }
 
     fn seen(&self, name: &str) -> Vec<(u32, Option<ProcessId>)> {
@@ -243,50 +243,50 @@ impl Fixture {
     }
 
     /// Waits until a node has synchronized with `others` peers.
-    pub(super) async fn meets(&self, node: u32, others: usize) {
-        let met = self.world.until(AGREEMENT, || {
-            let peers = self.office(node).backend.peers();
+    pub(super) async fn wait_for_peers(&self, node: u32, others: usize) {
+        let met = self.world.until(CONVERGENCE, || {
+            let peers = self.handles(node).backend.peers();
             let known = peers
                 .iter()
                 .filter(|peer| peer.up && peer.applied.is_some());
             known.count() == others
         });
-        assert!(met.await, "{:?}", self.office(node).backend.peers());
+        assert!(met.await, "{:?}", self.handles(node).backend.peers());
     }
 
     /// Waits until all nodes that are up know each other.
-    pub(super) async fn all_meet(&self) {
+    pub(super) async fn wait_for_all_peers(&self) {
         let up = self.up();
         for node in &up {
-            self.meets(*node, up.len() - 1).await;
+            self.wait_for_peers(*node, up.len() - 1).await;
         }
     }
 
-    pub(super) async fn pass(&self, seconds: u64) {
+    pub(super) async fn sleep_secs(&self, seconds: u64) {
         self.world.sleep(Duration::from_secs(seconds)).await;
     }
 
     /// Asserts that the registry's redundant state is consistent on every node.
     pub(super) fn audit(&self) {
         for node in self.up() {
-            let complaints = self.office(node).registry.audit();
-            assert!(complaints.is_empty(), "n{node}: {complaints:?}");
+            let problems = self.handles(node).registry.audit();
+            assert!(problems.is_empty(), "n{node}: {problems:?}");
         }
     }
 }
 
-async fn boot(node: Node<SimRuntime>, setting: Setting) -> Result<(), String> {
+async fn boot(node: Node<SimRuntime>, setup: Setup) -> Result<(), String> {
     let runtime = node.runtime();
-    let config = MembershipConfig::fast("fixture").seeds((1..=setting.nodes.min(3)).map(NodeId));
+    let config = MembershipConfig::fast("fixture").seeds((1..=setup.nodes.min(3)).map(NodeId));
     let membership = Membership::new(runtime, config).map_err(|e| e.to_string())?;
     let mut config = ReplicatedConfig::default().index("tier");
-    if setting.losers_live {
+    if setup.notify_losers {
         config = config.on_conflict(OnConflict::Tell);
     }
-    config.resolver = setting.resolver;
+    config.resolver = setup.resolver;
     let mut made = None;
     let registry = Registry::with_backend(&node, "names", |host| {
-        let backend = Replicated::new(host, runtime, config).expect("the default makes sense");
+        let backend = Replicated::new(host, runtime, config).expect("the default is valid");
         made = Some(backend.clone());
         backend
     });
@@ -302,30 +302,30 @@ async fn boot(node: Node<SimRuntime>, setting: Setting) -> Result<(), String> {
         .child(backend.child_spec("replication", move || members.subscribe()));
     let top = Supervisor::start(&node, "top", spec).await;
     let top = top.map_err(|e| e.to_string())?;
-    let office = Office {
+    let handles = Handles {
         registry,
         backend,
         membership,
         top,
     };
-    let offices = runtime.shared_state::<Offices>();
-    let mut offices = offices.0.lock().unwrap_or_else(PoisonError::into_inner);
-    offices.insert(runtime.node(), office);
+    let by_node = runtime.shared_state::<HandlesByNode>();
+    let mut by_node = by_node.0.lock().unwrap_or_else(PoisonError::into_inner);
+    by_node.insert(runtime.node(), handles);
     Ok(())
 }
 
 /// Runs a case in simulation under several schedules, with the standard checkers.
-pub(super) fn passes(setting: Setting, case: Case<Fixture>) {
-    let nodes = setting.nodes;
+pub(super) fn passes(setup: Setup, case: Case<Fixture>) {
+    let nodes = setup.nodes;
     Cluster::new(nodes)
         .length(Duration::from_secs(150))
-        .episodes(setting.faults.clone())
-        .boot(move |node| boot(node, setting.clone()))
+        .episodes(setup.faults.clone())
+        .boot(move |node| boot(node, setup.clone()))
         .drive(move |world| {
             let case = case.clone();
             async move {
                 let fixture = Fixture { world, nodes };
-                fixture.all_meet().await;
+                fixture.wait_for_all_peers().await;
                 case(fixture).await;
                 Ok(())
             }

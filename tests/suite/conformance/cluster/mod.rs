@@ -3,8 +3,8 @@
 
 mod conflicts;
 mod consistent;
-mod elsewhere;
 mod fixture;
 mod members;
 mod on_tokio;
-mod wires;
+mod remote_holders;
+mod replication;

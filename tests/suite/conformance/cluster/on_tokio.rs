@@ -23,12 +23,12 @@ use crate::conformance::harness::paused_executor;
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// One of the nodes, with its registry.
-struct Site {
+struct TestNode {
     node: Node<TokioRuntime>,
     registry: Registry<TokioRuntime>,
 }
 
-impl Site {
+impl TestNode {
     async fn start(network: &LocalNetwork, node: u32) -> Self {
         let runtime = TokioRuntime::builder(NodeId(node)).local_network(network);
         let runtime = runtime.build().expect("a runtime without storage");
@@ -38,17 +38,17 @@ impl Site {
         let config = RegistryConfig::new().backend(backend);
         let config = config.scope(NAMES, Keys::Unique);
         let registry = Registry::start(&node, "names", config).await;
-        let registry = registry.expect("the configuration makes sense");
+        let registry = registry.expect("the configuration is valid");
         Self { node, registry }
     }
 
     async fn register(&self, name: &str) -> Result<ProcessId, RegistryError> {
         let body = |_context| std::future::pending::<()>();
         let process = self.node.start(ProcessSpec::new("person"), body);
-        let process = process.expect("the node takes processes");
+        let process = process.expect("the node is running");
         let metadata = Metadata::new().with("of", i64::from(process.node.0));
-        let wanted = Registration::new(NAMES, name, process).metadata(metadata);
-        self.registry.register(wanted).await.map(|_| process)
+        let registration = Registration::new(NAMES, name, process).metadata(metadata);
+        self.registry.register(registration).await.map(|_| process)
     }
 
     fn holder(&self, name: &str) -> Option<ProcessId> {
@@ -59,32 +59,32 @@ impl Site {
     /// Waits until a condition holds.
     async fn until(&self, what: &str, so: impl Fn() -> bool) {
         let clock = self.node.runtime();
-        let begun = clock.now();
+        let started_at = clock.now();
         while !so() {
-            assert!(clock.now().since(begun) < LIMIT, "waited for {what}");
+            assert!(clock.now().since(started_at) < LIMIT, "waited for {what}");
             clock.sleep(Duration::from_millis(10)).await;
         }
     }
 }
 
-fn play<F: Future<Output = ()>>(case: impl FnOnce(LocalNetwork) -> F) {
+fn run<F: Future<Output = ()>>(case: impl FnOnce(LocalNetwork) -> F) {
     paused_executor().block_on(case(LocalNetwork::new()));
 }
 
-async fn finish(sites: [Site; 2]) {
-    for site in sites {
-        let complaints = site.registry.audit();
-        assert!(complaints.is_empty(), "{complaints:?}");
-        assert!(site.node.stop(LIMIT).await, "the node had to kill");
+async fn finish(test_nodes: [TestNode; 2]) {
+    for test_node in test_nodes {
+        let problems = test_node.registry.audit();
+        assert!(problems.is_empty(), "{problems:?}");
+        assert!(test_node.node.stop(LIMIT).await, "the node had to kill");
     }
 }
 
 #[test]
 fn b01_others_see_a_name_its_metadata_and_one_change() {
-    play(|network| async move {
+    run(|network| async move {
         let (one, other) = (
-            Site::start(&network, 1).await,
-            Site::start(&network, 2).await,
+            TestNode::start(&network, 1).await,
+            TestNode::start(&network, 2).await,
         );
         let mut watch = other
             .registry
@@ -102,11 +102,13 @@ fn b01_others_see_a_name_its_metadata_and_one_change() {
         let Some(Notice::Changes(changes)) = watch.try_next() else {
             panic!("nothing was told");
         };
-        assert!(matches!(&changes[..], [RegistryChange::Registered(told)] if *told == entry));
+        assert!(
+            matches!(&changes[..], [RegistryChange::Registered(received)] if *received == entry)
+        );
         let (key, holder) = (entry.key.clone(), process);
-        let refused = other.register("k").await;
+        let rejected = other.register("k").await;
         assert_eq!(
-            refused,
+            rejected,
             Err(RegistryError::AlreadyRegistered { key, holder })
         );
         one.node.kill(process);
@@ -117,14 +119,14 @@ fn b01_others_see_a_name_its_metadata_and_one_change() {
 
 #[test]
 fn b02_a_node_that_joins_late_receives_everything() {
-    play(|network| async move {
-        let one = Site::start(&network, 1).await;
+    run(|network| async move {
+        let one = TestNode::start(&network, 1).await;
         let mut held = Vec::new();
         for number in 0..50 {
             let name = format!("k{number}");
             held.push((one.register(&name).await.expect("free"), name));
         }
-        let other = Site::start(&network, 2).await;
+        let other = TestNode::start(&network, 2).await;
         let all = || {
             held.iter()
                 .all(|(it, name)| other.holder(name) == Some(*it))
@@ -136,10 +138,10 @@ fn b02_a_node_that_joins_late_receives_everything() {
 
 #[test]
 fn b05_of_two_who_registered_before_they_met_one_holds_the_name() {
-    play(|network| async move {
+    run(|network| async move {
         let (one, other) = (
-            Site::start(&network, 1).await,
-            Site::start(&network, 2).await,
+            TestNode::start(&network, 1).await,
+            TestNode::start(&network, 2).await,
         );
         let both = [one.register("k").await, other.register("k").await];
         let [Ok(first), Ok(second)] = both else {
@@ -162,10 +164,10 @@ fn b05_of_two_who_registered_before_they_met_one_holds_the_name() {
 
 #[test]
 fn b17_changes_of_one_owner_are_seen_in_its_order() {
-    play(|network| async move {
+    run(|network| async move {
         let (one, other) = (
-            Site::start(&network, 1).await,
-            Site::start(&network, 2).await,
+            TestNode::start(&network, 1).await,
+            TestNode::start(&network, 2).await,
         );
         let mut watch = other
             .registry
@@ -199,16 +201,16 @@ fn b17_changes_of_one_owner_are_seen_in_its_order() {
 
 #[test]
 fn b20_b41_rows_of_a_scope_go_with_it_and_an_empty_group_leaves_no_shell() {
-    play(|network| async move {
+    run(|network| async move {
         let (one, other) = (
-            Site::start(&network, 1).await,
-            Site::start(&network, 2).await,
+            TestNode::start(&network, 1).await,
+            TestNode::start(&network, 2).await,
         );
         let opened = one.registry.open_scope(GROUPS, Keys::Duplicate).await;
         opened.expect("it is new");
         let process = one.register("k").await.expect("free");
-        let wanted = Registration::new(GROUPS, "g", process);
-        one.registry.register(wanted).await.expect("a group");
+        let registration = Registration::new(GROUPS, "g", process);
+        one.registry.register(registration).await.expect("a group");
         let size = || other.registry.members(GROUPS, "g").map(|all| all.len());
         other.until("the group", || size() == Ok(1)).await;
         assert_eq!(one.registry.close_scope(NAMES).await, Ok(1));
@@ -224,10 +226,10 @@ fn b20_b41_rows_of_a_scope_go_with_it_and_an_empty_group_leaves_no_shell() {
 
 #[test]
 fn b31_values_of_the_registry_are_seen_everywhere_and_so_is_their_end() {
-    play(|network| async move {
+    run(|network| async move {
         let (one, other) = (
-            Site::start(&network, 1).await,
-            Site::start(&network, 2).await,
+            TestNode::start(&network, 1).await,
+            TestNode::start(&network, 2).await,
         );
         let put = one.registry.put_meta("f", 1).await;
         assert_eq!(put, Ok(None));

@@ -15,11 +15,11 @@ async fn all_proposers_learn_one_value_that_one_of_them_proposed(fixture: Fixtur
     assert_eq!(instance.learn(LONG).await, Ok(None));
     let proposers = ["a", "b", "c", "d"].map(|value| {
         let instance = instance.clone();
-        fixture.beside(async move { instance.propose(value, LONG).await })
+        fixture.spawn(async move { instance.propose(value, LONG).await })
     });
-    let decisions = fixture.all(proposers).await.into_iter();
+    let decisions = fixture.join_all(proposers).await.into_iter();
     let mut decisions: Vec<_> = decisions
-        .map(|one| one.expect("the store answers"))
+        .map(|one| one.expect("the store responds"))
         .collect();
     decisions.dedup();
     assert_eq!(decisions.len(), 1);
@@ -33,11 +33,11 @@ async fn a_value_that_was_agreed_on_stays(fixture: Fixture) {
     let first = instance
         .propose("a", LONG)
         .await
-        .expect("the store answers");
+        .expect("the store responds");
     assert_eq!(first.value, "a".into());
     assert_eq!(instance.propose("b", LONG).await, Ok(first.clone()));
     let other = Consensus::new(&fixture.coordinator, "plan/");
-    let other = other.propose("b", LONG).await.expect("the store answers");
+    let other = other.propose("b", LONG).await.expect("the store responds");
     assert_eq!(other.value, "b".into());
     assert!(other.index > first.index);
     assert_eq!(instance.learn(LONG).await, Ok(Some(first)));

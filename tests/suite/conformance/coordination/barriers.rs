@@ -4,7 +4,7 @@ use steadfast::coordination::{Barrier, BarrierError};
 use steadfast::store::{KeyRange, Operation, Transaction};
 
 use super::coordination_cases;
-use super::fixture::{Fixture, LONG, Later, TTL};
+use super::fixture::{Fixture, JoinHandle, LONG, TTL};
 
 coordination_cases! {
     g01_those_who_wait_are_blocked_until_the_release_and_then_all_pass,
@@ -15,42 +15,36 @@ coordination_cases! {
 }
 
 /// Starts a waiter at the barrier.
-async fn waits(fixture: &Fixture) -> Later<Result<(), BarrierError>> {
+async fn spawn_waiter(fixture: &Fixture) -> JoinHandle<Result<(), BarrierError>> {
     let barrier = Barrier::new(&fixture.session().await, "x");
-    fixture.beside(async move { barrier.wait(LONG).await })
+    fixture.spawn(async move { barrier.wait(LONG).await })
 }
 
 async fn g01_those_who_wait_are_blocked_until_the_release_and_then_all_pass(fixture: Fixture) {
     let holder = fixture.session().await;
-    let held = Barrier::new(&holder, "x")
-        .hold()
-        .await
-        .expect("nobody holds it");
+    let held = Barrier::new(&holder, "x").hold().await.expect("it is free");
     let waiting = [
-        waits(&fixture).await,
-        waits(&fixture).await,
-        waits(&fixture).await,
+        spawn_waiter(&fixture).await,
+        spawn_waiter(&fixture).await,
+        spawn_waiter(&fixture).await,
     ];
     Barrier::new(&holder, "y")
         .wait(LONG)
         .await
         .expect("nobody holds that one");
-    fixture.pass(TTL * 2).await;
-    assert!(!waiting.iter().any(Later::is_done));
+    fixture.sleep(TTL * 2).await;
+    assert!(!waiting.iter().any(JoinHandle::is_done));
     held.release().await.expect("it is held");
     // Hold it again, possibly before every waiter has seen the release.
-    let again = Barrier::new(&holder, "x")
-        .hold()
-        .await
-        .expect("nobody holds it");
+    let again = Barrier::new(&holder, "x").hold().await.expect("it is free");
     assert!(again.generation() > held.generation());
-    let passed = fixture.all(waiting).await;
+    let passed = fixture.join_all(waiting).await;
     assert!(passed.iter().all(Result::is_ok), "{passed:?}");
 }
 
 async fn g01_a_holder_that_dies_blocks_nobody_longer_than_its_session_lasts(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
-    let held = Barrier::new(&a, "x").hold().await.expect("nobody holds it");
+    let held = Barrier::new(&a, "x").hold().await.expect("it is free");
     a.orphan();
     let passed = Barrier::new(&b, "x").wait(TTL * 2).await;
     assert_eq!(passed, Ok(()));
@@ -59,65 +53,62 @@ async fn g01_a_holder_that_dies_blocks_nobody_longer_than_its_session_lasts(fixt
 
 async fn g02_a_barrier_that_is_held_is_not_held_again(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
-    let held = Barrier::new(&a, "x").hold().await.expect("nobody holds it");
+    let held = Barrier::new(&a, "x").hold().await.expect("it is free");
     let barrier = "x".into();
     let already = Some(BarrierError::AlreadyHeld { barrier });
     assert_eq!(Barrier::new(&a, "x").hold().await.err(), already);
     assert_eq!(Barrier::new(&b, "x").hold().await.err(), already);
-    assert_eq!(fixture.places().await.len(), 1);
+    assert_eq!(fixture.keys().await.len(), 1);
     held.release().await.expect("it is held");
     assert!(Barrier::new(&b, "x").hold().await.is_ok());
 }
 
 async fn g07_a_change_that_lifts_nothing_lets_nobody_pass(fixture: Fixture) {
     let holder = fixture.session().await;
-    let held = Barrier::new(&holder, "x")
-        .hold()
-        .await
-        .expect("nobody holds it");
-    let waiting = waits(&fixture).await;
-    fixture.quiet().await;
-    let place = fixture.places().await.remove(0);
+    let held = Barrier::new(&holder, "x").hold().await.expect("it is free");
+    let waiting = spawn_waiter(&fixture).await;
+    fixture.settle().await;
+    let key = fixture.keys().await.remove(0);
     let entry = fixture
         .store
-        .get(place.as_str())
+        .get(key.as_str())
         .await
-        .expect("the store answers");
+        .expect("the store responds");
     let entry = entry.expect("it is held");
     for _ in 0..3 {
         // Rewrite the key with the same value, and create and delete neighbouring keys.
-        let beside = format!("{place}-other");
+        let beside = format!("{key}-other");
         let put = [
-            Operation::put_leased(place.as_str(), &entry.value, holder.id()),
+            Operation::put_leased(key.as_str(), &entry.value, holder.id()),
             Operation::put(beside.as_str(), "1"),
         ];
         fixture
             .store
             .transact(Transaction::of(put))
             .await
-            .expect("the store answers");
+            .expect("the store responds");
         fixture
             .store
             .delete(KeyRange::key(beside))
             .await
-            .expect("the store answers");
-        fixture.quiet().await;
+            .expect("the store responds");
+        fixture.settle().await;
     }
     assert!(!waiting.is_done());
     held.release().await.expect("it is held");
-    assert_eq!(fixture.all([waiting]).await, [Ok(())]);
+    assert_eq!(fixture.join_all([waiting]).await, [Ok(())]);
 }
 
 async fn g11_of_two_who_would_hold_it_one_does(fixture: Fixture) {
     let holders = fixture.sessions::<2>().await.map(|session| {
         let barrier = Barrier::new(&session, "x");
-        fixture.beside(async move { barrier.hold().await })
+        fixture.spawn(async move { barrier.hold().await })
     });
-    let held = fixture.all(holders).await;
+    let held = fixture.join_all(holders).await;
     assert_eq!(held.iter().filter(|one| one.is_ok()).count(), 1);
-    let waiting = waits(&fixture).await;
-    fixture.quiet().await;
+    let waiting = spawn_waiter(&fixture).await;
+    fixture.settle().await;
     assert!(!waiting.is_done());
     drop(held);
-    assert_eq!(fixture.all([waiting]).await, [Ok(())]);
+    assert_eq!(fixture.join_all([waiting]).await, [Ok(())]);
 }

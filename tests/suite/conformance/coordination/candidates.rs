@@ -11,7 +11,7 @@ use steadfast::store::LeaseId;
 
 use super::coordination_cases;
 use super::engines::Engine;
-use super::fixture::{Fixture, LONG, Later, TTL};
+use super::fixture::{Fixture, JoinHandle, LONG, TTL};
 
 coordination_cases! {
     f02_the_next_in_line_follows_and_a_second_resignation_harms_nobody,
@@ -28,29 +28,29 @@ async fn f02_the_next_in_line_follows_and_a_second_resignation_harms_nobody(fixt
     let first = Election::new(&a, "x")
         .campaign("a", LONG)
         .await
-        .expect("nobody leads");
+        .expect("there is no leader");
     let mut waiting = Vec::new();
     for session in [b, c] {
         let election = Election::new(&session, "x");
-        waiting.push(fixture.beside(async move { election.campaign("next", LONG).await }));
-        fixture.quiet().await;
+        waiting.push(fixture.spawn(async move { election.campaign("next", LONG).await }));
+        fixture.settle().await;
     }
     first.resign().await.expect("it leads");
-    fixture.quiet().await;
+    fixture.settle().await;
     let second = waiting[0]
         .take()
         .expect("it is next")
         .expect("it was elected");
     assert!(!waiting[1].is_done());
     assert_eq!(first.resign().await, Err(ReleaseError::NotHeld));
-    fixture.quiet().await;
+    fixture.settle().await;
     assert!(second.is_leading() && !waiting[1].is_done());
 }
 
 async fn f05_a_candidate_that_comes_back_waits_for_its_former_self(fixture: Fixture) {
     let [before, after] = fixture.sessions().await;
     let first = Election::new(&before, "x").campaign("me", LONG).await;
-    let first = first.expect("nobody leads");
+    let first = first.expect("there is no leader");
     before.orphan();
     let election = Election::new(&after, "x");
     let early = election.campaign("me", TTL / 8).await;
@@ -71,7 +71,7 @@ async fn take_turns(
 ) -> Vec<Vec<FencingToken>> {
     let mut candidates = Vec::new();
     for session in sessions {
-        candidates.push(fixture.beside(async move {
+        candidates.push(fixture.spawn(async move {
             let mut terms = Vec::new();
             for _ in 0..rounds {
                 let leads = Election::new(&session, "x").campaign("turn", LONG).await;
@@ -82,7 +82,7 @@ async fn take_turns(
             terms
         }));
     }
-    fixture.all(candidates).await
+    fixture.join_all(candidates).await
 }
 
 async fn f16_of_candidates_that_come_and_go_none_is_stuck(fixture: Fixture) {
@@ -93,7 +93,7 @@ async fn f16_of_candidates_that_come_and_go_none_is_stuck(fixture: Fixture) {
     all.dedup();
     assert_eq!(all.len(), 15);
     assert!(terms.iter().all(|terms| terms.is_sorted()));
-    fixture.empty().await;
+    fixture.assert_no_keys().await;
 }
 
 async fn f17_those_ahead_may_go_while_one_looks_whom_to_wait_for(fixture: Fixture) {
@@ -101,23 +101,23 @@ async fn f17_those_ahead_may_go_while_one_looks_whom_to_wait_for(fixture: Fixtur
         let [a, b, last] = fixture.sessions().await;
         let ahead = [&a, &b].map(|session| {
             let election = Election::new(session, "x");
-            fixture.beside(async move { election.campaign("ahead", LONG).await })
+            fixture.spawn(async move { election.campaign("ahead", LONG).await })
         });
-        fixture.quiet().await;
+        fixture.settle().await;
         // A candidate joins while the sessions ahead of it close.
         let election = Election::new(&last, "x");
-        let waiting = fixture.beside(async move { election.campaign("last", LONG).await });
+        let waiting = fixture.spawn(async move { election.campaign("last", LONG).await });
         let ends =
-            [a, b].map(|session| fixture.beside(async move { session.close().await.is_ok() }));
-        assert_eq!(fixture.all(ends).await, [true, true]);
-        let leads = fixture.within(TTL / 2, fixture.all([waiting])).await;
+            [a, b].map(|session| fixture.spawn(async move { session.close().await.is_ok() }));
+        assert_eq!(fixture.join_all(ends).await, [true, true]);
+        let leads = fixture.within(TTL / 2, fixture.join_all([waiting])).await;
         let leads = leads.expect("nobody woke it").remove(0);
         leads
-            .expect("nobody leads")
+            .expect("there is no leader")
             .resign()
             .await
             .expect("it leads");
-        assert!(ahead.iter().all(Later::is_done));
+        assert!(ahead.iter().all(JoinHandle::is_done));
     }
 }
 
@@ -135,9 +135,9 @@ async fn f19_what_never_reached_a_store_ends_cleanly(fixture: Fixture) {
 }
 
 /// Returns the coordination events emitted so far.
-fn facts(fixture: &Fixture) -> Vec<CoordinationEvent> {
-    fixture.bench.since(Default::default(), |facts| {
-        let facts = facts.iter().filter_map(|fact| match &fact.event {
+fn coordination_events(fixture: &Fixture) -> Vec<CoordinationEvent> {
+    fixture.bench.since(Default::default(), |entries| {
+        let entries = entries.iter().filter_map(|entry| match &entry.event {
             Event::Coordination(event) => Some(event.clone()),
             Event::Process(_)
             | Event::Supervision(_)
@@ -147,7 +147,7 @@ fn facts(fixture: &Fixture) -> Vec<CoordinationEvent> {
             | Event::Registry(_)
             | Event::Failure(_) => None,
         });
-        facts.collect()
+        entries.collect()
     })
 }
 
@@ -158,18 +158,18 @@ async fn f20_elected_and_not_any_more_alternate(fixture: Fixture) {
     let lost = Election::new(&dying, "x")
         .campaign("dying", LONG)
         .await
-        .expect("nobody leads");
+        .expect("there is no leader");
     dying.orphan();
     lost.lost().await;
     let next = Election::new(&next, "x")
         .campaign("next", LONG)
         .await
-        .expect("nobody leads");
+        .expect("there is no leader");
     next.resign().await.expect("it leads");
     let mut leading = BTreeMap::<LeaseId, FencingToken>::new();
     let mut elected = 0;
-    for fact in facts(&fixture) {
-        match fact {
+    for event in coordination_events(&fixture) {
+        match event {
             CoordinationEvent::Election(ElectionEvent::Elected { session, term, .. }) => {
                 elected += 1;
                 assert_eq!(leading.insert(session, term), None, "elected twice");
@@ -203,7 +203,7 @@ async fn f21_terms_grow_over_restarts_of_the_store(fixture: Fixture) {
     for _ in 0..3 {
         let session = fixture.session().await;
         let leads = Election::new(&session, "x").campaign("me", LONG).await;
-        let leads = leads.expect("nobody leads");
+        let leads = leads.expect("there is no leader");
         terms.push(leads.term());
         leads.resign().await.expect("it leads");
         fixture
@@ -216,7 +216,7 @@ async fn f21_terms_grow_over_restarts_of_the_store(fixture: Fixture) {
             .restart_child("store")
             .await
             .expect("it can be started again");
-        fixture.answers().await;
+        fixture.wait_until_available().await;
     }
     assert!(terms.is_sorted_by(|a, b| a < b), "{terms:?}");
 }

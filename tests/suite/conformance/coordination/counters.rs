@@ -18,17 +18,17 @@ fn hits(fixture: &Fixture) -> Counter {
 async fn g15_every_increment_of_many_clients_counts_once(fixture: Fixture) {
     let clients = [(); 4].map(|()| {
         let counter = hits(&fixture);
-        fixture.beside(async move {
-            let mut answers = Vec::new();
+        fixture.spawn(async move {
+            let mut results = Vec::new();
             for _ in 0..5 {
-                answers.push(counter.add(1, LONG).await.expect("the store answers"));
+                results.push(counter.add(1, LONG).await.expect("the store responds"));
             }
-            answers
+            results
         })
     });
-    let answers = fixture.all(clients).await;
-    assert!(answers.iter().all(|answers| answers.is_sorted()));
-    let mut all: Vec<_> = answers.into_iter().flatten().collect();
+    let results = fixture.join_all(clients).await;
+    assert!(results.iter().all(|results| results.is_sorted()));
+    let mut all: Vec<_> = results.into_iter().flatten().collect();
     all.sort_unstable();
     assert_eq!(all, (1..=20).collect::<Vec<_>>());
     assert_eq!(hits(&fixture).load(LONG).await, Ok(20));
@@ -70,12 +70,12 @@ async fn g17_what_is_no_number_and_what_does_not_fit_are_errors(fixture: Fixture
         "{full:?}"
     );
     assert_eq!(counter.load(LONG).await, Ok(i64::MAX));
-    let key = fixture.places().await.remove(0);
+    let key = fixture.keys().await.remove(0);
     fixture
         .store
         .put(key.as_str(), "five")
         .await
-        .expect("the store answers");
+        .expect("the store responds");
     for corrupt in [counter.load(LONG).await, counter.add(1, LONG).await] {
         assert!(
             matches!(corrupt, Err(CounterError::Corrupt { .. })),
@@ -86,6 +86,6 @@ async fn g17_what_is_no_number_and_what_does_not_fit_are_errors(fixture: Fixture
         .store
         .get(key.as_str())
         .await
-        .expect("the store answers");
+        .expect("the store responds");
     assert_eq!(entry.map(|entry| entry.value), Some("five".into()));
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use steadfast::coordination::{BarrierError, DoubleBarrier, DoubleBarrierGuard};
 
 use super::coordination_cases;
-use super::fixture::{Fixture, LONG, Later, TTL};
+use super::fixture::{Fixture, JoinHandle, LONG, TTL};
 
 coordination_cases! {
     g04_none_enters_before_all_are_there,
@@ -23,31 +23,37 @@ coordination_cases! {
 type Entered = Result<DoubleBarrierGuard, BarrierError>;
 
 /// Starts a participant of a barrier of size `expected`.
-async fn comes(fixture: &Fixture, expected: u64) -> Later<Entered> {
+async fn spawn_enter(fixture: &Fixture, expected: u64) -> JoinHandle<Entered> {
     let barrier = DoubleBarrier::new(&fixture.session().await, "x", expected);
-    fixture.beside(async move { barrier.enter(LONG).await })
+    fixture.spawn(async move { barrier.enter(LONG).await })
 }
 
 /// Enters the barrier with `expected` participants.
 async fn all_inside(fixture: &Fixture, expected: u64) -> Vec<DoubleBarrierGuard> {
     let mut all = Vec::new();
     for _ in 0..expected {
-        all.push(comes(fixture, expected).await);
+        all.push(spawn_enter(fixture, expected).await);
     }
-    let all = fixture.all(all).await.into_iter();
+    let all = fixture.join_all(all).await.into_iter();
     all.map(|one| one.expect("all are there")).collect()
 }
 
-fn leaves(fixture: &Fixture, inside: DoubleBarrierGuard) -> Later<Result<(), BarrierError>> {
-    fixture.beside(async move { inside.leave(LONG).await })
+fn spawn_leave(
+    fixture: &Fixture,
+    inside: DoubleBarrierGuard,
+) -> JoinHandle<Result<(), BarrierError>> {
+    fixture.spawn(async move { inside.leave(LONG).await })
 }
 
 async fn g04_none_enters_before_all_are_there(fixture: Fixture) {
-    let waiting = [comes(&fixture, 3).await, comes(&fixture, 3).await];
-    fixture.pass(TTL * 2).await;
-    assert!(!waiting.iter().any(Later::is_done));
-    let last = comes(&fixture, 3).await;
-    let all = fixture.all(waiting.into_iter().chain([last])).await;
+    let waiting = [
+        spawn_enter(&fixture, 3).await,
+        spawn_enter(&fixture, 3).await,
+    ];
+    fixture.sleep(TTL * 2).await;
+    assert!(!waiting.iter().any(JoinHandle::is_done));
+    let last = spawn_enter(&fixture, 3).await;
+    let all = fixture.join_all(waiting.into_iter().chain([last])).await;
     let all: Vec<_> = all
         .into_iter()
         .map(|one| one.expect("all are there"))
@@ -61,45 +67,48 @@ async fn g04_none_enters_before_all_are_there(fixture: Fixture) {
 async fn g04_none_leaves_before_all_want_to(fixture: Fixture) {
     let mut all = all_inside(&fixture, 3).await;
     let stays = all.pop().expect("three are inside");
-    let waiting: Vec<_> = all.into_iter().map(|one| leaves(&fixture, one)).collect();
-    fixture.pass(TTL * 2).await;
-    assert!(!waiting.iter().any(Later::is_done));
+    let waiting: Vec<_> = all
+        .into_iter()
+        .map(|one| spawn_leave(&fixture, one))
+        .collect();
+    fixture.sleep(TTL * 2).await;
+    assert!(!waiting.iter().any(JoinHandle::is_done));
     assert_eq!(stays.leave(LONG).await, Ok(()));
-    let left = fixture.all(waiting).await;
+    let left = fixture.join_all(waiting).await;
     assert_eq!(left, [Ok(()), Ok(())]);
-    fixture.empty().await;
+    fixture.assert_no_keys().await;
 }
 
 async fn g05_one_too_many_is_refused_and_leaves_no_key(fixture: Fixture) {
     let inside = all_inside(&fixture, 2).await;
-    let keys = fixture.places().await;
+    let keys = fixture.keys().await;
     let extra = DoubleBarrier::new(&fixture.session().await, "x", 2);
-    let refused = extra.enter(LONG).await;
+    let rejected = extra.enter(LONG).await;
     let (barrier, expected) = ("x".into(), 2);
     let too_many = BarrierError::TooMany { barrier, expected };
-    assert_eq!(refused.err(), Some(too_many));
-    assert_eq!(fixture.places().await, keys);
+    assert_eq!(rejected.err(), Some(too_many));
+    assert_eq!(fixture.keys().await, keys);
     drop(inside);
 }
 
 async fn g06_one_who_dies_before_all_are_there_is_not_counted(fixture: Fixture) {
     let dying = fixture.session().await;
     let barrier = DoubleBarrier::new(&dying, "x", 3);
-    let dead = fixture.beside(async move { barrier.enter(LONG).await });
-    let waiting = comes(&fixture, 3).await;
-    fixture.quiet().await;
+    let dead = fixture.spawn(async move { barrier.enter(LONG).await });
+    let waiting = spawn_enter(&fixture, 3).await;
+    fixture.settle().await;
     dying.orphan();
-    fixture.pass(TTL * 2).await;
+    fixture.sleep(TTL * 2).await;
     let ended = dead.take();
     assert!(matches!(
         ended,
         Some(Err(BarrierError::SessionEnded { .. }))
     ));
-    let third = comes(&fixture, 3).await;
-    fixture.pass(TTL).await;
+    let third = spawn_enter(&fixture, 3).await;
+    fixture.sleep(TTL).await;
     assert!(!waiting.is_done() && !third.is_done());
-    let fourth = comes(&fixture, 3).await;
-    let entered = fixture.all([waiting, third, fourth]).await;
+    let fourth = spawn_enter(&fixture, 3).await;
+    let entered = fixture.join_all([waiting, third, fourth]).await;
     assert!(entered.iter().all(Result::is_ok));
 }
 
@@ -109,22 +118,25 @@ async fn g06_one_who_dies_inside_holds_the_others_no_longer_than_its_session_las
     let mut all = all_inside(&fixture, 3).await;
     let dead = all.pop().expect("three are inside");
     dead.session().orphan();
-    let waiting: Vec<_> = all.into_iter().map(|one| leaves(&fixture, one)).collect();
-    fixture.pass(TTL * 2).await;
+    let waiting: Vec<_> = all
+        .into_iter()
+        .map(|one| spawn_leave(&fixture, one))
+        .collect();
+    fixture.sleep(TTL * 2).await;
     assert!(waiting.iter().all(|one| one.take() == Some(Ok(()))));
     let late = dead.leave(LONG).await;
     assert!(
         matches!(late, Err(BarrierError::SessionEnded { .. })),
         "{late:?}"
     );
-    fixture.empty().await;
+    fixture.assert_no_keys().await;
 }
 
 async fn g09_a_barrier_that_is_used_again_at_once_counts_afresh(fixture: Fixture) {
-    let mut players = Vec::new();
+    let mut clients = Vec::new();
     for session in fixture.sessions::<3>().await {
         let barrier = DoubleBarrier::new(&session, "x", 3);
-        players.push(fixture.beside(async move {
+        clients.push(fixture.spawn(async move {
             let mut generations = Vec::new();
             for _ in 0..3 {
                 let inside = barrier.enter(LONG).await.expect("all come");
@@ -134,46 +146,52 @@ async fn g09_a_barrier_that_is_used_again_at_once_counts_afresh(fixture: Fixture
             generations
         }));
     }
-    let all = fixture.all(players).await;
+    let all = fixture.join_all(clients).await;
     assert!(all.iter().all(|generations| *generations == all[0]));
     assert!(all[0].is_sorted_by(|a, b| a < b), "{:?}", all[0]);
-    fixture.empty().await;
+    fixture.assert_no_keys().await;
 }
 
 async fn g10_a_reset_answers_those_who_wait(fixture: Fixture) {
     let operator = DoubleBarrier::new(&fixture.session().await, "x", 3);
     assert_eq!(operator.reset().await, Ok(None));
-    let waiting = [comes(&fixture, 3).await, comes(&fixture, 3).await];
-    fixture.quiet().await;
-    let ended = operator.reset().await.expect("the store answers");
+    let waiting = [
+        spawn_enter(&fixture, 3).await,
+        spawn_enter(&fixture, 3).await,
+    ];
+    fixture.settle().await;
+    let ended = operator.reset().await.expect("the store responds");
     assert!(ended.is_some());
-    for answer in fixture.all(waiting).await {
+    for result in fixture.join_all(waiting).await {
         let barrier = "x".into();
-        assert_eq!(answer.err(), Some(BarrierError::Reset { barrier }));
+        assert_eq!(result.err(), Some(BarrierError::Reset { barrier }));
     }
     // The next generation counts from zero.
-    let next = [comes(&fixture, 3).await, comes(&fixture, 3).await];
-    fixture.quiet().await;
-    assert!(!next.iter().any(Later::is_done));
-    let last = comes(&fixture, 3).await;
-    let entered = fixture.all(next.into_iter().chain([last])).await;
+    let next = [
+        spawn_enter(&fixture, 3).await,
+        spawn_enter(&fixture, 3).await,
+    ];
+    fixture.settle().await;
+    assert!(!next.iter().any(JoinHandle::is_done));
+    let last = spawn_enter(&fixture, 3).await;
+    let entered = fixture.join_all(next.into_iter().chain([last])).await;
     assert!(entered.iter().all(Result::is_ok));
 }
 
 async fn g11_of_two_who_begin_at_once_both_are_in_one_generation(fixture: Fixture) {
     let both = fixture.sessions::<2>().await.map(|session| {
         let barrier = DoubleBarrier::new(&session, "x", 2);
-        fixture.beside(async move { barrier.enter(LONG).await })
+        fixture.spawn(async move { barrier.enter(LONG).await })
     });
-    let both = fixture.all(both).await.into_iter();
+    let both = fixture.join_all(both).await.into_iter();
     let both: Vec<_> = both.map(|one| one.expect("both are there")).collect();
     assert_eq!(both[0].generation(), both[1].generation());
 }
 
 async fn g12_one_whose_time_has_run_out_is_not_counted(fixture: Fixture) {
     let impatient = DoubleBarrier::new(&fixture.session().await, "x", 3);
-    let waiting = comes(&fixture, 3).await;
-    fixture.quiet().await;
+    let waiting = spawn_enter(&fixture, 3).await;
+    fixture.settle().await;
     let within = Duration::from_millis(100);
     let gave_up = impatient.enter(within).await;
     // It does not count itself.
@@ -185,25 +203,25 @@ async fn g12_one_whose_time_has_run_out_is_not_counted(fixture: Fixture) {
         expected,
     };
     assert_eq!(gave_up.err(), Some(incomplete));
-    let third = comes(&fixture, 3).await;
-    fixture.pass(TTL).await;
+    let third = spawn_enter(&fixture, 3).await;
+    fixture.sleep(TTL).await;
     assert!(!waiting.is_done() && !third.is_done());
-    let fourth = comes(&fixture, 3).await;
-    let entered = fixture.all([waiting, third, fourth]).await;
+    let fourth = spawn_enter(&fixture, 3).await;
+    let entered = fixture.join_all([waiting, third, fourth]).await;
     assert!(entered.iter().all(Result::is_ok));
 }
 
 async fn those_who_expect_another_number_are_refused(fixture: Fixture) {
-    let waiting = comes(&fixture, 3).await;
-    fixture.quiet().await;
+    let waiting = spawn_enter(&fixture, 3).await;
+    fixture.settle().await;
     let other = DoubleBarrier::new(&fixture.session().await, "x", 2);
-    let refused = other.enter(LONG).await;
+    let rejected = other.enter(LONG).await;
     let (expected, found) = (2, 3);
     let mismatch = BarrierError::Mismatch {
         barrier: "x".into(),
         expected,
         found,
     };
-    assert_eq!(refused.err(), Some(mismatch));
+    assert_eq!(rejected.err(), Some(mismatch));
     assert!(!waiting.is_done());
 }

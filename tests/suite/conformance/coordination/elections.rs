@@ -24,12 +24,12 @@ async fn f01_of_many_candidates_one_leads_and_all_agree_who(fixture: Fixture) {
     for (number, session) in sessions.iter().enumerate() {
         let election = Election::new(session, "x");
         campaigns
-            .push(fixture.beside(async move { election.campaign(number.to_string(), LONG).await }));
+            .push(fixture.spawn(async move { election.campaign(number.to_string(), LONG).await }));
     }
-    fixture.quiet().await;
+    fixture.settle().await;
     let elected: Vec<_> = campaigns
         .iter()
-        .filter_map(super::fixture::Later::take)
+        .filter_map(super::fixture::JoinHandle::take)
         .collect();
     assert_eq!(elected.len(), 1);
     let leads = elected
@@ -52,7 +52,10 @@ async fn f01_of_many_candidates_one_leads_and_all_agree_who(fixture: Fixture) {
 async fn f04_a_leader_that_campaigns_again_says_something_new_in_the_same_term(fixture: Fixture) {
     let session = fixture.session().await;
     let election = Election::new(&session, "x");
-    let first = election.campaign("a", LONG).await.expect("nobody leads");
+    let first = election
+        .campaign("a", LONG)
+        .await
+        .expect("there is no leader");
     let again = fixture.within(TTL, election.campaign("b", LONG)).await;
     let again = again.expect("it waits for itself").expect("it leads");
     assert_eq!(again.term(), first.term());
@@ -65,14 +68,14 @@ async fn f06_a_leadership_that_was_saved_goes_on_under_another_session(fixture: 
     let first = Election::new(&a, "x")
         .campaign("a", LONG)
         .await
-        .expect("nobody leads");
+        .expect("there is no leader");
     let record = first.record().expect("it leads");
     a.orphan();
     let resumed = Election::new(&b, "x").resume(&record, "b").await;
     let resumed = resumed.expect("the time of the first has not run out");
     assert_eq!(resumed.term(), first.term());
     drop(first);
-    fixture.pass(TTL * 2).await;
+    fixture.sleep(TTL * 2).await;
     assert!(resumed.is_leading());
     let leader = Election::new(&c, "x").leader().await.expect("one leads");
     assert_eq!((leader.term, leader.session), (record.term(), Some(b.id())));
@@ -82,36 +85,36 @@ async fn f06_a_leadership_that_was_saved_goes_on_under_another_session(fixture: 
         matches!(gone, Err(ElectionError::NotLeader { .. })),
         "{gone:?}"
     );
-    fixture.empty().await;
+    fixture.assert_no_keys().await;
 }
 
 async fn f07_an_observer_sees_the_leader_of_now_and_every_change_in_order(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     let mut early = Election::new(&c, "x").observe();
-    assert_eq!(early.next().await.expect("the store answers").leader, None);
+    assert_eq!(early.next().await.expect("the store responds").leader, None);
     let first = Election::new(&a, "x")
         .campaign("a", LONG)
         .await
-        .expect("nobody leads");
+        .expect("there is no leader");
     let mut late = Election::new(&c, "x").observe();
-    let leader = late.next().await.expect("the store answers").leader;
+    let leader = late.next().await.expect("the store responds").leader;
     assert_eq!(leader.map(|leader| leader.term), Some(first.term()));
     first.proclaim("still a").await.expect("it leads");
     first.resign().await.expect("it leads");
     let second = Election::new(&b, "x")
         .campaign("b", LONG)
         .await
-        .expect("nobody leads");
-    let said = |term: FencingToken, value: &str| (term, value.to_owned());
+        .expect("there is no leader");
+    let events = |term: FencingToken, value: &str| (term, value.to_owned());
     let expected = [
-        said(first.term(), "a"),
-        said(first.term(), "still a"),
-        said(second.term(), "b"),
+        events(first.term(), "a"),
+        events(first.term(), "still a"),
+        events(second.term(), "b"),
     ];
     for (mut observer, skipped) in [(early, 0), (late, 1)] {
         let mut seen = Vec::new();
         while seen.last() != expected.last() {
-            let leader = observer.next().await.expect("the store answers").leader;
+            let leader = observer.next().await.expect("the store responds").leader;
             seen.extend(leader.map(|leader| (leader.term, leader.value.to_string())));
         }
         assert_eq!(seen, expected[skipped..]);
@@ -125,7 +128,10 @@ async fn f09_without_a_leader_there_is_none_to_be_told(fixture: Fixture) {
         matches!(none, Err(ElectionError::NoLeader { .. })),
         "{none:?}"
     );
-    let leads = election.campaign("a", LONG).await.expect("nobody leads");
+    let leads = election
+        .campaign("a", LONG)
+        .await
+        .expect("there is no leader");
     leads.resign().await.expect("it leads");
     let none = election.leader().await;
     assert!(
@@ -139,10 +145,10 @@ async fn f10_whoever_does_not_lead_cannot_proclaim(fixture: Fixture) {
     let first = Election::new(&a, "x")
         .campaign("a", LONG)
         .await
-        .expect("nobody leads");
+        .expect("there is no leader");
     first.resign().await.expect("it leads");
     let second = Election::new(&b, "x").campaign("b", LONG).await;
-    let second = second.expect("nobody leads");
+    let second = second.expect("there is no leader");
     let late = first.proclaim("late").await;
     assert!(
         matches!(late, Err(ElectionError::NotLeader { .. })),
@@ -161,7 +167,7 @@ async fn f11_elections_of_which_one_name_begins_with_the_other_are_independent(f
         leaders.push(
             leads
                 .expect("another election is in the way")
-                .expect("nobody leads"),
+                .expect("there is no leader"),
         );
         let leader = election.leader().await.expect("one leads");
         assert_eq!(leader.value, name.into());
@@ -173,10 +179,10 @@ async fn f14_a_leadership_ends_with_its_session_and_its_leader_is_told(fixture: 
     let first = Election::new(&a, "x")
         .campaign("a", LONG)
         .await
-        .expect("nobody leads");
+        .expect("there is no leader");
     let on_b = Election::new(&b, "x");
-    let waiting = fixture.beside(async move { on_b.campaign("b", LONG).await });
-    fixture.quiet().await;
+    let waiting = fixture.spawn(async move { on_b.campaign("b", LONG).await });
+    fixture.settle().await;
     a.orphan();
     let cause = first.lost().await;
     assert_eq!(cause, LossCause::Session(SessionEnd::Orphaned));
@@ -184,9 +190,9 @@ async fn f14_a_leadership_ends_with_its_session_and_its_leader_is_told(fixture: 
     assert!(!waiting.is_done() && !first.is_leading());
     assert_eq!(first.resign().await, Err(ReleaseError::Lost { cause }));
     let second = fixture
-        .all([waiting])
+        .join_all([waiting])
         .await
         .remove(0)
-        .expect("nobody leads");
+        .expect("there is no leader");
     assert!(second.term() > first.term());
 }

@@ -49,7 +49,7 @@ impl Engine {
 }
 
 const MEMBER: Port = Port(2_379);
-const ANSWERS: Port = Port(2_378);
+const RESPONSES: Port = Port(2_378);
 
 /// Returns a simulated etcd member with its backing store, and a client store.
 fn over_etcd(runtime: &AnyRuntime) -> (ChildSpec, Store) {
@@ -58,8 +58,8 @@ fn over_etcd(runtime: &AnyRuntime) -> (ChildSpec, Store) {
     let both = SupervisorSpec::new(Strategy::RestForOne)
         .child(behind)
         .child(member);
-    let wire = MemberWire::open(runtime, [runtime.node()], MEMBER, ANSWERS);
-    let wire = Arc::new(wire.expect("the port of the answers is free"));
+    let wire = MemberWire::open(runtime, [runtime.node()], MEMBER, RESPONSES);
+    let wire = Arc::new(wire.expect("the response port is free"));
     let store = EtcdStore::over(runtime.clone(), wire, EtcdOptions::default());
     (ChildSpec::supervisor("store", both), store)
 }

@@ -46,25 +46,25 @@ impl Fixture {
             coordinator,
             supervisor,
         };
-        fixture.answers().await;
+        fixture.wait_until_available().await;
         fixture
     }
 
     /// Waits until the store is available. The engine may need to elect a leader first.
-    pub(super) async fn answers(&self) {
+    pub(super) async fn wait_until_available(&self) {
         for _ in 0..100 {
             if self.store.get("any").await.is_ok() {
                 return;
             }
-            self.pass(Duration::from_millis(100)).await;
+            self.sleep(Duration::from_millis(100)).await;
         }
-        panic!("the store does not answer");
+        panic!("the store is unavailable");
     }
 
     /// Opens a session.
     pub(super) async fn session(&self) -> Session {
         let session = self.coordinator.session(SessionOptions::ttl(TTL)).await;
-        session.expect("the store gives sessions")
+        session.expect("the session opens")
     }
 
     /// Opens `N` sessions.
@@ -79,14 +79,14 @@ impl Fixture {
     }
 
     /// Lets time pass.
-    pub(super) async fn pass(&self, time: Duration) {
-        self.bench.pass(time).await;
+    pub(super) async fn sleep(&self, time: Duration) {
+        self.bench.sleep(time).await;
     }
 
     /// Lets pending work settle: sleeps longer than a write takes on any engine, but much
     /// less than the TTL.
-    pub(super) async fn quiet(&self) {
-        self.pass(TTL / 8).await;
+    pub(super) async fn settle(&self) {
+        self.sleep(TTL / 8).await;
     }
 
     /// Awaits `work` with a timeout.
@@ -99,41 +99,44 @@ impl Fixture {
     }
 
     /// The keys of the recipes, without those of the sessions themselves.
-    pub(super) async fn places(&self) -> Vec<String> {
+    pub(super) async fn keys(&self) -> Vec<String> {
         let all = self
             .store
             .read(Read::new(KeyRange::prefix("steadfast/")))
             .await;
-        let all = all.expect("the store answers").entries.into_iter();
+        let all = all.expect("the store responds").entries.into_iter();
         let all = all.map(|entry| entry.key.to_string());
         all.filter(|key| !key.starts_with("steadfast/session/"))
             .collect()
     }
 
     /// Asserts that no queue entries remain.
-    pub(super) async fn empty(&self) {
-        self.quiet().await;
-        assert_eq!(self.places().await, Vec::<String>::new());
+    pub(super) async fn assert_no_keys(&self) {
+        self.settle().await;
+        assert_eq!(self.keys().await, Vec::<String>::new());
     }
 
     /// Runs `work` in a separate process.
-    pub(super) fn beside<T, F>(&self, work: F) -> Later<T>
+    pub(super) fn beside<T, F>(&self, work: F) -> JoinHandle<T>
     where
         T: Send + 'static,
         F: Future<Output = T> + Send + 'static,
     {
-        let later = Later(Arc::new(Mutex::new(None)));
-        let left = later.0.clone();
+        let handle = JoinHandle(Arc::new(Mutex::new(None)));
+        let left = handle.0.clone();
         self.bench
             .start(ProcessSpec::new("beside"), |_| async move {
                 let outcome = work.await;
                 *left.lock().expect("no holder panics") = Some(outcome);
             });
-        later
+        handle
     }
 
     /// Waits for all results and returns them.
-    pub(super) async fn all<T>(&self, waiting: impl IntoIterator<Item = Later<T>>) -> Vec<T> {
+    pub(super) async fn join_all<T>(
+        &self,
+        waiting: impl IntoIterator<Item = JoinHandle<T>>,
+    ) -> Vec<T> {
         let mut outcomes = Vec::new();
         for one in waiting {
             let mut steps = 0;
@@ -142,8 +145,8 @@ impl Fixture {
                     break outcome;
                 }
                 steps += 1;
-                assert!(steps < 1_000, "one waits without an end");
-                self.pass(Duration::from_millis(50)).await;
+                assert!(steps < 1_000, "a background task did not finish");
+                self.sleep(Duration::from_millis(50)).await;
             });
         }
         outcomes
@@ -151,9 +154,9 @@ impl Fixture {
 }
 
 /// The eventual result of background work.
-pub(super) struct Later<T>(Arc<Mutex<Option<T>>>);
+pub(super) struct JoinHandle<T>(Arc<Mutex<Option<T>>>);
 
-impl<T> Later<T> {
+impl<T> JoinHandle<T> {
     pub(super) fn take(&self) -> Option<T> {
         self.0.lock().expect("no holder panics").take()
     }

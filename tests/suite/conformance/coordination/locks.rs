@@ -27,16 +27,16 @@ coordination_cases! {
 
 async fn e01_of_many_who_come_and_go_one_holds_at_a_time_and_all_finish(fixture: Fixture) {
     let inside = Arc::new(AtomicUsize::new(0));
-    let mut players = Vec::new();
+    let mut clients = Vec::new();
     for session in fixture.sessions::<3>().await {
         let (inside, bench) = (inside.clone(), fixture.bench.clone());
-        players.push(fixture.beside(async move {
+        clients.push(fixture.spawn(async move {
             let mut tokens = Vec::new();
             for _ in 0..3 {
                 let held = Mutex::new(&session, "x").lock(LONG).await;
                 let held = held.expect("its turn comes");
                 assert_eq!(inside.fetch_add(1, Ordering::SeqCst), 0);
-                bench.pass(Duration::from_millis(5)).await;
+                bench.sleep(Duration::from_millis(5)).await;
                 inside.fetch_sub(1, Ordering::SeqCst);
                 tokens.push(held.token());
                 held.release().await.expect("it is held");
@@ -44,21 +44,21 @@ async fn e01_of_many_who_come_and_go_one_holds_at_a_time_and_all_finish(fixture:
             tokens
         }));
     }
-    let tokens = fixture.all(players).await;
+    let tokens = fixture.join_all(clients).await;
     let mut all: Vec<FencingToken> = tokens.into_iter().flatten().collect();
     all.sort_unstable();
     all.dedup();
     assert_eq!(all.len(), 9);
-    fixture.empty().await;
+    fixture.assert_no_keys().await;
 }
 
 async fn e02_trying_a_lock_that_is_held_answers_at_once_and_leaves_nothing(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
-    let refused = Mutex::new(&b, "x").try_lock().await;
-    let locked = matches!(refused, Err(LockError::Locked { ahead: 1, .. }));
-    assert!(locked, "{refused:?}");
-    assert_eq!(fixture.places().await.len(), 1);
+    let rejected = Mutex::new(&b, "x").try_lock().await;
+    let locked = matches!(rejected, Err(LockError::Locked { ahead: 1, .. }));
+    assert!(locked, "{rejected:?}");
+    assert_eq!(fixture.keys().await.len(), 1);
     held.release().await.expect("it is held");
     let had = Mutex::new(&b, "x").try_lock().await;
     assert!(had.is_ok(), "{had:?}");
@@ -71,8 +71,8 @@ async fn e03_a_session_that_would_wait_for_itself_is_told(fixture: Fixture) {
         .await
         .expect("it is free");
     let again = Mutex::new(&session, "x").lock(LONG).await;
-    let told = matches!(again, Err(LockError::WouldDeadlock { .. }));
-    assert!(told, "{again:?}");
+    let deadlock = matches!(again, Err(LockError::WouldDeadlock { .. }));
+    assert!(deadlock, "{again:?}");
     assert!(held.is_held());
     drop(held);
     let again = Mutex::new(&session, "x").lock(LONG).await;
@@ -83,17 +83,17 @@ async fn e04_one_who_gives_up_lets_nobody_past_the_holder(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
     let (on_b, on_c) = (Mutex::new(&b, "x"), Mutex::new(&c, "x"));
-    let first = fixture.beside(async move { on_b.lock(LONG).await });
-    fixture.quiet().await;
-    let second = fixture.beside(async move { on_c.lock(LONG).await });
-    fixture.quiet().await;
-    b.close().await.expect("the store answers");
-    fixture.pass(TTL * 2).await;
+    let first = fixture.spawn(async move { on_b.lock(LONG).await });
+    fixture.settle().await;
+    let second = fixture.spawn(async move { on_c.lock(LONG).await });
+    fixture.settle().await;
+    b.close().await.expect("the store responds");
+    fixture.sleep(TTL * 2).await;
     let ended = first.take();
     let ended = matches!(ended, Some(Err(LockError::SessionEnded { .. })));
     assert!(ended && !second.is_done() && held.is_held());
     held.release().await.expect("it is held");
-    let next = fixture.all([second]).await.remove(0);
+    let next = fixture.join_all([second]).await.remove(0);
     assert!(next.expect("its turn has come").is_held());
 }
 
@@ -101,10 +101,10 @@ async fn e05_a_session_that_ends_while_it_waits_has_no_lock(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
     let on_b = Mutex::new(&b, "x");
-    let waiting = fixture.beside(async move { on_b.lock(LONG).await });
-    fixture.quiet().await;
+    let waiting = fixture.spawn(async move { on_b.lock(LONG).await });
+    fixture.settle().await;
     b.orphan();
-    fixture.pass(TTL * 2).await;
+    fixture.sleep(TTL * 2).await;
     let ended = waiting.take();
     let ended = matches!(
         ended,
@@ -114,9 +114,9 @@ async fn e05_a_session_that_ends_while_it_waits_has_no_lock(fixture: Fixture) {
         }))
     );
     assert!(ended);
-    assert_eq!(fixture.places().await.len(), 1);
+    assert_eq!(fixture.keys().await.len(), 1);
     drop(held);
-    fixture.empty().await;
+    fixture.assert_no_keys().await;
 }
 
 async fn e06_a_lock_is_released_once(fixture: Fixture) {
@@ -140,7 +140,7 @@ async fn e07_a_release_that_comes_late_takes_nothing_from_the_successor(fixture:
     let next = next.expect("the time of the first has run out");
     assert!(next.token() > held.token());
     assert_eq!(held.release().await, Err(ReleaseError::Lost { cause }));
-    fixture.quiet().await;
+    fixture.settle().await;
     assert!(next.is_held());
     let third = Mutex::new(&fixture.session().await, "x").try_lock().await;
     assert!(third.is_err(), "{third:?}");
@@ -153,7 +153,7 @@ async fn e09_those_who_wait_are_let_in_as_they_came(fixture: Fixture) {
     let mut waiting = Vec::new();
     for number in 0..5 {
         let (lock, order) = (Mutex::new(&fixture.session().await, "x"), order.clone());
-        waiting.push(fixture.beside(async move {
+        waiting.push(fixture.spawn(async move {
             let held = lock.lock(LONG).await.expect("its turn comes");
             order
                 .lock()
@@ -161,10 +161,10 @@ async fn e09_those_who_wait_are_let_in_as_they_came(fixture: Fixture) {
                 .push((number, held.token()));
             held.release().await.expect("it is held");
         }));
-        fixture.quiet().await;
+        fixture.settle().await;
     }
     first.release().await.expect("it is held");
-    fixture.all(waiting).await;
+    fixture.join_all(waiting).await;
     let order = order.lock().expect("no holder panics");
     let numbers: Vec<_> = order.iter().map(|(number, _)| *number).collect();
     assert_eq!(numbers, [0, 1, 2, 3, 4]);
@@ -183,7 +183,7 @@ async fn e14_names_of_which_one_begins_with_the_other_are_independent(fixture: F
         let one = Mutex::new(session, name).try_lock().await;
         held.push(one.unwrap_or_else(|error| panic!("{name}: {error}")));
     }
-    assert_eq!(fixture.places().await.len(), 4);
+    assert_eq!(fixture.keys().await.len(), 4);
 }
 
 async fn e15_locks_of_different_names_are_held_at_once(fixture: Fixture) {
@@ -214,5 +214,5 @@ async fn e19_a_holder_that_is_asked_to_let_go_learns_that_and_may(fixture: Fixtu
     let asked = fixture.within(TTL, held.revocation_requested()).await;
     assert!(asked.is_ok() && held.is_held());
     held.release().await.expect("it is held");
-    fixture.empty().await;
+    fixture.assert_no_keys().await;
 }

@@ -4,13 +4,13 @@
 
 mod agreements;
 mod barriers;
+mod cancellation;
 mod candidates;
 mod counters;
 mod double_barriers;
 mod elections;
 mod engines;
 mod fixture;
-mod giving_up;
 mod locks;
 mod semaphores;
 mod sessions;

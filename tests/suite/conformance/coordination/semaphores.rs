@@ -18,10 +18,10 @@ async fn g14_permits_are_had_all_or_none(fixture: Fixture) {
         .await
         .map(|session| Semaphore::new(&session, "x", 3));
     let two = a.acquire(2, LONG).await.expect("three are free");
-    let refused = b.try_acquire(2).await;
+    let rejected = b.try_acquire(2).await;
     assert!(
-        matches!(refused, Err(LockError::Locked { .. })),
-        "{refused:?}"
+        matches!(rejected, Err(LockError::Locked { .. })),
+        "{rejected:?}"
     );
     let one = b.try_acquire(1).await.expect("one is free");
     let waited = b.acquire(1, Duration::from_millis(100)).await;
@@ -40,8 +40,8 @@ async fn g14_permits_are_had_all_or_none(fixture: Fixture) {
     two.release().await.expect("they are held");
     one.release().await.expect("it is held");
     // Only the key with the agreed permit count remains.
-    fixture.quiet().await;
-    assert_eq!(fixture.places().await.len(), 1);
+    fixture.settle().await;
+    assert_eq!(fixture.keys().await.len(), 1);
     let all = a.try_acquire(3).await;
     assert!(all.is_ok(), "{all:?}");
 }
@@ -55,13 +55,13 @@ async fn g14_whoever_closes_or_dies_gives_its_permits_back(fixture: Fixture) {
         dying.expect("one is free"),
     );
     let all = Semaphore::new(&c, "x", 3);
-    let waiting = fixture.beside(async move { all.acquire(3, LONG).await });
-    fixture.quiet().await;
-    a.close().await.expect("the store answers");
+    let waiting = fixture.spawn(async move { all.acquire(3, LONG).await });
+    fixture.settle().await;
+    a.close().await.expect("the store responds");
     b.orphan();
-    fixture.quiet().await;
+    fixture.settle().await;
     assert!(!waiting.is_done() && !closing.is_held());
-    fixture.pass(TTL * 2).await;
-    let all = fixture.all([waiting]).await.remove(0);
+    fixture.sleep(TTL * 2).await;
+    let all = fixture.join_all([waiting]).await.remove(0);
     assert!(all.expect("nobody else is there").is_held() && !dying.is_held());
 }

@@ -20,15 +20,15 @@ async fn e30_a_closed_session_is_gone_at_once_and_an_orphan_when_its_time_has_ru
         Mutex::new(&a, "a").lock(LONG).await.expect("it is free"),
         Mutex::new(&b, "b").lock(LONG).await.expect("it is free"),
     );
-    a.close().await.expect("the store answers");
+    a.close().await.expect("the store responds");
     assert_eq!(a.end(), Some(SessionEnd::Closed));
-    assert_eq!(fixture.places().await.len(), 1);
+    assert_eq!(fixture.keys().await.len(), 1);
     b.orphan();
     assert_eq!(b.ended().await, SessionEnd::Orphaned);
-    fixture.quiet().await;
-    assert_eq!(fixture.places().await.len(), 1);
-    fixture.pass(TTL * 2).await;
-    assert_eq!(fixture.places().await.len(), 0);
+    fixture.settle().await;
+    assert_eq!(fixture.keys().await.len(), 1);
+    fixture.sleep(TTL * 2).await;
+    assert_eq!(fixture.keys().await.len(), 0);
     assert!(!held.0.is_held() && !held.1.is_held());
 }
 
@@ -38,7 +38,7 @@ async fn e20_a_session_that_is_renewed_outlives_its_time(fixture: Fixture) {
         .lock(LONG)
         .await
         .expect("it is free");
-    fixture.pass(TTL * 4).await;
+    fixture.sleep(TTL * 4).await;
     assert!(session.is_alive() && held.is_held());
     assert_eq!(held.release().await, Ok(()));
 }
@@ -46,12 +46,12 @@ async fn e20_a_session_that_is_renewed_outlives_its_time(fixture: Fixture) {
 async fn e31_nobody_is_let_in_for_a_while_after_a_holder_had_to_give_up(fixture: Fixture) {
     let options = SessionOptions::ttl(TTL).delay(TTL);
     let a = fixture.coordinator.session(options).await;
-    let a = a.expect("the store gives sessions");
+    let a = a.expect("the session opens");
     let other = Mutex::new(&fixture.session().await, "x");
     let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
     // The session expires locally before the store notices.
     a.orphan();
-    fixture.pass(TTL).await;
+    fixture.sleep(TTL).await;
     assert!(!held.is_held());
     let early = other.try_lock().await;
     assert!(early.is_err(), "{early:?}");
@@ -61,15 +61,15 @@ async fn e31_nobody_is_let_in_for_a_while_after_a_holder_had_to_give_up(fixture:
 
 async fn a_session_is_closed_when_nobody_uses_it_any_more(fixture: Fixture) {
     let session = fixture.coordinator.session(SessionOptions::ttl(LONG)).await;
-    let session = session.expect("the store gives sessions");
+    let session = session.expect("the session opens");
     let held = Mutex::new(&session, "x")
         .lock(LONG)
         .await
         .expect("it is free");
     drop(session);
-    fixture.quiet().await;
+    fixture.settle().await;
     assert!(held.is_held());
     drop(held);
-    fixture.quiet().await;
+    fixture.settle().await;
     assert_eq!(fixture.store.leases().await, Ok(Vec::new()));
 }

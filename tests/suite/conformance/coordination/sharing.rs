@@ -21,19 +21,19 @@ async fn e16_readers_share_and_a_writer_excludes(fixture: Fixture) {
         .await
         .map(|session| ReadWriteLock::new(&session, "x"));
     let [a, b, c] = locks;
-    let first = a.read(LONG).await.expect("nobody writes");
-    let second = b.read(LONG).await.expect("nobody writes");
-    let refused = c.try_write().await;
+    let first = a.read(LONG).await.expect("there is no writer");
+    let second = b.read(LONG).await.expect("there is no writer");
+    let rejected = c.try_write().await;
     assert!(
-        matches!(refused, Err(LockError::Locked { .. })),
-        "{refused:?}"
+        matches!(rejected, Err(LockError::Locked { .. })),
+        "{rejected:?}"
     );
     first.release().await.expect("it is held");
     second.release().await.expect("it is held");
-    let writing = c.write(LONG).await.expect("nobody reads");
+    let writing = c.write(LONG).await.expect("there is no reader");
     assert!(a.try_read().await.is_err() && b.try_write().await.is_err());
     writing.release().await.expect("it is held");
-    fixture.empty().await;
+    fixture.assert_no_keys().await;
 }
 
 async fn e16_a_writer_that_waits_is_not_passed_by_later_readers(fixture: Fixture) {
@@ -42,27 +42,31 @@ async fn e16_a_writer_that_waits_is_not_passed_by_later_readers(fixture: Fixture
         .await
         .map(|session| ReadWriteLock::new(&session, "x"));
     let [a, b, c] = locks;
-    let reading = a.read(LONG).await.expect("nobody writes");
-    let writes = fixture.beside(async move { b.write(LONG).await });
-    fixture.quiet().await;
+    let reading = a.read(LONG).await.expect("there is no writer");
+    let writes = fixture.spawn(async move { b.write(LONG).await });
+    fixture.settle().await;
     assert!(c.try_read().await.is_err());
-    let reads = fixture.beside(async move { c.read(LONG).await });
-    fixture.pass(TTL).await;
+    let reads = fixture.spawn(async move { c.read(LONG).await });
+    fixture.sleep(TTL).await;
     assert!(!writes.is_done() && !reads.is_done());
     reading.release().await.expect("it is held");
-    let writing = fixture.all([writes]).await.remove(0).expect("nobody reads");
-    fixture.quiet().await;
+    let writing = fixture
+        .join_all([writes])
+        .await
+        .remove(0)
+        .expect("there is no reader");
+    fixture.settle().await;
     assert!(!reads.is_done());
     writing.release().await.expect("it is held");
-    assert!(fixture.all([reads]).await.remove(0).is_ok());
+    assert!(fixture.join_all([reads]).await.remove(0).is_ok());
 }
 
 async fn e17_a_reader_cannot_upgrade(fixture: Fixture) {
     let lock = ReadWriteLock::new(&fixture.session().await, "x");
-    let reading = lock.read(LONG).await.expect("nobody writes");
+    let reading = lock.read(LONG).await.expect("there is no writer");
     for upgraded in [lock.write(LONG).await, lock.try_write().await] {
-        let refused = matches!(upgraded, Err(LockError::NoUpgrade { .. }));
-        assert!(refused, "{upgraded:?}");
+        let rejected = matches!(upgraded, Err(LockError::NoUpgrade { .. }));
+        assert!(rejected, "{upgraded:?}");
     }
     assert!(reading.is_held());
 }
@@ -74,16 +78,20 @@ async fn e17_a_writer_that_downgrades_lets_readers_in_and_writers_not(fixture: F
         .map(|session| ReadWriteLock::new(&session, "x"));
     let [a, b, c] = locks;
     let writing = a.write(LONG).await.expect("nobody has it");
-    let reads = fixture.beside(async move { b.read(LONG).await });
-    fixture.quiet().await;
+    let reads = fixture.spawn(async move { b.read(LONG).await });
+    fixture.settle().await;
     assert!(!reads.is_done());
     let reading = writing.downgrade().await.expect("it is held");
-    let shared = fixture.all([reads]).await.remove(0).expect("nobody writes");
+    let shared = fixture
+        .join_all([reads])
+        .await
+        .remove(0)
+        .expect("there is no writer");
     assert!(reading.is_held() && shared.is_held());
-    let refused = c.try_write().await;
+    let rejected = c.try_write().await;
     assert!(
-        matches!(refused, Err(LockError::Locked { .. })),
-        "{refused:?}"
+        matches!(rejected, Err(LockError::Locked { .. })),
+        "{rejected:?}"
     );
 }
 
@@ -97,12 +105,12 @@ async fn several_locks_are_had_at_once_or_not_at_all(fixture: Fixture) {
         matches!(waited, Err(LockError::TimedOut { .. })),
         "{waited:?}"
     );
-    fixture.quiet().await;
-    assert_eq!(fixture.places().await.len(), 1);
+    fixture.settle().await;
+    assert_eq!(fixture.keys().await.len(), 1);
     held.release().await.expect("it is held");
     let had = all.lock(LONG).await.expect("all are free");
-    assert_eq!(fixture.places().await.len(), 3);
+    assert_eq!(fixture.keys().await.len(), 3);
     assert!(Mutex::new(&a, "x").try_lock().await.is_err());
     had.release().await.expect("they are held");
-    fixture.empty().await;
+    fixture.assert_no_keys().await;
 }

@@ -7,8 +7,8 @@ use steadfast::process::{ExitReason, Node, ProcessId};
 use steadfast::runtime::{AnyRuntime, Clock as _, Timestamp, timeout};
 use steadfast_sim::trace::Record;
 
-use super::child_control::{ChildControl, Cue, Opening};
-use super::journal::{Fact, Journal, Mark};
+use super::child_control::{ChildControl, Command, OnStart};
+use super::journal::{Journal, JournalEntry, Mark};
 
 /// One node, its event journal and the control of its scripted children. Cheap to clone.
 #[derive(Clone)]
@@ -16,18 +16,18 @@ pub(crate) struct Bench {
     node: Node,
     journal: Journal,
     control: ChildControl,
-    patience: Duration,
+    wait_limit: Duration,
 }
 
 impl Bench {
-    /// Creates a bench on a fresh runtime that writes to `journal`. `patience` is the
+    /// Creates a bench on a fresh runtime that writes to `journal`. `wait_limit` is the
     /// timeout for awaiting an event, on the runtime's clock.
-    pub(crate) fn new(runtime: AnyRuntime, journal: Journal, patience: Duration) -> Self {
+    pub(crate) fn new(runtime: AnyRuntime, journal: Journal, wait_limit: Duration) -> Self {
         Self {
             node: Node::new(runtime),
             journal,
             control: ChildControl::default(),
-            patience,
+            wait_limit,
         }
     }
 
@@ -42,21 +42,21 @@ impl Bench {
     }
 
     /// Sends a command to a scripted child.
-    pub(crate) fn cue(&self, name: &str, cue: Cue) {
-        self.control.cue(name, cue);
+    pub(crate) fn command(&self, name: &str, command: Command) {
+        self.control.command(name, command);
     }
 
     /// Discards a child's pending commands.
-    pub(crate) fn clear_cues(&self, name: &str) {
-        self.control.clear_cues(name);
+    pub(crate) fn clear_commands(&self, name: &str) {
+        self.control.clear_commands(name);
     }
 
     /// Scripts the next starts of a child.
-    pub(crate) fn next_openings<I>(&self, name: &str, openings: I)
+    pub(crate) fn script_starts<I>(&self, name: &str, starts: I)
     where
-        I: IntoIterator<Item = Opening>,
+        I: IntoIterator<Item = OnStart>,
     {
-        self.control.next_openings(name, openings);
+        self.control.script_starts(name, starts);
     }
 
     /// Returns the runtime's current time.
@@ -65,15 +65,15 @@ impl Bench {
     }
 
     /// Lets time pass.
-    pub(crate) async fn pass(&self, time: Duration) {
+    pub(crate) async fn sleep(&self, time: Duration) {
         self.node.runtime().sleep(time).await;
     }
 
     /// Waits until all tasks are idle. This is exact because time does not advance on
     /// either runtime while a task is runnable; a simulated step costs less than 100 ns of
     /// the 10 ms.
-    pub(crate) async fn quiet(&self) {
-        self.pass(Duration::from_millis(10)).await;
+    pub(crate) async fn settle(&self) {
+        self.sleep(Duration::from_millis(10)).await;
     }
 
     /// Returns the current end of the journal.
@@ -87,29 +87,33 @@ impl Bench {
     }
 
     /// Returns the number of events emitted so far.
-    pub(crate) fn facts(&self) -> u64 {
-        self.journal.facts()
+    pub(crate) fn event_count(&self) -> u64 {
+        self.journal.event_count()
     }
 
     /// Calls `look` with the events since `mark`.
-    pub(crate) fn since<T>(&self, mark: Mark, look: impl FnOnce(&[Fact]) -> T) -> T {
+    pub(crate) fn since<T>(&self, mark: Mark, look: impl FnOnce(&[JournalEntry]) -> T) -> T {
         self.journal.read(mark, look)
     }
 
     /// Calls `look` with the events before `mark`.
-    pub(crate) fn before<T>(&self, mark: Mark, look: impl FnOnce(&[Fact]) -> T) -> T {
+    pub(crate) fn before<T>(&self, mark: Mark, look: impl FnOnce(&[JournalEntry]) -> T) -> T {
         self.journal.read_before(mark, look)
     }
 
     /// Counts the matching events since `mark`.
     pub(crate) fn count(&self, mark: Mark, such: impl Fn(&Event) -> bool) -> usize {
-        self.since(mark, |facts| {
-            facts.iter().filter(|fact| such(&fact.event)).count()
+        self.since(mark, |entries| {
+            entries.iter().filter(|entry| such(&entry.event)).count()
         })
     }
 
     /// Waits until `look` returns a value for all events.
-    pub(crate) async fn until<T>(&self, what: &str, look: impl Fn(&[Fact]) -> Option<T>) -> T {
+    pub(crate) async fn until<T>(
+        &self,
+        what: &str,
+        look: impl Fn(&[JournalEntry]) -> Option<T>,
+    ) -> T {
         self.until_since(Mark::default(), what, look).await
     }
 
@@ -118,7 +122,7 @@ impl Bench {
         &self,
         mark: Mark,
         what: &str,
-        look: impl Fn(&[Fact]) -> Option<T>,
+        look: impl Fn(&[JournalEntry]) -> Option<T>,
     ) -> T {
         match self.wait_for(mark, look).await {
             Some(found) => found,
@@ -131,18 +135,18 @@ impl Bench {
     pub(crate) async fn wait_for<T>(
         &self,
         mark: Mark,
-        look: impl Fn(&[Fact]) -> Option<T>,
+        look: impl Fn(&[JournalEntry]) -> Option<T>,
     ) -> Option<T> {
         let found = std::future::poll_fn(|context| self.journal.poll_for(mark, &look, context));
-        timeout(self.node.runtime(), self.patience, found)
+        timeout(self.node.runtime(), self.wait_limit, found)
             .await
             .ok()
     }
 
     /// Waits for a process to exit.
     pub(crate) async fn exit_of(&self, process: ProcessId) -> ExitReason {
-        self.until(&format!("the end of {process}"), |facts| {
-            let mut exits = facts.iter().filter_map(Fact::exited);
+        self.until(&format!("the end of {process}"), |entries| {
+            let mut exits = entries.iter().filter_map(JournalEntry::exited);
             let exit = exits.find(|(ended, _)| *ended == process);
             exit.map(|(_, reason)| reason.clone())
         })
@@ -151,16 +155,17 @@ impl Bench {
 
     /// Returns the exit time of a process, if it has exited.
     pub(crate) fn exit_time(&self, process: ProcessId) -> Option<Timestamp> {
-        self.since(Mark::default(), |facts| {
-            let ended = |fact: &&Fact| fact.exited().is_some_and(|(ended, _)| ended == process);
-            facts.iter().find(ended).map(|fact| fact.at)
+        self.since(Mark::default(), |entries| {
+            let ended =
+                |entry: &&JournalEntry| entry.exited().is_some_and(|(ended, _)| ended == process);
+            entries.iter().find(ended).map(|entry| entry.at)
         })
     }
 
     /// Stops the node gracefully and returns the full trace.
     pub(crate) async fn finish(&self) -> Vec<Record> {
         let stopping = self.mark();
-        let orderly = self.node.stop(self.patience).await;
+        let orderly = self.node.stop(self.wait_limit).await;
         assert!(orderly, "the node had to kill\n{}", self.journal);
         assert_eq!(self.node.process_count(), 0, "\n{}", self.journal);
         self.journal.records(stopping)

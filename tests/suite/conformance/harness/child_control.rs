@@ -1,4 +1,4 @@
-//! Scripted children ("players"). A case controls how they start, when and how they exit,
+//! Scripted children. A case controls how they start, when and how they exit,
 //! and how they react to a stop request.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -14,11 +14,11 @@ use steadfast::runtime::Clock as _;
 
 /// The startup behaviour of a scripted child.
 #[derive(Debug, Clone)]
-pub(crate) enum Opening {
+pub(crate) enum OnStart {
     /// Starts immediately.
-    Up,
+    Ready,
     /// Starts immediately and returns this number to the caller.
-    UpWith(u64),
+    ReadyWith(u64),
     /// Fails with this error during startup.
     Fail(&'static str),
     /// Exits normally during startup.
@@ -33,132 +33,137 @@ pub(crate) enum Opening {
 
 /// A command for a running child.
 #[derive(Debug, Clone)]
-pub(crate) enum Cue {
+pub(crate) enum Command {
     /// Exit with this reason.
-    End(ExitReason),
+    Exit(ExitReason),
     /// Panic with this text.
     Panic(&'static str),
 }
 
 /// A child's reaction to a stop request.
 #[derive(Debug, Clone)]
-pub(crate) enum Manner {
+pub(crate) enum OnStop {
     /// Does not trap exits, so it exits immediately.
-    Plain,
+    Untrapped,
     /// Exits with the requested reason.
-    Obey,
+    Exit,
     /// Ignores the request.
-    Defy,
+    Ignore,
     /// Exits with the requested reason after this delay.
-    Linger(Duration),
+    ExitAfter(Duration),
     /// Exits with this reason instead.
-    Answer(ExitReason),
+    ExitWith(ExitReason),
 }
 
-impl Manner {
+impl OnStop {
     /// Returns whether exit requests reach the child as signals.
     pub(crate) const fn traps_exits(&self) -> bool {
-        !matches!(self, Self::Plain)
+        !matches!(self, Self::Untrapped)
     }
 }
 
 #[derive(Default)]
-struct Part {
-    openings: VecDeque<Opening>,
-    cues: VecDeque<Cue>,
-    player: Option<Waker>,
+struct Script {
+    starts: VecDeque<OnStart>,
+    commands: VecDeque<Command>,
+    waker: Option<Waker>,
 }
 
 /// Controls the scripted children of one bench by name. Cheap to clone.
 #[derive(Clone, Default)]
-pub(crate) struct ChildControl(Arc<Mutex<BTreeMap<Label, Part>>>);
+pub(crate) struct ChildControl(Arc<Mutex<BTreeMap<Label, Script>>>);
 
-enum Moment {
-    Cue(Cue),
-    Asked(ExitReason),
+enum Input {
+    Command(Command),
+    StopRequested(ExitReason),
 }
 
 impl ChildControl {
     /// Scripts the next starts of `name`. Later starts are unaffected.
-    pub(crate) fn next_openings<I>(&self, name: &str, openings: I)
+    pub(crate) fn script_starts<I>(&self, name: &str, starts: I)
     where
-        I: IntoIterator<Item = Opening>,
+        I: IntoIterator<Item = OnStart>,
     {
-        let mut parts = self.lock();
-        let part = parts.entry(name.into()).or_default();
-        part.openings.extend(openings);
+        let mut scripts = self.lock();
+        let script = scripts.entry(name.into()).or_default();
+        script.starts.extend(starts);
     }
 
     /// Sends a command to `name`. A child that is not running receives it after its next
     /// start.
-    pub(crate) fn cue(&self, name: &str, cue: Cue) {
-        let player = {
-            let mut parts = self.lock();
-            let part = parts.entry(name.into()).or_default();
-            part.cues.push_back(cue);
-            part.player.take()
+    pub(crate) fn command(&self, name: &str, command: Command) {
+        let waker = {
+            let mut scripts = self.lock();
+            let script = scripts.entry(name.into()).or_default();
+            script.commands.push_back(command);
+            script.waker.take()
         };
-        if let Some(player) = player {
-            player.wake();
+        if let Some(waker) = waker {
+            waker.wake();
         }
     }
 
     /// Discards the pending commands of `name`.
-    pub(crate) fn clear_cues(&self, name: &str) {
-        if let Some(part) = self.lock().get_mut(name) {
-            part.cues.clear();
+    pub(crate) fn clear_commands(&self, name: &str) {
+        if let Some(script) = self.lock().get_mut(name) {
+            script.commands.clear();
         }
     }
 
     /// The body of the scripted child `name`.
-    pub(crate) async fn play(self, name: Label, manner: Manner, context: Context) -> ExitReason {
-        match self.opening(&name) {
-            Opening::Up => context.ready(),
-            Opening::UpWith(number) => context.ready_with(StartInfo::new(number)),
-            Opening::Fail(text) => return ExitReason::failed(text),
-            Opening::Return => return ExitReason::Normal,
-            Opening::Panic(text) => panic!("{text}"),
-            Opening::Ignore => return context.ignore(),
-            Opening::Hang => std::future::pending().await,
+    pub(crate) async fn run_child(
+        self,
+        name: Label,
+        on_stop: OnStop,
+        context: Context,
+    ) -> ExitReason {
+        match self.next_start(&name) {
+            OnStart::Ready => context.ready(),
+            OnStart::ReadyWith(number) => context.ready_with(StartInfo::new(number)),
+            OnStart::Fail(text) => return ExitReason::failed(text),
+            OnStart::Return => return ExitReason::Normal,
+            OnStart::Panic(text) => panic!("{text}"),
+            OnStart::Ignore => return context.ignore(),
+            OnStart::Hang => std::future::pending().await,
         }
         loop {
-            let reason = match self.moment(&name, &manner, &context).await {
-                Moment::Cue(Cue::End(reason)) => return reason,
-                Moment::Cue(Cue::Panic(text)) => panic!("{text}"),
-                Moment::Asked(reason) => reason,
+            let reason = match self.next_input(&name, &on_stop, &context).await {
+                Input::Command(Command::Exit(reason)) => return reason,
+                Input::Command(Command::Panic(text)) => panic!("{text}"),
+                Input::StopRequested(reason) => reason,
             };
-            match &manner {
-                Manner::Plain | Manner::Obey => return reason,
-                Manner::Defy => {}
-                Manner::Linger(time) => {
+            match &on_stop {
+                OnStop::Untrapped | OnStop::Exit => return reason,
+                OnStop::Ignore => {}
+                OnStop::ExitAfter(time) => {
                     context.runtime().sleep(*time).await;
                     return reason;
                 }
-                Manner::Answer(answer) => return answer.clone(),
+                OnStop::ExitWith(own) => return own.clone(),
             }
         }
     }
 
-    fn opening(&self, name: &Label) -> Opening {
-        let mut parts = self.lock();
-        let part = parts.entry(name.clone()).or_default();
-        part.openings.pop_front().unwrap_or(Opening::Up)
+    fn next_start(&self, name: &Label) -> OnStart {
+        let mut scripts = self.lock();
+        let script = scripts.entry(name.clone()).or_default();
+        script.starts.pop_front().unwrap_or(OnStart::Ready)
     }
 
-    async fn moment(&self, name: &Label, manner: &Manner, context: &Context) -> Moment {
+    async fn next_input(&self, name: &Label, on_stop: &OnStop, context: &Context) -> Input {
         std::future::poll_fn(|task| {
             {
-                let mut parts = self.lock();
-                let part = parts.entry(name.clone()).or_default();
-                if let Some(cue) = part.cues.pop_front() {
-                    return Poll::Ready(Moment::Cue(cue));
+                let mut scripts = self.lock();
+                let script = scripts.entry(name.clone()).or_default();
+                if let Some(command) = script.commands.pop_front() {
+                    return Poll::Ready(Input::Command(command));
                 }
-                part.player = Some(task.waker().clone());
+                script.waker = Some(task.waker().clone());
             }
-            while manner.traps_exits() {
+            while on_stop.traps_exits() {
                 match pin!(context.signal()).poll(task) {
                     Poll::Ready(Signal::Exit { reason, .. }) => {
-                        return Poll::Ready(Moment::Asked(reason));
+                        return Poll::Ready(Input::StopRequested(reason));
                     }
                     Poll::Ready(Signal::Down { .. } | Signal::ChildExited { .. }) => {}
                     Poll::Pending => break,
@@ -169,7 +174,7 @@ impl ChildControl {
         .await
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Label, Part>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Label, Script>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -14,14 +14,14 @@ use super::task::Tasks;
 
 /// A timestamped event.
 #[derive(Debug, Clone)]
-pub(crate) struct Fact {
+pub(crate) struct JournalEntry {
     /// The emission time, on the node's clock.
     pub(crate) at: Timestamp,
     /// The event.
     pub(crate) event: Event,
 }
 
-impl Fact {
+impl JournalEntry {
     /// Returns the process and reason if this is an exit event.
     pub(crate) const fn exited(&self) -> Option<(ProcessId, &ExitReason)> {
         if let Event::Process(ProcessEvent::Exited { process, reason }) = &self.event {
@@ -46,9 +46,9 @@ impl Fact {
 pub(crate) struct Mark(pub(super) usize);
 
 #[derive(Default)]
-struct Pages {
+struct State {
     written: u64,
-    facts: Vec<Fact>,
+    entries: Vec<JournalEntry>,
     /// Task events, each with the number of preceding core events.
     tasks: Vec<(usize, Timestamp, TaskEvent)>,
     readers: Vec<Waker>,
@@ -57,7 +57,7 @@ struct Pages {
 /// Records events and wakes waiters. Cheap to clone.
 #[derive(Clone, Default)]
 pub(crate) struct Journal {
-    pages: Arc<Mutex<Pages>>,
+    state: Arc<Mutex<State>>,
     tasks: Arc<Tasks>,
     only_counts: bool,
 }
@@ -72,7 +72,7 @@ impl Journal {
     }
 
     /// Returns the number of events written.
-    pub(crate) fn facts(&self) -> u64 {
+    pub(crate) fn event_count(&self) -> u64 {
         self.lock().written
     }
 
@@ -86,38 +86,38 @@ impl Journal {
         if self.only_counts {
             return;
         }
-        let mut pages = self.lock();
-        let place = pages.facts.len();
-        pages.tasks.push((place, at, event));
+        let mut state = self.lock();
+        let place = state.entries.len();
+        state.tasks.push((place, at, event));
     }
 
     /// Records an event.
     pub(crate) fn write(&self, at: Timestamp, event: Event) {
         let readers = {
-            let mut pages = self.lock();
-            pages.written += 1;
+            let mut state = self.lock();
+            state.written += 1;
             if self.only_counts {
                 return;
             }
-            pages.facts.push(Fact { at, event });
-            std::mem::take(&mut pages.readers)
+            state.entries.push(JournalEntry { at, event });
+            std::mem::take(&mut state.readers)
         };
         readers.into_iter().for_each(Waker::wake);
     }
 
     /// Returns the current end of the journal.
     pub(crate) fn mark(&self) -> Mark {
-        Mark(self.lock().facts.len())
+        Mark(self.lock().entries.len())
     }
 
     /// Calls `look` with the events before `mark`.
-    pub(crate) fn read_before<T>(&self, mark: Mark, look: impl FnOnce(&[Fact]) -> T) -> T {
-        look(&self.lock().facts[..mark.0])
+    pub(crate) fn read_before<T>(&self, mark: Mark, look: impl FnOnce(&[JournalEntry]) -> T) -> T {
+        look(&self.lock().entries[..mark.0])
     }
 
     /// Calls `look` with the events since `mark`.
-    pub(crate) fn read<T>(&self, mark: Mark, look: impl FnOnce(&[Fact]) -> T) -> T {
-        look(&self.lock().facts[mark.0..])
+    pub(crate) fn read<T>(&self, mark: Mark, look: impl FnOnce(&[JournalEntry]) -> T) -> T {
+        look(&self.lock().entries[mark.0..])
     }
 
     /// Returns `Ready` if `look` finds a value in the events since `mark`. Otherwise wakes
@@ -125,16 +125,16 @@ impl Journal {
     pub(crate) fn poll_for<T>(
         &self,
         mark: Mark,
-        look: impl FnOnce(&[Fact]) -> Option<T>,
+        look: impl FnOnce(&[JournalEntry]) -> Option<T>,
         context: &Context<'_>,
     ) -> Poll<T> {
-        let mut pages = self.lock();
-        if let Some(found) = look(&pages.facts[mark.0..]) {
+        let mut state = self.lock();
+        if let Some(found) = look(&state.entries[mark.0..]) {
             return Poll::Ready(found);
         }
         let known = |reader: &Waker| reader.will_wake(context.waker());
-        if !pages.readers.iter().any(known) {
-            pages.readers.push(context.waker().clone());
+        if !state.readers.iter().any(known) {
+            state.readers.push(context.waker().clone());
         }
         Poll::Pending
     }
@@ -144,14 +144,17 @@ impl Journal {
     pub(crate) fn records(&self, stopping: Mark) -> Vec<Record> {
         const NODE: NodeId = NodeId(1);
         let incarnation = Incarnation(1);
-        let pages = self.lock();
-        let last = pages.facts.last().map_or(Timestamp::ZERO, |fact| fact.at);
-        let mut tasks = pages.tasks.iter().peekable();
+        let state = self.lock();
+        let last = state
+            .entries
+            .last()
+            .map_or(Timestamp::ZERO, |entry| entry.at);
+        let mut tasks = state.tasks.iter().peekable();
         let mut events = vec![(
             Timestamp::ZERO,
             TraceEvent::Node(NodeEvent::Started { incarnation }),
         )];
-        for place in 0..=pages.facts.len() {
+        for place in 0..=state.entries.len() {
             if place == stopping.0 {
                 let now = events.last().map_or(last, |(at, _)| *at);
                 let stopping = NodeEvent::Stopping { incarnation };
@@ -160,8 +163,8 @@ impl Journal {
             while let Some((_, at, task)) = tasks.next_if(|(before, ..)| *before <= place) {
                 events.push((*at, TraceEvent::Task(task.clone())));
             }
-            if let Some(fact) = pages.facts.get(place) {
-                events.push((fact.at, TraceEvent::Core(fact.event.clone())));
+            if let Some(entry) = state.entries.get(place) {
+                events.push((entry.at, TraceEvent::Core(entry.event.clone())));
             }
         }
         let orderly = true;
@@ -181,8 +184,8 @@ impl Journal {
         records.collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Pages> {
-        self.pages.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

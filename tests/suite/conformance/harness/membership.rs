@@ -88,7 +88,7 @@ async fn boot(node: Node<SimRuntime>, config: MembershipConfig) -> Result<(), St
 
 /// Returns whether each node sees exactly these nodes, alive and in their latest
 /// incarnations.
-pub(crate) fn agree(world: &World, nodes: &[u32]) -> bool {
+pub(crate) fn converged(world: &World, nodes: &[u32]) -> bool {
     let views = world.shared_state::<Views>();
     let expected: Vec<_> = nodes
         .iter()
@@ -113,7 +113,7 @@ pub(crate) struct History(Run);
 
 /// A membership event with its observer and time.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Saying {
+pub(crate) struct Observation {
     pub(crate) at: Duration,
     pub(crate) observer: NodeId,
     pub(crate) event: MembershipEvent,
@@ -129,17 +129,17 @@ impl History {
     }
 
     /// Returns all membership events in order.
-    pub(crate) fn sayings(&self) -> Vec<Saying> {
-        let said = self.0.trace.iter().filter_map(|record| {
+    pub(crate) fn observations(&self) -> Vec<Observation> {
+        let events = self.0.trace.iter().filter_map(|record| {
             let TraceEvent::Core(Event::Membership(event)) = &record.event else {
                 return None;
             };
-            Some(Saying {
+            Some(Observation {
                 at: Duration::from_nanos(record.time),
                 observer: record.node.expect("a node says it"),
                 event: event.clone(),
             })
         });
-        said.collect()
+        events.collect()
     }
 }

@@ -11,8 +11,10 @@ use steadfast_sim::{BoxFuture, World};
 use super::bench::Bench;
 use super::cluster::{Cluster, SCHEDULES};
 use super::journal::Journal;
-use super::witness::Witness;
-use super::worlds::{Case, PATIENCE, block_on, boxed, judge, on_first_node, paused_executor};
+use super::recording_runtime::RecordingRuntime;
+use super::runners::{
+    Case, WAIT_LIMIT, block_on, boxed, check_trace, on_first_node, paused_executor,
+};
 
 /// Generates tests, on both runtimes, of the named cases that need a second node.
 macro_rules! cases_with_a_peer {
@@ -76,9 +78,9 @@ pub(crate) fn on_tokio_with_a_peer(case: &Case<(Bench, Peer)>) {
             built.expect("a runtime without storage can be made")
         };
         let (near, far) = (runtime(NEAR), runtime(FAR));
-        let near = Witness::wrap(near, journal.clone());
-        let bench = Bench::new(near, journal.clone(), PATIENCE);
-        let node = Node::new(Witness::wrap(far.clone(), Journal::default()));
+        let near = RecordingRuntime::wrap(near, journal.clone());
+        let bench = Bench::new(near, journal.clone(), WAIT_LIMIT);
+        let node = Node::new(RecordingRuntime::wrap(far.clone(), Journal::default()));
         let lost = node.clone();
         let lose = Box::pin(async move {
             far.close().await;
@@ -88,7 +90,7 @@ pub(crate) fn on_tokio_with_a_peer(case: &Case<(Bench, Peer)>) {
         case((bench.clone(), Peer { node, lose })).await;
         bench.finish().await
     });
-    judge(&records);
+    check_trace(&records);
 }
 
 /// Runs a case on two nodes in simulation under several schedules.
@@ -116,7 +118,10 @@ pub(crate) fn in_simulation_with_a_peer(case: &Case<(Bench, Peer)>) {
 fn simulated_peer(world: World) -> Peer {
     let far = world.node(FAR).expect("the peer is up");
     Peer {
-        node: Node::new(Witness::wrap(far.runtime().clone(), Journal::default())),
+        node: Node::new(RecordingRuntime::wrap(
+            far.runtime().clone(),
+            Journal::default(),
+        )),
         lose: Box::pin(async move { world.note(LOSE) }),
     }
 }

@@ -13,8 +13,8 @@ use steadfast::supervision::{
 };
 
 use super::bench::Bench;
-use super::child_control::Manner;
-use super::journal::{Fact, Mark};
+use super::child_control::OnStop;
+use super::journal::{JournalEntry, Mark};
 
 /// Start timeout of a scripted child. By default it starts immediately.
 pub(crate) const START_LIMIT: Duration = Duration::from_secs(10);
@@ -37,10 +37,14 @@ pub(crate) const LONG_BACKOFF: Backoff = Backoff {
 impl Bench {
     /// Returns a scripted child with default settings. It acknowledges its start, as OTP
     /// children do.
-    pub(crate) fn player(&self, name: &'static str, manner: Manner) -> ChildSpec {
+    pub(crate) fn scripted(&self, name: &'static str, on_stop: OnStop) -> ChildSpec {
         let control = self.control().clone();
-        let trap = manner.traps_exits();
-        let body = move |context| control.clone().play(name.into(), manner.clone(), context);
+        let trap = on_stop.traps_exits();
+        let body = move |context| {
+            control
+                .clone()
+                .run_child(name.into(), on_stop.clone(), context)
+        };
         ChildSpec::worker(name, body)
             .acknowledged(START_LIMIT)
             .trap_exit(trap)
@@ -48,7 +52,7 @@ impl Bench {
 
     /// Returns a scripted child that exits immediately on a stop request.
     pub(crate) fn worker(&self, name: &'static str) -> ChildSpec {
-        self.player(name, Manner::Plain)
+        self.scripted(name, OnStop::Untrapped)
     }
 
     /// Starts a supervisor at the top of the node.
@@ -68,9 +72,9 @@ impl Bench {
 
     /// The parent that a process was started by.
     pub(crate) fn parent_of(&self, child: ProcessId) -> Option<ProcessId> {
-        self.since(Mark::default(), |facts| {
-            facts.iter().find_map(|fact| {
-                let Event::Process(event) = &fact.event else {
+        self.since(Mark::default(), |entries| {
+            entries.iter().find_map(|entry| {
+                let Event::Process(event) = &entry.event else {
                     return None;
                 };
                 match event {
@@ -95,7 +99,7 @@ impl Bench {
         F::Output: IntoExit,
     {
         let started = self.node().start(spec, body);
-        started.expect("the node takes processes")
+        started.expect("the node is running")
     }
 
     /// Runs `body` as a process, which must exit normally.
@@ -111,31 +115,31 @@ impl Bench {
 
     /// Waits until a process of this path exists that did not exist at `mark`.
     pub(crate) async fn spawned(&self, mark: Mark, path: &str) -> ProcessId {
-        let spawned = |fact: &Fact| {
+        let spawned = |entry: &JournalEntry| {
             let Event::Process(ProcessEvent::Spawned {
                 process,
                 path: spawned,
                 ..
-            }) = &fact.event
+            }) = &entry.event
             else {
                 return None;
             };
             (spawned == path).then_some(*process)
         };
         let what = format!("the start of {path}");
-        self.until_since(mark, &what, |facts| facts.iter().find_map(spawned))
+        self.until_since(mark, &what, |entries| entries.iter().find_map(spawned))
             .await
     }
 
     /// Returns the processes that are alive according to the journal.
-    pub(crate) fn living(&self) -> BTreeSet<ProcessId> {
-        self.since(Mark::default(), |facts| {
+    pub(crate) fn live_processes(&self) -> BTreeSet<ProcessId> {
+        self.since(Mark::default(), |entries| {
             let mut living = BTreeSet::new();
-            for fact in facts {
-                if let Event::Process(ProcessEvent::Spawned { process, .. }) = &fact.event {
+            for entry in entries {
+                if let Event::Process(ProcessEvent::Spawned { process, .. }) = &entry.event {
                     living.insert(*process);
                 }
-                if let Some((process, _)) = fact.exited() {
+                if let Some((process, _)) = entry.exited() {
                     living.remove(&process);
                 }
             }
@@ -145,17 +149,17 @@ impl Bench {
 
     /// Returns the exits since `mark`, in order.
     pub(crate) fn exits(&self, mark: Mark) -> Vec<(ProcessId, ExitReason)> {
-        self.since(mark, |facts| {
-            let exits = facts.iter().filter_map(Fact::exited);
+        self.since(mark, |entries| {
+            let exits = entries.iter().filter_map(JournalEntry::exited);
             exits.map(|(process, why)| (process, why.clone())).collect()
         })
     }
 
     /// The incidents that were reported since `mark`.
     pub(crate) fn incidents(&self, mark: Mark) -> Vec<(Severity, String)> {
-        self.since(mark, |facts| {
-            let incidents = facts.iter().filter_map(|fact| {
-                let Event::Failure(FailureEvent::Incident { severity, what, .. }) = &fact.event
+        self.since(mark, |entries| {
+            let incidents = entries.iter().filter_map(|entry| {
+                let Event::Failure(FailureEvent::Incident { severity, what, .. }) = &entry.event
                 else {
                     return None;
                 };
@@ -166,9 +170,9 @@ impl Bench {
     }
 
     /// Returns the supervisors that observed a process's exit, with the reasons they saw.
-    pub(crate) fn seen(&self, ended: ProcessId) -> Vec<(ProcessId, ExitReason)> {
-        self.since(Mark::default(), |facts| {
-            let supervision = facts.iter().filter_map(Fact::supervision);
+    pub(crate) fn observed_exits(&self, ended: ProcessId) -> Vec<(ProcessId, ExitReason)> {
+        self.since(Mark::default(), |entries| {
+            let supervision = entries.iter().filter_map(JournalEntry::supervision);
             let seen = supervision.filter_map(|event| {
                 let SupervisionEvent::ChildExited {
                     supervisor,
@@ -195,9 +199,9 @@ impl Bench {
 ///
 /// The supervisor's decisions (stopping, a restart, a limit) are omitted. Cases about those
 /// inspect the events directly.
-pub(crate) fn story(facts: &[Fact], supervisor: ProcessId) -> Vec<String> {
+pub(crate) fn lifecycle_log(entries: &[JournalEntry], supervisor: ProcessId) -> Vec<String> {
     let mut up = BTreeSet::new();
-    let events = facts.iter().filter_map(Fact::supervision);
+    let events = entries.iter().filter_map(JournalEntry::supervision);
     events
         .filter_map(|event| line(event, supervisor, &mut up))
         .collect()
@@ -205,7 +209,7 @@ pub(crate) fn story(facts: &[Fact], supervisor: ProcessId) -> Vec<String> {
 
 fn line(
     event: &SupervisionEvent,
-    teller: ProcessId,
+    owner: ProcessId,
     up: &mut BTreeSet<ProcessId>,
 ) -> Option<String> {
     use SupervisionEvent as E;
@@ -247,24 +251,25 @@ fn line(
         | E::SupervisorStopping { .. }
         | E::SupervisorStopped { .. } => return None,
     };
-    (*supervisor == teller).then_some(line)
+    (*supervisor == owner).then_some(line)
 }
 
 impl Bench {
     /// Waits until the event log of `supervisor` since `mark` is as long as `expected` and
     /// the node is idle, then asserts that they are equal.
-    pub(crate) async fn told(&self, supervisor: ProcessId, mark: Mark, expected: &[&str]) {
-        let known = self.since(Mark::default(), |facts| {
-            story(&facts[..mark.0], supervisor).len()
+    pub(crate) async fn assert_log(&self, supervisor: ProcessId, mark: Mark, expected: &[&str]) {
+        let known = self.since(Mark::default(), |entries| {
+            lifecycle_log(&entries[..mark.0], supervisor).len()
         });
         // Build the log from the beginning, to include exits of children that started
         // before the mark.
-        let told = |facts: &[Fact]| story(facts, supervisor).split_off(known);
-        let enough = |facts: &[Fact]| (told(facts).len() >= expected.len()).then_some(());
+        let log = |entries: &[JournalEntry]| lifecycle_log(entries, supervisor).split_off(known);
+        let enough =
+            |entries: &[JournalEntry]| (log(entries).len() >= expected.len()).then_some(());
         // On timeout, the assertion below shows the incomplete log.
         let _enough: Option<()> = self.wait_for(Mark::default(), enough).await;
-        self.quiet().await;
-        let lines = self.since(Mark::default(), told);
+        self.settle().await;
+        let lines = self.since(Mark::default(), log);
         let expected: Vec<_> = expected.iter().map(|line| (*line).to_owned()).collect();
         assert_eq!(lines, expected);
     }

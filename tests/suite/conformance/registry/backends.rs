@@ -59,7 +59,7 @@ impl Kind {
             ("registry", config)
         };
         let started = Registry::start(bench.node(), name, config).await;
-        started.expect("the configuration makes sense")
+        started.expect("the configuration is valid")
     }
 }
 

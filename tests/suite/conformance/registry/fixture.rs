@@ -11,7 +11,7 @@ use steadfast::registry::{
 };
 
 use super::backends::Kind;
-use crate::conformance::harness::{Bench, Cue, Manner, Mark};
+use crate::conformance::harness::{Bench, Command, Mark, OnStop};
 
 /// The scope of unique names of every fixture.
 pub(super) const NAMES: &str = "names";
@@ -48,28 +48,28 @@ impl Fixture {
     }
 
     /// Starts a scripted process that is controlled by `name`.
-    pub(super) fn player(&self, name: &'static str) -> ProcessId {
+    pub(super) fn process(&self, name: &'static str) -> ProcessId {
         let control = self.bench.control().clone();
-        let body = |context| control.play(name.into(), Manner::Plain, context);
+        let body = |context| control.run_child(name.into(), OnStop::Untrapped, context);
         self.bench.start(ProcessSpec::new(name), body)
     }
 
     /// Makes a scripted process exit and waits for it.
-    pub(super) async fn end(&self, name: &'static str, process: ProcessId, reason: ExitReason) {
-        self.bench.cue(name, Cue::End(reason));
+    pub(super) async fn exit(&self, name: &'static str, process: ProcessId, reason: ExitReason) {
+        self.bench.command(name, Command::Exit(reason));
         self.bench.exit_of(process).await;
     }
 
     /// Registers a name for a process.
-    pub(super) async fn give(&self, name: &str, process: ProcessId) {
-        self.give_with(name, process, Metadata::new()).await;
+    pub(super) async fn register(&self, name: &str, process: ProcessId) {
+        self.register_with(name, process, Metadata::new()).await;
     }
 
     /// Registers a name with metadata for a process.
-    pub(super) async fn give_with(&self, name: &str, process: ProcessId, metadata: Metadata) {
-        let wanted = Registration::new(NAMES, name, process).metadata(metadata);
-        let given = self.registry.register(wanted).await;
-        assert!(given.is_ok(), "{name} to {process}: {given:?}");
+    pub(super) async fn register_with(&self, name: &str, process: ProcessId, metadata: Metadata) {
+        let registration = Registration::new(NAMES, name, process).metadata(metadata);
+        let returned = self.registry.register(registration).await;
+        assert!(returned.is_ok(), "{name} to {process}: {returned:?}");
     }
 
     /// Lets a process join a group.
@@ -100,7 +100,7 @@ impl Fixture {
     /// Runs a query on the name scope.
     pub(super) fn select(&self, query: &Query) -> Vec<RegistryEntry> {
         let found = self.registry.select(NAMES, query);
-        let found = found.expect("the query makes sense");
+        let found = found.expect("the query is valid");
         let count = self.registry.count(NAMES, query);
         assert_eq!(count, Ok(found.len()));
         found
@@ -113,26 +113,26 @@ impl Fixture {
     }
 
     /// Asserts that a process has no entries left.
-    pub(super) fn gone(&self, process: ProcessId) {
+    pub(super) fn assert_no_entries(&self, process: ProcessId) {
         let held = self.registry.held_by(process);
         assert!(held.is_empty(), "{process} still holds {held:?}");
         for scope in [NAMES, GROUPS] {
             let found = self.registry.select(scope, &Query::all().held_by(process));
             assert_eq!(found, Ok(Vec::new()));
         }
-        self.sound();
+        self.assert_consistent();
     }
 
     /// Asserts that the registry's redundant state is consistent.
-    pub(super) fn sound(&self) {
+    pub(super) fn assert_consistent(&self) {
         let audit = self.registry.audit();
         assert!(audit.is_empty(), "{audit:?}");
     }
 
     /// Returns the registry events since `mark`.
-    pub(super) fn facts(&self, mark: Mark) -> Vec<RegistryEvent> {
-        self.bench.since(mark, |facts| {
-            let facts = facts.iter().filter_map(|fact| match &fact.event {
+    pub(super) fn events(&self, mark: Mark) -> Vec<RegistryEvent> {
+        self.bench.since(mark, |entries| {
+            let entries = entries.iter().filter_map(|entry| match &entry.event {
                 Event::Registry(event) => Some(event.clone()),
                 Event::Process(_)
                 | Event::Supervision(_)
@@ -142,7 +142,7 @@ impl Fixture {
                 | Event::Coordination(_)
                 | Event::Failure(_) => None,
             });
-            facts.collect()
+            entries.collect()
         })
     }
 
@@ -182,7 +182,7 @@ impl Fixture {
 }
 
 /// Asserts that a registration was rejected because `by` holds the name.
-pub(super) fn taken<T: std::fmt::Debug>(result: &Result<T, RegistryError>, by: ProcessId) {
+pub(super) fn assert_taken<T: std::fmt::Debug>(result: &Result<T, RegistryError>, by: ProcessId) {
     let taken = matches!(
         result,
         Err(RegistryError::AlreadyRegistered { holder, .. }) if *holder == by

@@ -25,7 +25,7 @@ async fn leave(fixture: &Fixture, group: &str, process: ProcessId) -> Option<Reg
 }
 
 async fn a17_each_join_is_listed_and_one_leave_ends_one(fixture: Fixture) {
-    let (p, q) = (fixture.player("p"), fixture.player("q"));
+    let (p, q) = (fixture.process("p"), fixture.process("q"));
     fixture.join("g", p).await;
     fixture.join("g", q).await;
     fixture.join("g", p).await;
@@ -40,20 +40,20 @@ async fn a17_each_join_is_listed_and_one_leave_ends_one(fixture: Fixture) {
     assert_eq!(revisions.len(), 3);
     assert_eq!(leave(&fixture, "g", p).await, None);
     assert_eq!(members(&fixture, "g"), [p, q]);
-    fixture.end("q", q, ExitReason::Normal).await;
+    fixture.exit("q", q, ExitReason::Normal).await;
     assert_eq!(members(&fixture, "g"), [p]);
     let whom = Removal::new(GROUPS, "g");
-    let answer = fixture.registry.unregister(whom).await;
+    let result = fixture.registry.unregister(whom).await;
     assert!(
-        matches!(answer, Err(RegistryError::Unsupported { .. })),
-        "{answer:?}"
+        matches!(result, Err(RegistryError::Unsupported { .. })),
+        "{result:?}"
     );
-    fixture.sound();
+    fixture.assert_consistent();
 }
 
 async fn a49_concurrent_joins_and_leaves_leave_no_row_twice(fixture: Fixture) {
-    let p = fixture.player("p");
-    let answers = fixture
+    let p = fixture.process("p");
+    let results = fixture
         .race(20, move |_context: Context, registry| async move {
             let joined = registry.register(Registration::new(GROUPS, "g", p)).await;
             let left = registry.unregister(Removal::new(GROUPS, "g").of(p)).await;
@@ -61,15 +61,15 @@ async fn a49_concurrent_joins_and_leaves_leave_no_row_twice(fixture: Fixture) {
         })
         .await;
     assert!(
-        answers.iter().all(|answer| *answer == (true, true)),
-        "{answers:?}"
+        results.iter().all(|result| *result == (true, true)),
+        "{results:?}"
     );
     assert_eq!(members(&fixture, "g"), []);
-    fixture.gone(p);
+    fixture.assert_no_entries(p);
 }
 
 async fn a55_who_is_no_member_cannot_leave(fixture: Fixture) {
-    let (p, q) = (fixture.player("p"), fixture.player("q"));
+    let (p, q) = (fixture.process("p"), fixture.process("q"));
     fixture.join("g", p).await;
     fixture.join("g", p).await;
     let not_joined = |process| {
@@ -82,18 +82,18 @@ async fn a55_who_is_no_member_cannot_leave(fixture: Fixture) {
     assert_eq!(leave(&fixture, "g", p).await, None);
     assert_eq!(leave(&fixture, "g", p).await, None);
     assert_eq!(leave(&fixture, "g", p).await, not_joined(p));
-    fixture.gone(p);
+    fixture.assert_no_entries(p);
 }
 
 async fn b41_a_group_without_members_leaves_no_shell(fixture: Fixture) {
     let empty = fixture.registry.stats();
-    let p = fixture.player("p");
+    let p = fixture.process("p");
     fixture.join("g", p).await;
-    fixture.end("p", p, ExitReason::Killed).await;
+    fixture.exit("p", p, ExitReason::Killed).await;
     let left = fixture.registry.select(GROUPS, &Query::all());
     assert_eq!(left, Ok(Vec::new()));
     let stats = fixture.registry.stats();
     assert_eq!(stats.scopes, empty.scopes);
     assert_eq!(stats.bytes, empty.bytes);
-    fixture.gone(p);
+    fixture.assert_no_entries(p);
 }

@@ -28,36 +28,36 @@ fn receiver(
     scope: &str,
     key: &str,
 ) -> (ProcessId, steadfast::process::Mailbox<u32>, Registration) {
-    let process = fixture.player(name);
+    let process = fixture.process(name);
     let (address, mailbox) = mailbox::<u32>(1, FullPolicy::Reject);
-    let wanted = Registration::new(scope, key, process).address(&address);
-    (process, mailbox, wanted)
+    let registration = Registration::new(scope, key, process).address(&address);
+    (process, mailbox, registration)
 }
 
 async fn a36_a_member_that_is_full_or_gone_keeps_nothing_from_the_others(fixture: Fixture) {
-    let (full, mut full_mailbox, wanted) = receiver(&fixture, "full", GROUPS, "g");
-    assert!(fixture.registry.register(wanted).await.is_ok());
+    let (full, mut full_mailbox, registration) = receiver(&fixture, "full", GROUPS, "g");
+    assert!(fixture.registry.register(registration).await.is_ok());
     assert_eq!(
         fixture
             .registry
             .dispatch(GROUPS, "g", &1_u32)
-            .map(|told| told.len()),
+            .map(|received| received.len()),
         Ok(1)
     );
-    let (gone, gone_mailbox, wanted) = receiver(&fixture, "gone", GROUPS, "g");
-    assert!(fixture.registry.register(wanted).await.is_ok());
+    let (gone, gone_mailbox, registration) = receiver(&fixture, "gone", GROUPS, "g");
+    assert!(fixture.registry.register(registration).await.is_ok());
     drop(gone_mailbox);
-    let mute = fixture.player("mute");
+    let mute = fixture.process("mute");
     fixture.join("g", mute).await;
-    let (well, mut well_mailbox, wanted) = receiver(&fixture, "well", GROUPS, "g");
-    assert!(fixture.registry.register(wanted).await.is_ok());
-    let told = fixture
+    let (well, mut well_mailbox, registration) = receiver(&fixture, "well", GROUPS, "g");
+    assert!(fixture.registry.register(registration).await.is_ok());
+    let received = fixture
         .registry
         .dispatch(GROUPS, "g", &2_u32)
         .expect("the scope is open");
-    let told: Vec<_> = told
+    let received: Vec<_> = received
         .into_iter()
-        .map(|told| (told.process, told.outcome))
+        .map(|received| (received.process, received.outcome))
         .collect();
     let expected = vec![
         (full, Outcome::Full),
@@ -65,7 +65,7 @@ async fn a36_a_member_that_is_full_or_gone_keeps_nothing_from_the_others(fixture
         (mute, Outcome::NoHandle),
         (well, Outcome::Delivered),
     ];
-    assert_eq!(told, expected);
+    assert_eq!(received, expected);
     assert_eq!(well_mailbox.try_receive(), Some(2));
     assert_eq!(full_mailbox.try_receive(), Some(1));
     assert_eq!(full_mailbox.try_receive(), None);
@@ -75,9 +75,9 @@ async fn a36_a_member_that_is_full_or_gone_keeps_nothing_from_the_others(fixture
 
 async fn a36_an_act_that_panics_for_one_member_goes_on_with_the_rest(fixture: Fixture) {
     let members = [
-        fixture.player("a"),
-        fixture.player("b"),
-        fixture.player("c"),
+        fixture.process("a"),
+        fixture.process("b"),
+        fixture.process("c"),
     ];
     for member in members {
         fixture.join("g", member).await;
@@ -109,8 +109,8 @@ async fn a37_a_name_without_a_holder_is_an_error_and_not_silence(fixture: Fixtur
     }
     let sent = via.send_within(LONG, 7).await;
     assert!(matches!(sent, Err(ViaError::Registry { .. })), "{sent:?}");
-    let p = fixture.player("p");
-    fixture.give("k", p).await;
+    let p = fixture.process("p");
+    fixture.register("k", p).await;
     let no_handle = via.resolve().err();
     assert!(
         matches!(no_handle, Some(RegistryError::NoHandle { .. })),
@@ -120,31 +120,31 @@ async fn a37_a_name_without_a_holder_is_an_error_and_not_silence(fixture: Fixtur
 
 async fn a37_a_name_is_looked_up_at_each_use(fixture: Fixture) {
     let via = fixture.registry.via::<u32>(NAMES, "k");
-    let (p, mut first, wanted) = receiver(&fixture, "p", NAMES, "k");
-    assert!(fixture.registry.register(wanted).await.is_ok());
+    let (p, mut first, registration) = receiver(&fixture, "p", NAMES, "k");
+    assert!(fixture.registry.register(registration).await.is_ok());
     assert!(via.try_send(1).is_ok());
     assert_eq!(first.try_receive(), Some(1));
-    fixture.end("p", p, ExitReason::Killed).await;
+    fixture.exit("p", p, ExitReason::Killed).await;
     assert!(via.try_send(2).is_err());
-    let (_q, mut second, wanted) = receiver(&fixture, "q", NAMES, "k");
-    assert!(fixture.registry.register(wanted).await.is_ok());
+    let (_q, mut second, registration) = receiver(&fixture, "q", NAMES, "k");
+    assert!(fixture.registry.register(registration).await.is_ok());
     assert!(via.try_send(3).is_ok());
     assert_eq!(second.try_receive(), Some(3));
     assert_eq!(first.try_receive(), None);
 }
 
 async fn a39_a_group_is_no_name_to_send_to(fixture: Fixture) {
-    let (_p, mut mailbox, wanted) = receiver(&fixture, "p", GROUPS, "g");
-    assert!(fixture.registry.register(wanted).await.is_ok());
-    let refused = fixture.registry.via::<u32>(GROUPS, "g").try_send(1);
+    let (_p, mut mailbox, registration) = receiver(&fixture, "p", GROUPS, "g");
+    assert!(fixture.registry.register(registration).await.is_ok());
+    let rejected = fixture.registry.via::<u32>(GROUPS, "g").try_send(1);
     let unsupported = matches!(
-        refused,
+        rejected,
         Err(ViaError::Registry {
             error: RegistryError::Unsupported { .. },
             ..
         })
     );
-    assert!(unsupported, "{refused:?}");
+    assert!(unsupported, "{rejected:?}");
     assert_eq!(mailbox.try_receive(), None);
 }
 
@@ -205,7 +205,7 @@ async fn a44_a_waiter_that_goes_away_lets_the_next_one_in(fixture: Fixture) {
     let next = fixture
         .bench
         .start(ProcessSpec::new("next"), wait(fixture.registry.clone()));
-    fixture.bench.quiet().await;
+    fixture.bench.settle().await;
     let short = Duration::from_secs(1);
     let late = fixture.registry.lock(NAMES, "k", short).await;
     let exceeded = RegistryError::DeadlineExceeded { limit: short };

@@ -5,8 +5,8 @@
 mod backends;
 mod fixture;
 mod groups;
-mod holding;
 mod messages;
+mod ownership;
 mod queries;
 mod scopes;
 mod updates;

@@ -22,8 +22,8 @@ registry_cases! {
 }
 
 /// A process with names that differ in tier and roles.
-async fn crew(fixture: &Fixture) -> steadfast::process::ProcessId {
-    let p = fixture.player("p");
+async fn register_workers(fixture: &Fixture) -> steadfast::process::ProcessId {
+    let p = fixture.process("p");
     for number in 0..40 {
         let roles = match number % 4 {
             0 => vec!["web"],
@@ -35,19 +35,19 @@ async fn crew(fixture: &Fixture) -> steadfast::process::ProcessId {
             .with("tier", number % 3)
             .with("roles", roles);
         fixture
-            .give_with(&format!("w/{number:02}"), p, metadata)
+            .register_with(&format!("w/{number:02}"), p, metadata)
             .await;
     }
     p
 }
 
 async fn a19_no_character_of_a_name_has_a_meaning_of_its_own(fixture: Fixture) {
-    let p = fixture.player("p");
+    let p = fixture.process("p");
     let names = [
         "*", "_", "$1", "%", ".*", "a b", "[a]", "\\", "ä", "names:k",
     ];
     for name in names {
-        fixture.give(name, p).await;
+        fixture.register(name, p).await;
     }
     for name in names {
         let found = fixture.select(&Query::all().name(name));
@@ -60,7 +60,7 @@ async fn a19_no_character_of_a_name_has_a_meaning_of_its_own(fixture: Fixture) {
 }
 
 async fn a20_exactly_what_passes_all_tests_is_found(fixture: Fixture) {
-    let p = crew(&fixture).await;
+    let p = register_workers(&fixture).await;
     let all = fixture.entries();
     assert_eq!(all.len(), 40);
     let queries = [
@@ -94,7 +94,7 @@ async fn a20_exactly_what_passes_all_tests_is_found(fixture: Fixture) {
 }
 
 async fn a21_a_count_is_the_length_of_the_list(fixture: Fixture) {
-    let p = crew(&fixture).await;
+    let p = register_workers(&fixture).await;
     for limit in [1, 7, 40, 100] {
         // `select` also compares the count with the list.
         let found = fixture.select(&Query::all().limit(limit));
@@ -110,10 +110,10 @@ async fn a21_a_count_is_the_length_of_the_list(fixture: Fixture) {
 }
 
 async fn a22_only_own_entries_that_match_are_taken_away(fixture: Fixture) {
-    let p = crew(&fixture).await;
-    let q = fixture.player("q");
+    let p = register_workers(&fixture).await;
+    let q = fixture.process("q");
     fixture
-        .give_with("w/q", q, Metadata::new().with("tier", 1))
+        .register_with("w/q", q, Metadata::new().with("tier", 1))
         .await;
     let query = Query::all().is("tier", 1);
     let gone = fixture.registry.unregister_matching(NAMES, &query, p).await;
@@ -128,27 +128,27 @@ async fn a22_only_own_entries_that_match_are_taken_away(fixture: Fixture) {
         Fixture::names_of(&fixture.select(&query)),
         ["w/q".to_owned()]
     );
-    fixture.sound();
+    fixture.assert_consistent();
 }
 
 async fn a25_a_query_that_makes_no_sense_is_a_typed_error(fixture: Fixture) {
-    let p = crew(&fixture).await;
+    let p = register_workers(&fixture).await;
     let nonsense = [
         Query::all().limit(0),
         Query::all().is("", 1),
         Query::all().field("tier", Condition::Greater(MetadataValue::List(Vec::new()))),
         Query::all().field("tier", Condition::NoneOf(Vec::new())),
     ];
-    let refused = |answer: Option<RegistryError>| {
+    let rejected = |result: Option<RegistryError>| {
         assert!(
-            matches!(answer, Some(RegistryError::InvalidQuery { .. })),
-            "{answer:?}"
+            matches!(result, Some(RegistryError::InvalidQuery { .. })),
+            "{result:?}"
         );
     };
     for query in nonsense {
-        refused(fixture.registry.select(NAMES, &query).err());
-        refused(fixture.registry.count(NAMES, &query).err());
-        refused(
+        rejected(fixture.registry.select(NAMES, &query).err());
+        rejected(fixture.registry.count(NAMES, &query).err());
+        rejected(
             fixture
                 .registry
                 .unregister_matching(NAMES, &query, p)
@@ -160,10 +160,10 @@ async fn a25_a_query_that_makes_no_sense_is_a_typed_error(fixture: Fixture) {
 }
 
 async fn a26_a_prefix_has_one_limit_for_all_partitions(fixture: Fixture) {
-    crew(&fixture).await;
-    let p = fixture.player("other");
+    register_workers(&fixture).await;
+    let p = fixture.process("other");
     for name in ["w", "w0", "v/1", "x/1"] {
-        fixture.give(name, p).await;
+        fixture.register(name, p).await;
     }
     let found = fixture.select(&Query::all().prefix("w/").limit(5));
     let expected: Vec<_> = (0..5).map(|number| format!("w/{number:02}")).collect();
@@ -174,12 +174,12 @@ async fn a26_a_prefix_has_one_limit_for_all_partitions(fixture: Fixture) {
 }
 
 async fn a40_every_call_names_the_scope_that_is_not_there(fixture: Fixture) {
-    let p = fixture.player("p");
+    let p = fixture.process("p");
     let registry = &fixture.registry;
     let all = Query::all();
     let removal = Removal::new("nowhere", "k").of(p);
     let update = Update::new("nowhere", "k", MetadataUpdate::Replace(Metadata::new()));
-    let answers = [
+    let results = [
         registry
             .register(Registration::new("nowhere", "k", p))
             .await
@@ -197,8 +197,8 @@ async fn a40_every_call_names_the_scope_that_is_not_there(fixture: Fixture) {
     let unknown = RegistryError::UnknownScope {
         scope: "nowhere".into(),
     };
-    for (call, answer) in answers.into_iter().enumerate() {
-        assert_eq!(answer, Some(unknown.clone()), "call {call}");
+    for (call, result) in results.into_iter().enumerate() {
+        assert_eq!(result, Some(unknown.clone()), "call {call}");
     }
     let again = registry.open_scope(NAMES, Keys::Unique).await;
     assert_eq!(again, Ok(()));
@@ -210,9 +210,9 @@ async fn a40_every_call_names_the_scope_that_is_not_there(fixture: Fixture) {
 }
 
 async fn a51_statistics_count_what_is_there_whatever_the_keys(fixture: Fixture) {
-    let p = crew(&fixture).await;
+    let p = register_workers(&fixture).await;
     for name in ["*", "ä", "a b", "0"] {
-        fixture.give(name, p).await;
+        fixture.register(name, p).await;
         fixture.join(name, p).await;
         fixture.join(name, p).await;
     }
@@ -229,7 +229,7 @@ async fn a51_statistics_count_what_is_there_whatever_the_keys(fixture: Fixture) 
     assert_eq!(of_partitions, 52);
     let health = fixture.registry.health();
     assert_eq!(health.entries, 52);
-    fixture.end("p", p, ExitReason::Normal).await;
+    fixture.exit("p", p, ExitReason::Normal).await;
     let stats = fixture.registry.stats();
     assert_eq!(stats.entries(), 0);
     let removed: u64 = stats.partitions.iter().map(|part| part.removed).sum();
@@ -237,7 +237,7 @@ async fn a51_statistics_count_what_is_there_whatever_the_keys(fixture: Fixture) 
 }
 
 async fn an_index_answers_what_a_scan_would(fixture: Fixture) {
-    let p = crew(&fixture).await;
+    let p = register_workers(&fixture).await;
     for number in (0..40).step_by(2) {
         let name = format!("w/{number:02}");
         let metadata = Metadata::new()
@@ -268,5 +268,5 @@ async fn an_index_answers_what_a_scan_would(fixture: Fixture) {
         let expected: Vec<_> = matching.take(query.most().unwrap_or(usize::MAX)).collect();
         assert_eq!(fixture.select(&query), expected);
     }
-    fixture.sound();
+    fixture.assert_consistent();
 }

@@ -15,8 +15,8 @@ registry_cases! {
 }
 
 async fn a47_rows_are_registered_all_or_not_at_all(fixture: Fixture) {
-    let (p, q) = (fixture.player("p"), fixture.player("q"));
-    fixture.give("taken", q).await;
+    let (p, q) = (fixture.process("p"), fixture.process("q"));
+    fixture.register("taken", q).await;
     let before = fixture.entries();
     let rows = |middle: Registration| {
         let first = (0..10).map(|number| Registration::new(NAMES, format!("a{number}"), p));
@@ -40,32 +40,32 @@ async fn a47_rows_are_registered_all_or_not_at_all(fixture: Fixture) {
             other => panic!("{other:?}"),
         }
         assert_eq!(fixture.entries(), before);
-        fixture.gone(p);
+        fixture.assert_no_entries(p);
     }
-    let given = fixture
+    let result = fixture
         .registry
         .register_all(rows(Registration::new(GROUPS, "g", p)))
         .await;
-    assert_eq!(given.map(|given| given.len()), Ok(21));
+    assert_eq!(result.map(|result| result.len()), Ok(21));
     assert_eq!(fixture.entries().len(), 21);
-    fixture.sound();
+    fixture.assert_consistent();
 }
 
 async fn a50_a_scope_is_cleared_within_its_bound_and_no_other_is_touched(fixture: Fixture) {
-    let bystander = fixture.player("bystander");
-    fixture.give("kept", bystander).await;
+    let bystander = fixture.process("bystander");
+    fixture.register("kept", bystander).await;
     fixture.open("test", Keys::Unique).await;
-    let obedient = fixture.player("obedient");
+    let obedient = fixture.process("obedient");
     let stubborn = fixture.bench.start(
         ProcessSpec::new("stubborn").trap_exit(true),
         |_context: Context| std::future::pending::<()>(),
     );
     for (name, process) in [("a", obedient), ("b", stubborn), ("c", stubborn)] {
-        let given = fixture
+        let result = fixture
             .registry
             .register(Registration::new("test", name, process))
             .await;
-        assert!(given.is_ok(), "{given:?}");
+        assert!(result.is_ok(), "{result:?}");
     }
     let limit = Duration::from_secs(2);
     let start = fixture.bench.now();
@@ -86,26 +86,26 @@ async fn a50_a_scope_is_cleared_within_its_bound_and_no_other_is_touched(fixture
     };
     assert_eq!(closed, Err(unknown));
     assert_eq!(fixture.holder("kept"), Some(bystander));
-    fixture.gone(obedient);
-    fixture.gone(stubborn);
+    fixture.assert_no_entries(obedient);
+    fixture.assert_no_entries(stubborn);
 }
 
 async fn a_closed_scope_takes_its_entries_along(fixture: Fixture) {
-    let p = fixture.player("p");
+    let p = fixture.process("p");
     fixture.open("test", Keys::Duplicate).await;
     for _ in 0..3 {
-        let given = fixture
+        let result = fixture
             .registry
             .register(Registration::new("test", "g", p))
             .await;
-        assert!(given.is_ok(), "{given:?}");
+        assert!(result.is_ok(), "{result:?}");
     }
-    fixture.give("kept", p).await;
+    fixture.register("kept", p).await;
     assert_eq!(fixture.registry.close_scope("test").await, Ok(3));
     assert!(fixture.registry.select("test", &Query::all()).is_err());
     assert_eq!(fixture.registry.held_by(p).len(), 1);
     fixture.open("test", Keys::Unique).await;
     assert_eq!(fixture.registry.count("test", &Query::all()), Ok(0));
-    fixture.end("p", p, ExitReason::Normal).await;
-    fixture.gone(p);
+    fixture.exit("p", p, ExitReason::Normal).await;
+    fixture.assert_no_entries(p);
 }

@@ -32,8 +32,8 @@ fn tier(tier: i64) -> Metadata {
 
 async fn a14_only_the_owner_may_take_away_or_change(fixture: Fixture) {
     let fixture = fixture.owner_only().await;
-    let (p, q) = (fixture.player("p"), fixture.player("q"));
-    fixture.give_with("k", p, tier(1)).await;
+    let (p, q) = (fixture.process("p"), fixture.process("q"));
+    fixture.register_with("k", p, tier(1)).await;
     let before = fixture.entries();
     let not_owner = |by| {
         Err(RegistryError::NotOwner {
@@ -46,18 +46,18 @@ async fn a14_only_the_owner_may_take_away_or_change(fixture: Fixture) {
         let removal = Removal::new(NAMES, "k").by(by);
         assert_eq!(fixture.registry.unregister(removal).await, not_owner(by));
         let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2))).by(by);
-        let answer = fixture
+        let result = fixture
             .registry
             .update(update)
             .await
             .map(|updated| updated.entry);
-        assert_eq!(answer, not_owner(by));
+        assert_eq!(result, not_owner(by));
     }
     let on_behalf = Registration::new(NAMES, "other", p).by(Some(q));
-    let refused = fixture.registry.register(on_behalf).await;
+    let rejected = fixture.registry.register(on_behalf).await;
     assert!(
-        matches!(refused, Err(RegistryError::NotOwner { .. })),
-        "{refused:?}"
+        matches!(rejected, Err(RegistryError::NotOwner { .. })),
+        "{rejected:?}"
     );
     assert_eq!(fixture.entries(), before);
     let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2))).of(p);
@@ -70,8 +70,8 @@ async fn a14_only_the_owner_may_take_away_or_change(fixture: Fixture) {
 }
 
 async fn a14_without_owner_only_mode_anyone_may(fixture: Fixture) {
-    let p = fixture.player("p");
-    fixture.give_with("k", p, tier(1)).await;
+    let p = fixture.process("p");
+    fixture.register_with("k", p, tier(1)).await;
     let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2)));
     let updated = fixture.registry.update(update).await.expect("anyone may");
     assert_eq!(updated.before, tier(1));
@@ -86,8 +86,8 @@ async fn a14_without_owner_only_mode_anyone_may(fixture: Fixture) {
 }
 
 async fn a15_a_function_is_called_once_and_both_old_and_new_are_answered(fixture: Fixture) {
-    let p = fixture.player("p");
-    fixture.give_with("k", p, tier(1)).await;
+    let p = fixture.process("p");
+    fixture.register_with("k", p, tier(1)).await;
     let calls = Arc::new(AtomicU64::new(0));
     let counted = calls.clone();
     let add = MetadataUpdate::With(Box::new(move |before: &Metadata| {
@@ -105,15 +105,15 @@ async fn a15_a_function_is_called_once_and_both_old_and_new_are_answered(fixture
     assert_eq!(fixture.entries(), [updated.entry]);
     assert_eq!(fixture.select(&Query::all().is("tier", 1)), []);
     assert_eq!(fixture.select(&Query::all().is("tier", 2)).len(), 1);
-    fixture.sound();
+    fixture.assert_consistent();
 }
 
 async fn a15_a_function_that_panics_changes_nothing(fixture: Fixture) {
-    let p = fixture.player("p");
-    fixture.give_with("k", p, tier(1)).await;
+    let p = fixture.process("p");
+    fixture.register_with("k", p, tier(1)).await;
     let before = fixture.entries();
     let panics = MetadataUpdate::With(Box::new(|_before: &Metadata| panic!("no idea")));
-    let answer = fixture
+    let result = fixture
         .registry
         .update(Update::new(NAMES, "k", panics))
         .await;
@@ -121,27 +121,27 @@ async fn a15_a_function_that_panics_changes_nothing(fixture: Fixture) {
         key: RegistryKey::new(NAMES, "k"),
         text: "no idea".into(),
     };
-    assert_eq!(answer, Err(expected));
+    assert_eq!(result, Err(expected));
     let heavy = MetadataUpdate::With(Box::new(|_before: &Metadata| {
         Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX))
     }));
-    let answer = fixture
+    let result = fixture
         .registry
         .update(Update::new(NAMES, "k", heavy))
         .await;
     assert!(
-        matches!(answer, Err(RegistryError::InvalidMetadata { .. })),
-        "{answer:?}"
+        matches!(result, Err(RegistryError::InvalidMetadata { .. })),
+        "{result:?}"
     );
     assert_eq!(fixture.entries(), before);
-    fixture.give("k2", p).await;
-    fixture.sound();
+    fixture.register("k2", p).await;
+    fixture.assert_consistent();
 }
 
 async fn a15_concurrent_functions_lose_no_update(fixture: Fixture) {
-    let p = fixture.player("p");
-    fixture.give_with("k", p, tier(0)).await;
-    let answers = fixture
+    let p = fixture.process("p");
+    fixture.register_with("k", p, tier(0)).await;
+    let results = fixture
         .race(20, |_context: Context, registry| async move {
             let add = MetadataUpdate::With(Box::new(|before: &Metadata| {
                 let Some(MetadataValue::Int(tier)) = before.get("tier") else {
@@ -152,13 +152,13 @@ async fn a15_concurrent_functions_lose_no_update(fixture: Fixture) {
             registry.update(Update::new(NAMES, "k", add)).await
         })
         .await;
-    assert!(answers.iter().all(Result::is_ok), "{answers:?}");
+    assert!(results.iter().all(Result::is_ok), "{results:?}");
     assert_eq!(fixture.entries()[0].metadata, tier(20));
 }
 
 async fn a15_compare_and_set_changes_only_what_was_expected(fixture: Fixture) {
-    let p = fixture.player("p");
-    fixture.give_with("k", p, tier(1)).await;
+    let p = fixture.process("p");
+    fixture.register_with("k", p, tier(1)).await;
     let set = |from, to| {
         Update::new(
             NAMES,
@@ -166,27 +166,27 @@ async fn a15_compare_and_set_changes_only_what_was_expected(fixture: Fixture) {
             MetadataUpdate::CompareAndSet(tier(from), tier(to)),
         )
     };
-    let answer = fixture.registry.update(set(1, 2)).await;
-    assert_eq!(answer.map(|updated| updated.before), Ok(tier(1)));
-    let answer = fixture.registry.update(set(1, 3)).await;
+    let result = fixture.registry.update(set(1, 2)).await;
+    assert_eq!(result.map(|updated| updated.before), Ok(tier(1)));
+    let result = fixture.registry.update(set(1, 3)).await;
     let changed = RegistryError::Changed {
         key: RegistryKey::new(NAMES, "k"),
         actual: tier(2),
     };
-    assert_eq!(answer, Err(changed));
+    assert_eq!(result, Err(changed));
     assert_eq!(fixture.entries()[0].metadata, tier(2));
 }
 
 async fn a16_a_group_has_no_metadata_of_its_own(fixture: Fixture) {
-    let p = fixture.player("p");
+    let p = fixture.process("p");
     fixture.join("g", p).await;
-    let answer = fixture
+    let result = fixture
         .registry
         .update(Update::new(GROUPS, "g", MetadataUpdate::Replace(tier(1))))
         .await;
     assert!(
-        matches!(answer, Err(RegistryError::Unsupported { .. })),
-        "{answer:?}"
+        matches!(result, Err(RegistryError::Unsupported { .. })),
+        "{result:?}"
     );
     let whereis = fixture.registry.whereis(GROUPS, "g");
     assert!(
@@ -196,9 +196,9 @@ async fn a16_a_group_has_no_metadata_of_its_own(fixture: Fixture) {
 }
 
 async fn a24_a_name_that_was_let_go_or_replaced_is_never_seen_again(fixture: Fixture) {
-    let (p, q) = (fixture.player("p"), fixture.player("q"));
+    let (p, q) = (fixture.process("p"), fixture.process("q"));
     for _ in 0..20 {
-        fixture.give("k", p).await;
+        fixture.register("k", p).await;
         assert_eq!(fixture.holder("k"), Some(p));
         let gone = fixture
             .registry
@@ -206,7 +206,7 @@ async fn a24_a_name_that_was_let_go_or_replaced_is_never_seen_again(fixture: Fix
             .await;
         assert!(gone.is_ok(), "{gone:?}");
         assert_eq!(fixture.holder("k"), None);
-        fixture.give("k", q).await;
+        fixture.register("k", q).await;
         assert_eq!(fixture.holder("k"), Some(q));
         let not_p = fixture
             .registry
@@ -216,7 +216,7 @@ async fn a24_a_name_that_was_let_go_or_replaced_is_never_seen_again(fixture: Fix
         let gone = fixture.registry.unregister(Removal::new(NAMES, "k")).await;
         assert!(gone.is_ok(), "{gone:?}");
     }
-    fixture.end("p", p, ExitReason::Normal).await;
+    fixture.exit("p", p, ExitReason::Normal).await;
     assert_eq!(fixture.holder("k"), None);
 }
 
@@ -241,51 +241,51 @@ async fn a45_what_is_absent_is_not_null(fixture: Fixture) {
 }
 
 async fn a27_a_name_never_ends_like_a_prefix(fixture: Fixture) {
-    let p = fixture.player("p");
+    let p = fixture.process("p");
     for scope in [NAMES, GROUPS] {
         let join = Registration::new(scope, "a/", p);
-        let answer = fixture.registry.register(join).await.err();
-        let invalid = matches!(answer, Some(RegistryError::InvalidKey { .. }));
-        assert!(invalid, "{answer:?}");
+        let result = fixture.registry.register(join).await.err();
+        let invalid = matches!(result, Some(RegistryError::InvalidKey { .. }));
+        assert!(invalid, "{result:?}");
         let leave = Removal::new(scope, "a/").of(p);
-        let answer = fixture.registry.unregister(leave).await.err();
-        let invalid = matches!(answer, Some(RegistryError::InvalidKey { .. }));
-        assert!(invalid, "{answer:?}");
+        let result = fixture.registry.unregister(leave).await.err();
+        let invalid = matches!(result, Some(RegistryError::InvalidKey { .. }));
+        assert!(invalid, "{result:?}");
     }
-    fixture.give("a/b", p).await;
+    fixture.register("a/b", p).await;
     assert_eq!(fixture.select(&Query::all().prefix("a/")).len(), 1);
 }
 
 async fn bounds_of_keys_and_metadata_are_checked_before_anything_changes(fixture: Fixture) {
-    let p = fixture.player("p");
+    let p = fixture.process("p");
     let long = "x".repeat(RegistryKey::LEN_MAX + 1);
     for name in ["", "prefix/", &long] {
-        let answer = fixture
+        let result = fixture
             .registry
             .register(Registration::new(NAMES, name, p))
             .await;
         assert!(
-            matches!(answer, Err(RegistryError::InvalidKey { .. })),
-            "{answer:?}"
+            matches!(result, Err(RegistryError::InvalidKey { .. })),
+            "{result:?}"
         );
     }
     let heavy = Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX));
-    let answer = fixture
+    let result = fixture
         .registry
         .register(Registration::new(NAMES, "k", p).metadata(heavy.clone()))
         .await;
     assert!(
-        matches!(answer, Err(RegistryError::InvalidMetadata { .. })),
-        "{answer:?}"
+        matches!(result, Err(RegistryError::InvalidMetadata { .. })),
+        "{result:?}"
     );
-    fixture.gone(p);
-    fixture.give("k", p).await;
-    let answer = fixture
+    fixture.assert_no_entries(p);
+    fixture.register("k", p).await;
+    let result = fixture
         .registry
         .update(Update::new(NAMES, "k", MetadataUpdate::Replace(heavy)))
         .await;
     assert!(
-        matches!(answer, Err(RegistryError::InvalidMetadata { .. })),
-        "{answer:?}"
+        matches!(result, Err(RegistryError::InvalidMetadata { .. })),
+        "{result:?}"
     );
 }

@@ -69,7 +69,7 @@ fn words(batches: &[Vec<RegistryChange>]) -> Vec<String> {
     words.collect()
 }
 
-async fn let_go(fixture: &Fixture, name: &str) {
+async fn unregister(fixture: &Fixture, name: &str) {
     let gone = fixture.registry.unregister(Removal::new(NAMES, name)).await;
     assert!(gone.is_ok(), "{gone:?}");
 }
@@ -79,8 +79,8 @@ fn tier(tier: i64) -> Metadata {
 }
 
 async fn a12_letting_go_is_told_once_with_the_last_metadata(fixture: Fixture) {
-    let p = fixture.player("p");
-    fixture.give_with("k", p, tier(1)).await;
+    let p = fixture.process("p");
+    fixture.register_with("k", p, tier(1)).await;
     let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2)));
     assert!(fixture.registry.update(update).await.is_ok());
     let mut subscription = fixture
@@ -96,20 +96,20 @@ async fn a12_letting_go_is_told_once_with_the_last_metadata(fixture: Fixture) {
     assert_eq!(entry.metadata, tier(2));
     assert_eq!(fixture.holder("k"), None);
     let cause = Cause::Unregistered;
-    let told = vec![vec![RegistryChange::Unregistered { entry, cause }]];
-    assert_eq!(batches(&mut subscription), told);
+    let received = vec![vec![RegistryChange::Unregistered { entry, cause }]];
+    assert_eq!(batches(&mut subscription), received);
 }
 
 async fn a29_every_change_is_told_in_order_with_name_holder_and_metadata(fixture: Fixture) {
     let mut subscription = watch(&fixture);
-    let (p, q) = (fixture.player("p"), fixture.player("q"));
-    fixture.give_with("a", p, tier(1)).await;
+    let (p, q) = (fixture.process("p"), fixture.process("q"));
+    fixture.register_with("a", p, tier(1)).await;
     let update = Update::new(NAMES, "a", MetadataUpdate::Replace(tier(2)));
     assert!(fixture.registry.update(update).await.is_ok());
-    let_go(&fixture, "a").await;
-    fixture.give_with("a", q, tier(3)).await;
-    fixture.end("q", q, ExitReason::Normal).await;
-    let told = batches(&mut subscription);
+    unregister(&fixture, "a").await;
+    fixture.register_with("a", q, tier(3)).await;
+    fixture.exit("q", q, ExitReason::Normal).await;
+    let received = batches(&mut subscription);
     let expected = [
         "held a {tier: 1}",
         "updated a {tier: 2}",
@@ -117,14 +117,14 @@ async fn a29_every_change_is_told_in_order_with_name_holder_and_metadata(fixture
         "held a {tier: 3}",
         "left a {tier: 3}",
     ];
-    assert_eq!(words(&told), expected.map(str::to_owned).to_vec());
-    let holders: Vec<_> = told
+    assert_eq!(words(&received), expected.map(str::to_owned).to_vec());
+    let holders: Vec<_> = received
         .iter()
         .flatten()
         .map(|change| change.entry().process)
         .collect();
     assert_eq!(holders, [p, p, p, q, q]);
-    let last = told.last().and_then(|batch| batch.last());
+    let last = received.last().and_then(|batch| batch.last());
     let exited = matches!(
         last,
         Some(RegistryChange::Unregistered {
@@ -134,7 +134,7 @@ async fn a29_every_change_is_told_in_order_with_name_holder_and_metadata(fixture
     );
     assert!(exited, "{last:?}");
     // A no-op update produces no notification.
-    fixture.give_with("b", p, tier(1)).await;
+    fixture.register_with("b", p, tier(1)).await;
     let update = Update::new(NAMES, "b", MetadataUpdate::Replace(tier(1)));
     assert!(fixture.registry.update(update).await.is_ok());
     assert_eq!(
@@ -154,57 +154,57 @@ async fn a30_filters_that_overlap_tell_a_change_once(fixture: Fixture) {
         assert_eq!(added, Ok(()));
         assert_eq!(snapshot(&mut subscription), []);
     }
-    let p = fixture.player("p");
-    fixture.give_with("k", p, tier(1)).await;
-    let_go(&fixture, "k").await;
+    let p = fixture.process("p");
+    fixture.register_with("k", p, tier(1)).await;
+    unregister(&fixture, "k").await;
     let expected = ["held k {tier: 1}", "left k {tier: 1}"];
-    let told = words(&batches(&mut subscription));
-    assert_eq!(told, expected.map(str::to_owned).to_vec());
+    let received = words(&batches(&mut subscription));
+    assert_eq!(received, expected.map(str::to_owned).to_vec());
 }
 
 async fn a31_a_filter_added_twice_is_taken_away_once(fixture: Fixture) {
     let mut subscription = watch(&fixture);
     assert_eq!(subscription.add(NAMES, Query::all()), Ok(()));
     assert!(subscription.try_next().is_none());
-    let p = fixture.player("p");
-    fixture.give("a", p).await;
+    let p = fixture.process("p");
+    fixture.register("a", p).await;
     assert_eq!(batches(&mut subscription).len(), 1);
     assert!(subscription.remove(NAMES, &Query::all()));
     assert!(!subscription.remove(NAMES, &Query::all()));
-    fixture.give("b", p).await;
+    fixture.register("b", p).await;
     assert_eq!(batches(&mut subscription), []);
 }
 
 async fn a32_a_process_is_told_of_its_own_registration(fixture: Fixture) {
-    let answers = fixture
+    let results = fixture
         .race(1, |context: Context, registry| async move {
             let mut subscription = registry.watch(NAMES, Query::all()).expect("it is open");
             assert!(snapshot(&mut subscription).is_empty());
-            let wanted = Registration::new(NAMES, "k", context.id());
-            let given = registry.register(wanted).await.expect("k is free");
-            (given.entry, batches(&mut subscription))
+            let registration = Registration::new(NAMES, "k", context.id());
+            let result = registry.register(registration).await.expect("k is free");
+            (result.entry, batches(&mut subscription))
         })
         .await;
-    for (entry, told) in answers {
-        assert_eq!(told, [vec![RegistryChange::Registered(entry)]]);
+    for (entry, received) in results {
+        assert_eq!(received, [vec![RegistryChange::Registered(entry)]]);
     }
 }
 
 async fn a34_the_end_of_a_process_is_one_batch_per_partition(fixture: Fixture) {
-    let p = fixture.player("p");
+    let p = fixture.process("p");
     for number in 0..30 {
-        fixture.give(&format!("k{number:02}"), p).await;
+        fixture.register(&format!("k{number:02}"), p).await;
     }
     let mut subscription = fixture
         .registry
         .watch(NAMES, Query::all())
         .expect("it is open");
     assert_eq!(snapshot(&mut subscription).len(), 30);
-    fixture.end("p", p, ExitReason::Killed).await;
-    let told = batches(&mut subscription);
+    fixture.exit("p", p, ExitReason::Killed).await;
+    let received = batches(&mut subscription);
     let partitions = fixture.registry.stats().partitions.len();
-    assert!(told.len() <= partitions, "{} batches", told.len());
-    let mut left = words(&told);
+    assert!(received.len() <= partitions, "{} batches", received.len());
+    let mut left = words(&received);
     left.sort_unstable();
     let expected: Vec<_> = (0..30)
         .map(|number| format!("left k{number:02} {{}}"))
@@ -214,16 +214,16 @@ async fn a34_the_end_of_a_process_is_one_batch_per_partition(fixture: Fixture) {
 
 async fn a35_one_change_is_a_batch_of_one(fixture: Fixture) {
     let mut subscription = watch(&fixture);
-    let p = fixture.player("p");
+    let p = fixture.process("p");
     for number in 0..10 {
-        fixture.give(&format!("k{number}"), p).await;
+        fixture.register(&format!("k{number}"), p).await;
     }
     fixture.join("g", p).await;
-    let refused = fixture
+    let rejected = fixture
         .registry
-        .register(Registration::new(NAMES, "k0", fixture.player("q")))
+        .register(Registration::new(NAMES, "k0", fixture.process("q")))
         .await;
-    assert!(refused.is_err());
+    assert!(rejected.is_err());
     let sizes: Vec<_> = batches(&mut subscription).iter().map(Vec::len).collect();
     assert_eq!(sizes, [1; 10]);
 }
@@ -232,12 +232,12 @@ async fn a52_waiting_for_a_name_ends_when_it_comes_or_at_the_limit(fixture: Fixt
     let limit = Duration::from_secs(3);
     // Measure the backend's background work in that time, such as polling its peers.
     let polls = fixture.bench.polls();
-    fixture.bench.pass(limit).await;
+    fixture.bench.sleep(limit).await;
     let idle = fixture.bench.polls() - polls;
     let start = fixture.bench.now();
     let polls = fixture.bench.polls();
-    let answer = fixture.registry.await_registered(NAMES, "k", limit).await;
-    assert_eq!(answer, Err(RegistryError::DeadlineExceeded { limit }));
+    let result = fixture.registry.await_registered(NAMES, "k", limit).await;
+    assert_eq!(result, Err(RegistryError::DeadlineExceeded { limit }));
     let passed = fixture.bench.now().since(start);
     assert!(
         passed >= limit && passed < limit + Duration::from_secs(1),
@@ -248,7 +248,7 @@ async fn a52_waiting_for_a_name_ends_when_it_comes_or_at_the_limit(fixture: Fixt
         work < idle + 5,
         "{work} polls of tasks while nothing happened, and {idle} without waiting"
     );
-    let p = fixture.player("p");
+    let p = fixture.process("p");
     let registry = fixture.registry.clone();
     let waiter = fixture.bench.start(
         steadfast::process::ProcessSpec::new("waiter"),
@@ -257,9 +257,9 @@ async fn a52_waiting_for_a_name_ends_when_it_comes_or_at_the_limit(fixture: Fixt
             assert!(entry.is_ok_and(|entry| entry.process == p));
         },
     );
-    fixture.bench.quiet().await;
+    fixture.bench.settle().await;
     let before = fixture.bench.now();
-    fixture.give("k", p).await;
+    fixture.register("k", p).await;
     assert_eq!(fixture.bench.exit_of(waiter).await, ExitReason::Normal);
     let passed = fixture.bench.now().since(before);
     assert!(passed < Duration::from_millis(10), "{passed:?}");
@@ -271,17 +271,17 @@ async fn a52_waiting_for_a_name_ends_when_it_comes_or_at_the_limit(fixture: Fixt
 }
 
 async fn a_snapshot_and_what_follows_have_no_gap_and_nothing_twice(fixture: Fixture) {
-    let told = fixture
+    let received = fixture
         .race(12, |context: Context, registry| async move {
             let name = format!("k{}", context.id().local);
-            let given = registry
+            let result = registry
                 .register(Registration::new(NAMES, name.clone(), context.id()))
                 .await;
-            assert!(given.is_ok(), "{given:?}");
+            assert!(result.is_ok(), "{result:?}");
             let mut subscription = registry.watch(NAMES, Query::all()).expect("it is open");
             let mut seen = snapshot(&mut subscription);
-            let wanted = Registration::new(NAMES, format!("{name}b"), context.id());
-            assert!(registry.register(wanted).await.is_ok());
+            let registration = Registration::new(NAMES, format!("{name}b"), context.id());
+            assert!(registry.register(registration).await.is_ok());
             context.runtime().sleep(Duration::from_millis(1)).await;
             for change in batches(&mut subscription).into_iter().flatten() {
                 match change {
@@ -303,7 +303,7 @@ async fn a_snapshot_and_what_follows_have_no_gap_and_nothing_twice(fixture: Fixt
             )
         })
         .await;
-    for (seen, there) in told {
+    for (seen, there) in received {
         assert_eq!(seen, there);
     }
     assert_eq!(fixture.registry.count(GROUPS, &Query::all()), Ok(0));

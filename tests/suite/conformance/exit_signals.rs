@@ -11,7 +11,7 @@ use steadfast::supervision::{
     SupervisorRef, SupervisorSpec,
 };
 
-use super::harness::{Cue, Fact, LONG, Ledger, Manner, Mark, Opening, STOP_LIMIT};
+use super::harness::{Command, JournalEntry, LONG, Mark, OnStart, OnStop, STOP_LIMIT, SharedLog};
 use super::{Bench, cases};
 
 cases! {
@@ -76,32 +76,35 @@ async fn c47_a_supervisor_learns_every_reason_once(bench: Bench) {
         chain.to_string().as_str(),
         "error: no configuration: no such file"
     );
-    for (cue, reason) in [
-        (Some(Cue::End(ExitReason::Normal)), ExitReason::Normal),
-        (Some(Cue::End(ExitReason::SHUTDOWN)), ExitReason::SHUTDOWN),
+    for (command, reason) in [
+        (Some(Command::Exit(ExitReason::Normal)), ExitReason::Normal),
         (
-            Some(Cue::End(ExitReason::Shutdown(Some("7 left".into())))),
+            Some(Command::Exit(ExitReason::SHUTDOWN)),
+            ExitReason::SHUTDOWN,
+        ),
+        (
+            Some(Command::Exit(ExitReason::Shutdown(Some("7 left".into())))),
             ExitReason::Shutdown(Some("7 left".into())),
         ),
-        (Some(Cue::End(chain.clone())), chain),
-        (Some(Cue::Panic("boom")), boom()),
+        (Some(Command::Exit(chain.clone())), chain),
+        (Some(Command::Panic("boom")), boom()),
         (None, ExitReason::Killed),
     ] {
         let (mark, old) = (bench.mark(), process_of(&top, "a").await);
-        match cue {
-            Some(cue) => bench.cue("a", cue),
+        match command {
+            Some(command) => bench.command("a", command),
             None => bench.node().kill(old),
         }
         let exit = format!("exit a: {reason}");
-        bench.told(top.id(), mark, &[&exit, "start a"]).await;
-        assert_eq!(bench.seen(old), [(top.id(), reason.clone())]);
+        bench.assert_log(top.id(), mark, &[&exit, "start a"]).await;
+        assert_eq!(bench.observed_exits(old), [(top.id(), reason.clone())]);
         // An abnormal end is reported once, with the reason and the process.
         let reported = bench.incidents(mark);
         assert_eq!(reported.len(), usize::from(reason.is_abnormal()));
         for (severity, what) in reported {
             assert_eq!(severity, Severity::Warning);
-            let told = what.contains(&reason.to_string()) && what.contains(&old.to_string());
-            assert!(told, "{what}");
+            let writer = what.contains(&reason.to_string()) && what.contains(&old.to_string());
+            assert!(writer, "{what}");
         }
     }
 }
@@ -109,27 +112,27 @@ async fn c47_a_supervisor_learns_every_reason_once(bench: Bench) {
 async fn c47_a_panic_before_a_child_is_up_is_told_with_its_text(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(100, LONG);
     let top = bench.supervise(spec).await;
-    bench.next_openings("a", [Opening::Panic("no luck")]);
+    bench.script_starts("a", [OnStart::Panic("no luck")]);
     let mark = bench.mark();
     let failed = top.start_child(bench.worker("a")).await;
     let reason = ExitReason::Panic("no luck".into());
-    let told = Some(StartChildError::Failed(reason.clone()));
-    assert_eq!(failed.err(), told);
+    let writer = Some(StartChildError::Failed(reason.clone()));
+    assert_eq!(failed.err(), writer);
     let process = bench.spawned(mark, "top/a").await;
     let once = vec![(top.id(), reason)];
-    assert_eq!(bench.seen(process), once);
+    assert_eq!(bench.observed_exits(process), once);
     // The error was returned to the caller, so no incident is reported.
     assert_eq!(bench.incidents(mark), []);
 
     // During a restart there is no caller.
     top.start_child(bench.worker("a")).await.expect("it starts");
-    bench.next_openings("a", [Opening::Panic("no luck")]);
+    bench.script_starts("a", [OnStart::Panic("no luck")]);
     let mark = bench.mark();
-    bench.cue("a", Cue::End(ExitReason::Normal));
-    let story = ["exit a: normal", "fail a: panic: no luck", "start a"];
-    bench.told(top.id(), mark, &story).await;
+    bench.command("a", Command::Exit(ExitReason::Normal));
+    let expected = ["exit a: normal", "fail a: panic: no luck", "start a"];
+    bench.assert_log(top.id(), mark, &expected).await;
     let process = bench.spawned(mark, "top/a").await;
-    assert_eq!(bench.seen(process), once);
+    assert_eq!(bench.observed_exits(process), once);
     assert_eq!(bench.incidents(mark).len(), 1);
 }
 
@@ -143,7 +146,7 @@ async fn c47_a_panic_while_a_child_stops_is_told_with_its_text(bench: Bench) {
     let (mark, process) = (bench.mark(), process_of(&top, "a").await);
     assert_eq!(top.terminate_child("a").await, Ok(()));
     let reason = ExitReason::Panic("not now".into());
-    assert_eq!(bench.seen(process), [(top.id(), reason)]);
+    assert_eq!(bench.observed_exits(process), [(top.id(), reason)]);
     let reported = bench.incidents(mark);
     assert_eq!(reported.len(), 1);
     let (severity, what) = &reported[0];
@@ -155,19 +158,19 @@ async fn c47_a_panic_while_a_child_stops_is_told_with_its_text(bench: Bench) {
 fn listener(
     bench: &Bench,
     first: impl FnOnce(&Context) + Send + 'static,
-) -> (ProcessId, Ledger<Signal>) {
-    let ledger = Ledger::default();
-    let heard = ledger.clone();
+) -> (ProcessId, SharedLog<Signal>) {
+    let log = SharedLog::default();
+    let signals = log.clone();
     let spec = ProcessSpec::new("listener").trap_exit(true);
     let process = bench.start(spec, |context| async move {
         first(&context);
-        listen(context, heard).await
+        listen(context, signals).await
     });
-    (process, ledger)
+    (process, log)
 }
 
 /// Records signals until the process receives an exit request.
-async fn listen(context: Context, heard: Ledger<Signal>) -> ExitReason {
+async fn listen(context: Context, signals: SharedLog<Signal>) -> ExitReason {
     loop {
         let signal = context.signal().await;
         if let Signal::Exit {
@@ -178,11 +181,11 @@ async fn listen(context: Context, heard: Ledger<Signal>) -> ExitReason {
         {
             return reason;
         }
-        heard.write(signal);
+        signals.write(signal);
     }
 }
 
-fn end_of(process: ProcessId, reason: ExitReason) -> Signal {
+fn link_exit(process: ProcessId, reason: ExitReason) -> Signal {
     Signal::Exit {
         from: Some(process),
         reason,
@@ -196,44 +199,44 @@ async fn c49_linking_twice_gives_one_notice(bench: Bench) {
         .child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let target = process_of(&top, "a").await;
-    let (first, heard) = listener(&bench, move |context| {
+    let (first, signals) = listener(&bench, move |context| {
         context.link(target);
         context.link(target);
     });
     // A link has no direction: this one is there already, and the third is another's.
-    let (_, heard_by_other) = listener(&bench, move |context| {
+    let (_, other_signals) = listener(&bench, move |context| {
         context.link(first);
         context.link(target);
         context.link(first);
     });
-    bench.quiet().await;
-    bench.cue("a", Cue::Panic("boom"));
+    bench.settle().await;
+    bench.command("a", Command::Panic("boom"));
     bench.exit_of(target).await;
-    bench.quiet().await;
-    let once = vec![end_of(target, boom())];
-    assert_eq!(heard.take(), once);
-    assert_eq!(heard_by_other.take(), once);
+    bench.settle().await;
+    let once = vec![link_exit(target, boom())];
+    assert_eq!(signals.take(), once);
+    assert_eq!(other_signals.take(), once);
 
     // The restarted child is a new process without links.
-    bench.cue("a", Cue::Panic("boom"));
-    bench.quiet().await;
-    assert_eq!(heard.take(), []);
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
+    assert_eq!(signals.take(), []);
 }
 
 async fn c49_unlinking_once_undoes_linking_twice(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let target = process_of(&top, "a").await;
-    let (_, heard) = listener(&bench, move |context| {
+    let (_, signals) = listener(&bench, move |context| {
         context.link(target);
         context.link(target);
         context.unlink(target);
     });
-    bench.quiet().await;
-    bench.cue("a", Cue::Panic("boom"));
+    bench.settle().await;
+    bench.command("a", Command::Panic("boom"));
     bench.exit_of(target).await;
-    bench.quiet().await;
-    assert_eq!(heard.take(), []);
+    bench.settle().await;
+    assert_eq!(signals.take(), []);
 }
 
 async fn c49_a_child_linked_to_its_supervisor_is_seen_once(bench: Bench) {
@@ -242,20 +245,22 @@ async fn c49_a_child_linked_to_its_supervisor_is_seen_once(bench: Bench) {
         let parent = journal.parent_of(context.id()).expect("it has a parent");
         context.link(parent);
         context.link(parent);
-        control.clone().play("a".into(), Manner::Plain, context)
+        control
+            .clone()
+            .run_child("a".into(), OnStop::Untrapped, context)
     });
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, LONG)
         .child(child);
     let top = bench.supervise(spec).await;
-    bench.quiet().await;
+    bench.settle().await;
     for _ in 0..3 {
         let (mark, old) = (bench.mark(), process_of(&top, "a").await);
-        bench.cue("a", Cue::Panic("boom"));
+        bench.command("a", Command::Panic("boom"));
         bench
-            .told(top.id(), mark, &["exit a: panic: boom", "start a"])
+            .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
             .await;
-        assert_eq!(bench.seen(old), [(top.id(), boom())]);
+        assert_eq!(bench.observed_exits(old), [(top.id(), boom())]);
         assert_eq!(bench.incidents(mark).len(), 1);
     }
 }
@@ -273,17 +278,17 @@ async fn c49_a_child_that_moved_is_none_of_its_old_supervisors_business(bench: B
     let moved = moved.expect("it starts").process;
 
     let mark = bench.mark();
-    bench.cue("a", Cue::Panic("boom"));
+    bench.command("a", Command::Panic("boom"));
     bench
-        .told(new.id(), mark, &["exit a: panic: boom", "start a"])
+        .assert_log(new.id(), mark, &["exit a: panic: boom", "start a"])
         .await;
-    bench.told(old.id(), mark, &[]).await;
-    assert_eq!(bench.seen(moved), [(new.id(), boom())]);
+    bench.assert_log(old.id(), mark, &[]).await;
+    assert_eq!(bench.observed_exits(moved), [(new.id(), boom())]);
 
     let again = process_of(&new, "a").await;
     bench.node().kill(old.id());
     bench.exit_of(old.id()).await;
-    bench.quiet().await;
+    bench.settle().await;
     assert!(bench.node().is_alive(again));
     let stopped = new.stop(STOP_LIMIT).await;
     assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
@@ -295,9 +300,9 @@ async fn c50_a_withdrawn_monitor_takes_back_a_notice_that_is_queued(bench: Bench
     let target = process_of(&top, "a").await;
     let control = bench.clone();
     bench
-        .perform(move |context| async move {
+        .run_process(move |context| async move {
             let (kept, withdrawn) = (context.monitor(target), context.monitor(target));
-            control.cue("a", Cue::Panic("boom"));
+            control.command("a", Command::Panic("boom"));
             control.exit_of(target).await;
             // Both notices are there by now.
             context.demonitor(withdrawn);
@@ -318,11 +323,11 @@ async fn c50_each_monitor_gives_its_own_notice(bench: Bench) {
     let target = process_of(&top, "a").await;
     let control = bench.clone();
     bench
-        .perform(move |context| async move {
+        .run_process(move |context| async move {
             let mut monitors = vec![context.monitor(target), context.monitor(target)];
-            control.cue("a", Cue::Panic("boom"));
+            control.command("a", Command::Panic("boom"));
             control.exit_of(target).await;
-            control.quiet().await;
+            control.settle().await;
             while let Some(Signal::Down { monitor, .. }) = context.try_signal() {
                 let place = monitors.iter().position(|known| *known == monitor);
                 monitors.remove(place.expect("it is one of ours, once"));
@@ -333,32 +338,32 @@ async fn c50_each_monitor_gives_its_own_notice(bench: Bench) {
 }
 
 /// Returns a child that records its signals.
-fn hearer(name: &'static str, heard: &Ledger<Signal>) -> ChildSpec {
-    let heard = heard.clone();
-    let body = move |context| listen(context, heard.clone());
+fn signal_recorder(name: &'static str, signals: &SharedLog<Signal>) -> ChildSpec {
+    let signals = signals.clone();
+    let body = move |context| listen(context, signals.clone());
     ChildSpec::worker(name, body).trap_exit(true)
 }
 
 async fn c55_a_supervised_restart_is_no_news_for_peers(bench: Bench) {
-    let heard = Ledger::default();
+    let signals = SharedLog::default();
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, LONG)
-        .child(hearer("a", &heard).peers(["b"]))
+        .child(signal_recorder("a", &signals).peers(["b"]))
         .child(bench.worker("b"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
     for _ in 0..3 {
-        bench.next_openings("b", [Opening::Fail("no")]);
-        bench.cue("b", Cue::Panic("boom"));
-        bench.quiet().await;
+        bench.script_starts("b", [OnStart::Fail("no")]);
+        bench.command("b", Command::Panic("boom"));
+        bench.settle().await;
     }
     let once = ["exit b: panic: boom", "fail b: error: no", "start b"];
-    bench.told(top.id(), mark, &once.repeat(3)).await;
-    assert_eq!(heard.take(), []);
+    bench.assert_log(top.id(), mark, &once.repeat(3)).await;
+    assert_eq!(signals.take(), []);
     // Nor is the end of the supervisor with all of them.
     let stopped = top.stop(STOP_LIMIT).await;
     assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
-    assert_eq!(heard.take(), []);
+    assert_eq!(signals.take(), []);
 }
 
 async fn c55_peers_are_told_of_an_end_for_good_once(bench: Bench) {
@@ -366,9 +371,9 @@ async fn c55_peers_are_told_of_an_end_for_good_once(bench: Bench) {
         intensity: 0,
         period: LONG,
     };
-    let normal = || Some(Cue::End(ExitReason::Normal));
-    let panic = || Some(Cue::Panic("boom"));
-    for (restart, own_limit, cue, reason) in [
+    let normal = || Some(Command::Exit(ExitReason::Normal));
+    let panic = || Some(Command::Panic("boom"));
+    for (restart, own_limit, command, reason) in [
         (Restart::Transient, None, normal(), ExitReason::Normal),
         (Restart::Temporary, None, normal(), ExitReason::Normal),
         (Restart::Temporary, None, panic(), boom()),
@@ -377,30 +382,33 @@ async fn c55_peers_are_told_of_an_end_for_good_once(bench: Bench) {
         (Restart::Permanent, None, None, ExitReason::SHUTDOWN),
     ] {
         // The peer relation is symmetric and affects no other child.
-        let (declared, declaring, stranger) =
-            (Ledger::default(), Ledger::default(), Ledger::default());
+        let (declared, declaring, unrelated) = (
+            SharedLog::default(),
+            SharedLog::default(),
+            SharedLog::default(),
+        );
         let mut b = bench.worker("b").restart(restart).peers(["a"]);
         if let Some(limit) = own_limit {
             b = b.limit(limit);
         }
         let spec = SupervisorSpec::new(Strategy::OneForOne)
             .intensity(100, LONG)
-            .child(hearer("a", &declared))
+            .child(signal_recorder("a", &declared))
             .child(b)
-            .child(hearer("c", &declaring).peers(["b"]))
-            .child(hearer("d", &stranger).peers(["a", "c"]));
+            .child(signal_recorder("c", &declaring).peers(["b"]))
+            .child(signal_recorder("d", &unrelated).peers(["a", "c"]));
         let top = bench.supervise(spec).await;
         let process = process_of(&top, "b").await;
-        match cue {
-            Some(cue) => bench.cue("b", cue),
+        match command {
+            Some(command) => bench.command("b", command),
             None => assert_eq!(top.terminate_child("b").await, Ok(())),
         }
         bench.exit_of(process).await;
-        bench.quiet().await;
-        let once = vec![end_of(process, reason)];
+        bench.settle().await;
+        let once = vec![link_exit(process, reason)];
         assert_eq!(declared.take(), once);
         assert_eq!(declaring.take(), once);
-        assert_eq!(stranger.take(), []);
+        assert_eq!(unrelated.take(), []);
         let stopped = top.stop(STOP_LIMIT).await;
         assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
         assert_eq!(declared.take(), []);
@@ -415,12 +423,12 @@ async fn c55_a_peer_that_does_not_trap_exits_ends_too(bench: Bench) {
         .child(bench.worker("c").shutdown(ShutdownPolicy::Brutal));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
-    bench.cue("b", Cue::Panic("boom"));
+    bench.command("b", Command::Panic("boom"));
     // It is a child like any other, so it is restarted.
-    let story = ["exit b: panic: boom", "exit a: panic: boom", "start a"];
-    bench.told(top.id(), mark, &story).await;
-    let restarts = bench.since(Mark::default(), |facts| {
-        let events = facts.iter().filter_map(Fact::supervision);
+    let expected = ["exit b: panic: boom", "exit a: panic: boom", "start a"];
+    bench.assert_log(top.id(), mark, &expected).await;
+    let restarts = bench.since(Mark::default(), |entries| {
+        let events = entries.iter().filter_map(JournalEntry::supervision);
         events
             .filter(|event| matches!(event, SupervisionEvent::RestartScheduled { .. }))
             .count()

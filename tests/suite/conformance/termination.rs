@@ -14,7 +14,9 @@ use steadfast::supervision::{
     Strategy, SupervisorCallError, SupervisorRef, SupervisorSpec,
 };
 
-use super::harness::{Cue, Fact, LONG, LONG_BACKOFF, Ledger, Manner, Mark, Opening, STOP_LIMIT};
+use super::harness::{
+    Command, JournalEntry, LONG, LONG_BACKOFF, Mark, OnStart, OnStop, STOP_LIMIT, SharedLog,
+};
 use super::{Bench, cases};
 
 cases! {
@@ -39,15 +41,15 @@ const SECOND: Duration = Duration::from_secs(1);
 const STEP: Duration = Duration::from_millis(1);
 
 /// Starts a tree with every kind of descendant, each slow to stop.
-async fn grow(bench: &Bench) -> (SupervisorRef, TaskSupervisorRef) {
-    let slow = Manner::Linger(SECOND);
-    let deep = SupervisorSpec::new(Strategy::OneForAll).child(bench.player("deep", slow.clone()));
+async fn start_tree(bench: &Bench) -> (SupervisorRef, TaskSupervisorRef) {
+    let slow = OnStop::ExitAfter(SECOND);
+    let deep = SupervisorSpec::new(Strategy::OneForAll).child(bench.scripted("deep", slow.clone()));
     let inner = SupervisorSpec::new(Strategy::RestForOne)
-        .child(bench.player("b", slow.clone()))
+        .child(bench.scripted("b", slow.clone()))
         .child(ChildSpec::supervisor("deeper", deep));
     let (tasks, started) = TaskSupervisor::child_spec("tasks", TaskSupervisorOptions::default());
     let spec = SupervisorSpec::new(Strategy::OneForOne)
-        .child(bench.player("a", slow.clone()))
+        .child(bench.scripted("a", slow.clone()))
         .child(ChildSpec::supervisor("inner", inner))
         .child(ChildSpec::dynamic_supervisor(
             "pool",
@@ -57,12 +59,12 @@ async fn grow(bench: &Bench) -> (SupervisorRef, TaskSupervisorRef) {
     let top = bench.supervise(spec).await;
     let pool = top.child_dynamic_supervisor("pool").await.expect("it runs");
     for name in ["p", "q"] {
-        let child = bench.player(name, slow.clone());
+        let child = bench.scripted(name, slow.clone());
         pool.start_child(child).await.expect("it starts");
     }
     let tasks = started.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             for _ in 0..3 {
                 let task = started.start_child(&context, "t", |own| async move {
                     own.trap_exit(true);
@@ -74,19 +76,19 @@ async fn grow(bench: &Bench) -> (SupervisorRef, TaskSupervisorRef) {
             }
         })
         .await;
-    bench.quiet().await;
+    bench.settle().await;
     // Five supervisors, five workers, three tasks.
-    assert_eq!(bench.living().len(), 13);
+    assert_eq!(bench.live_processes().len(), 13);
     (top, tasks)
 }
 
 async fn c45_when_a_stop_returns_every_descendant_is_gone(bench: Bench) {
-    let (top, tasks) = grow(&bench).await;
+    let (top, tasks) = start_tree(&bench).await;
     let mark = bench.mark();
     let stopped = top.stop(STOP_LIMIT).await;
     // They are gone as soon as the stop returns.
     assert_eq!(bench.node().process_count(), 0);
-    assert_eq!(bench.living().len(), 0);
+    assert_eq!(bench.live_processes().len(), 0);
     assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
     let ends = bench.exits(mark);
     assert_eq!(ends.len(), 13);
@@ -100,7 +102,7 @@ async fn c45_when_a_stop_returns_every_descendant_is_gone(bench: Bench) {
 async fn c45_when_a_nested_supervisor_was_terminated_its_descendants_are_gone_and_no_others(
     bench: Bench,
 ) {
-    let (top, _) = grow(&bench).await;
+    let (top, _) = start_tree(&bench).await;
     let inner = top.child_supervisor("inner").await.expect("it runs");
     let mark = bench.mark();
     assert_eq!(top.terminate_child("inner").await, Ok(()));
@@ -109,35 +111,35 @@ async fn c45_when_a_nested_supervisor_was_terminated_its_descendants_are_gone_an
     assert_eq!(ends.len(), 4);
     let last = ends.last().map(|(process, _)| *process);
     assert_eq!(last, Some(inner.id()));
-    assert_eq!(bench.living().len(), 9);
+    assert_eq!(bench.live_processes().len(), 9);
 }
 
 async fn c45_when_a_stop_had_to_kill_every_descendant_is_gone(bench: Bench) {
-    let defiant = bench.player("b", Manner::Defy);
+    let defiant = bench.scripted("b", OnStop::Ignore);
     let inner = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("a"))
         .child(defiant.shutdown(ShutdownPolicy::Infinite));
     let spec =
         SupervisorSpec::new(Strategy::OneForOne).child(ChildSpec::supervisor("inner", inner));
     let top = bench.supervise(spec).await;
-    let began = bench.now();
+    let started_at = bench.now();
     let stopped = top.stop(5 * SECOND).await;
     assert_eq!(bench.node().process_count(), 0);
     let limit = 5 * SECOND;
     assert_eq!(stopped, Err(StopError::Killed { limit }));
-    let took = bench.now().since(began);
+    let took = bench.now().since(started_at);
     assert!(took >= limit && took < limit + STEP, "{took:?}");
     assert_eq!(top.stop(STOP_LIMIT).await, Err(StopError::Gone));
 }
 
 async fn c46_the_kill_of_a_supervisor_ends_all_below_it(bench: Bench) {
-    let (top, _) = grow(&bench).await;
-    let (mark, began) = (bench.mark(), bench.now());
+    let (top, _) = start_tree(&bench).await;
+    let (mark, started_at) = (bench.mark(), bench.now());
     bench.node().kill(top.id());
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::Killed);
     // No descendant outlives it, not even those that are slow to stop.
     assert_eq!(bench.node().process_count(), 0);
-    assert!(bench.now().since(began) < STEP);
+    assert!(bench.now().since(started_at) < STEP);
     let ends = bench.exits(mark);
     assert_eq!(ends.len(), 13);
     let last = ends.last().map(|(process, _)| *process);
@@ -149,21 +151,21 @@ async fn c46_the_kill_of_a_supervisor_ends_all_below_it(bench: Bench) {
 async fn c46_the_kill_of_a_nested_supervisor_ends_all_below_it_before_it_is_restarted(
     bench: Bench,
 ) {
-    let (top, _) = grow(&bench).await;
+    let (top, _) = start_tree(&bench).await;
     let inner = top.child_supervisor("inner").await.expect("it runs");
     let mark = bench.mark();
     bench.node().kill(inner.id());
     bench
-        .told(top.id(), mark, &["exit inner: killed", "start inner"])
+        .assert_log(top.id(), mark, &["exit inner: killed", "start inner"])
         .await;
     let ends = bench.exits(mark);
     assert_eq!(ends.len(), 4);
-    assert_eq!(bench.living().len(), 13);
+    assert_eq!(bench.live_processes().len(), 13);
     // Every exit precedes the first start.
-    let order = bench.since(mark, |facts| {
-        let ends_and_starts = facts.iter().filter_map(|fact| match fact.exited() {
+    let order = bench.since(mark, |entries| {
+        let ends_and_starts = entries.iter().filter_map(|entry| match entry.exited() {
             Some(_) => Some("end"),
-            None => is_spawn(fact).then_some("start"),
+            None => is_spawn(entry).then_some("start"),
         });
         ends_and_starts.collect::<Vec<_>>()
     });
@@ -173,36 +175,38 @@ async fn c46_the_kill_of_a_nested_supervisor_ends_all_below_it_before_it_is_rest
     assert_eq!(order, expected.to_vec());
 }
 
-fn is_spawn(fact: &Fact) -> bool {
+fn is_spawn(entry: &JournalEntry) -> bool {
     use steadfast::event::{Event, ProcessEvent};
-    matches!(fact.event, Event::Process(ProcessEvent::Spawned { .. }))
+    matches!(entry.event, Event::Process(ProcessEvent::Spawned { .. }))
 }
 
 /// Waits until `supervisor` has begun to stop.
 async fn stopping(bench: &Bench, supervisor: ProcessId) {
-    let begun = |fact: &Fact| {
-        let Some(SupervisionEvent::SupervisorStopping { supervisor, .. }) = fact.supervision()
+    let started_at = |entry: &JournalEntry| {
+        let Some(SupervisionEvent::SupervisorStopping { supervisor, .. }) = entry.supervision()
         else {
             return None;
         };
         Some(*supervisor)
     };
-    let look = |facts: &[Fact]| {
-        let mut begun = facts.iter().filter_map(begun);
-        begun.find(|stopping| *stopping == supervisor).map(drop)
+    let look = |entries: &[JournalEntry]| {
+        let mut started_at = entries.iter().filter_map(started_at);
+        started_at
+            .find(|stopping| *stopping == supervisor)
+            .map(drop)
     };
     bench.until("the supervisor stops", look).await;
 }
 
 /// How many processes were started since `mark`.
 fn spawns(bench: &Bench, mark: Mark) -> usize {
-    bench.since(mark, |facts| {
-        facts.iter().filter(|fact| is_spawn(fact)).count()
+    bench.since(mark, |entries| {
+        entries.iter().filter(|entry| is_spawn(entry)).count()
     })
 }
 
 async fn c59_a_static_supervisor_that_stops_takes_no_children(bench: Bench) {
-    let slow = bench.player("slow", Manner::Linger(2 * SECOND));
+    let slow = bench.scripted("slow", OnStop::ExitAfter(2 * SECOND));
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("stopped"))
         .child(slow);
@@ -222,7 +226,7 @@ async fn c59_a_static_supervisor_that_stops_takes_no_children(bench: Bench) {
     let terminated = top.terminate_child("slow").await;
     assert_eq!(terminated, Err(stopping.into()));
     // Read-only calls are served until it exits.
-    let children = top.which_children().await.expect("it answers");
+    let children = top.which_children().await.expect("the supervisor responds");
     assert_eq!(children.len(), 2);
 
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
@@ -233,7 +237,7 @@ async fn c59_a_static_supervisor_that_stops_takes_no_children(bench: Bench) {
 
 async fn c59_a_dynamic_supervisor_that_stops_takes_no_children(bench: Bench) {
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
-    let slow = bench.player("slow", Manner::Linger(2 * SECOND));
+    let slow = bench.scripted("slow", OnStop::ExitAfter(2 * SECOND));
     let slow = top.start_child(slow).await.expect("it starts").process;
     bench.node().exit(top.id(), &ExitReason::SHUTDOWN);
     stopping(&bench, top.id()).await;
@@ -250,30 +254,30 @@ async fn c59_a_start_in_progress_is_cancelled_by_a_stop(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
     let fixed = bench.supervise(spec).await;
     let dynamic = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
-    bench.next_openings("hung", [Opening::Hang, Opening::Hang]);
-    let answers = Ledger::<Option<StartChildError>>::default();
+    bench.script_starts("hung", [OnStart::Hang, OnStart::Hang]);
+    let results = SharedLog::<Option<StartChildError>>::default();
 
-    let (top, child, told) = (fixed.clone(), bench.worker("hung"), answers.clone());
+    let (top, child, writer) = (fixed.clone(), bench.worker("hung"), results.clone());
     bench.start(ProcessSpec::new("starter"), |_| async move {
-        told.write(top.start_child(child).await.err());
+        writer.write(top.start_child(child).await.err());
     });
-    let (top, child, told) = (dynamic.clone(), bench.worker("hung"), answers.clone());
+    let (top, child, writer) = (dynamic.clone(), bench.worker("hung"), results.clone());
     bench.start(ProcessSpec::new("starter"), |_| async move {
-        told.write(top.start_child(child).await.err());
+        writer.write(top.start_child(child).await.err());
     });
     bench.spawned(Mark::default(), "top/hung").await;
     bench.spawned(Mark::default(), "dynamic/hung#1").await;
-    bench.quiet().await;
+    bench.settle().await;
 
-    let began = bench.now();
+    let started_at = bench.now();
     let stopped = fixed.stop(STOP_LIMIT).await;
     assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
     let stopped = dynamic.stop(STOP_LIMIT).await;
     assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
-    assert!(bench.now().since(began) < STEP);
-    bench.quiet().await;
+    assert!(bench.now().since(started_at) < STEP);
+    bench.settle().await;
     let cancelled = Some(StartChildError::Call(SupervisorCallError::Stopping));
-    assert_eq!(answers.take(), [cancelled.clone(), cancelled]);
+    assert_eq!(results.take(), [cancelled.clone(), cancelled]);
     assert_eq!(bench.node().process_count(), 0);
 }
 
@@ -281,9 +285,9 @@ async fn c59_a_task_supervisor_that_stops_takes_no_tasks(bench: Bench) {
     let tasks = TaskSupervisor::start(bench.node(), "tasks", TaskSupervisorOptions::default());
     let tasks = tasks.expect("it starts");
     let supervisor = tasks.id().expect("it runs");
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let slow = tasks.start_child(&context, "slow", |own| async move {
                 own.trap_exit(true);
                 let reason = own.exit_requested().await;
@@ -291,36 +295,36 @@ async fn c59_a_task_supervisor_that_stops_takes_no_tasks(bench: Bench) {
                 reason
             });
             slow.expect("it starts");
-            watched.quiet().await;
+            observer.settle().await;
             context.exit(supervisor, &ExitReason::SHUTDOWN);
-            stopping(&watched, supervisor).await;
-            let mark = watched.mark();
-            let refused = tasks.start_child(&context, "new", |_| async {});
-            assert_eq!(refused, Err(StartTaskError::Stopping));
-            let refused = tasks.spawn_async(&context, "new", |_| async {});
-            assert_eq!(refused.err(), Some(StartTaskError::Stopping));
-            watched.exit_of(supervisor).await;
-            let refused = tasks.spawn_async_nolink(&context, "new", |_| async {});
-            assert_eq!(refused.err(), Some(StartTaskError::NotRunning));
-            assert_eq!(spawns(&watched, mark), 0);
+            stopping(&observer, supervisor).await;
+            let mark = observer.mark();
+            let rejected = tasks.start_child(&context, "new", |_| async {});
+            assert_eq!(rejected, Err(StartTaskError::Stopping));
+            let rejected = tasks.spawn_async(&context, "new", |_| async {});
+            assert_eq!(rejected.err(), Some(StartTaskError::Stopping));
+            observer.exit_of(supervisor).await;
+            let rejected = tasks.spawn_async_nolink(&context, "new", |_| async {});
+            assert_eq!(rejected.err(), Some(StartTaskError::NotRunning));
+            assert_eq!(spawns(&observer, mark), 0);
         })
         .await;
 }
 
 async fn c59_a_node_that_stops_takes_no_processes(bench: Bench) {
-    let answers = Ledger::default();
-    let told = answers.clone();
+    let results = SharedLog::default();
+    let writer = results.clone();
     let spec = ProcessSpec::new("last").trap_exit(true);
     bench.start(spec, |context| async move {
         context.exit_requested().await;
-        let refused = context.node().start(ProcessSpec::new("late"), |_| async {});
-        told.write(refused.err());
+        let rejected = context.node().start(ProcessSpec::new("late"), |_| async {});
+        writer.write(rejected.err());
     });
     assert!(
         bench.node().stop(STOP_LIMIT).await,
         "nothing had to be killed"
     );
-    assert_eq!(answers.take_one(), Some(SpawnError::ParentEnding));
+    assert_eq!(results.take_one(), Some(SpawnError::ParentEnding));
     let late = bench.node().start(ProcessSpec::new("late"), |_| async {});
     assert_eq!(late.err(), Some(SpawnError::ParentEnding));
 }
@@ -333,7 +337,7 @@ async fn c61_a_supervisor_without_children_ends_by_itself_if_told_to(bench: Benc
     let stays = bench
         .supervise(SupervisorSpec::new(Strategy::OneForOne))
         .await;
-    bench.pass(LONG).await;
+    bench.sleep(LONG).await;
     assert!(bench.node().is_alive(stays.id()));
 }
 
@@ -344,13 +348,13 @@ async fn c61_a_supervisor_ends_with_its_last_child_if_told_to(bench: Bench) {
         .child(bench.worker("b").restart(Restart::Temporary))
         .child(bench.worker("c"));
     let top = bench.supervise(spec).await;
-    bench.cue("a", Cue::End(ExitReason::Normal));
-    bench.quiet().await;
+    bench.command("a", Command::Exit(ExitReason::Normal));
+    bench.settle().await;
     // Terminating a child on request does not count as its own exit.
     assert_eq!(top.terminate_child("c").await, Ok(()));
-    bench.quiet().await;
+    bench.settle().await;
     assert!(bench.node().is_alive(top.id()));
-    bench.cue("b", Cue::Panic("boom"));
+    bench.command("b", Command::Panic("boom"));
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
 }
 
@@ -361,35 +365,35 @@ async fn c61_a_child_that_is_to_come_back_keeps_its_supervisor(bench: Bench) {
         .child(bench.worker("a").restart(Restart::Transient));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
-    bench.cue("a", Cue::Panic("boom"));
-    bench.pass(LONG / 2).await;
+    bench.command("a", Command::Panic("boom"));
+    bench.sleep(LONG / 2).await;
     assert!(bench.node().is_alive(top.id()));
-    bench.pass(LONG).await;
+    bench.sleep(LONG).await;
     bench
-        .told(top.id(), mark, &["exit a: panic: boom", "start a"])
+        .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
         .await;
-    bench.cue("a", Cue::End(ExitReason::Normal));
+    bench.command("a", Command::Exit(ExitReason::Normal));
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
 }
 
 async fn c61_a_receiver_learns_that_its_last_address_is_gone(bench: Bench) {
-    let addresses = Ledger::default();
-    let handed = addresses.clone();
+    let addresses = SharedLog::default();
+    let writer = addresses.clone();
     let receiver = bench.start(ProcessSpec::new("receiver"), |context| async move {
         let (address, mut mailbox) = context.mailbox::<u32>(4, FullPolicy::Reject);
-        handed.write(address);
+        writer.write(address);
         let mut received = Vec::new();
         while let Some(message) = mailbox.receive().await {
             received.push(message);
         }
         assert_eq!(received, [1, 2]);
     });
-    bench.quiet().await;
+    bench.settle().await;
     let first = addresses.take_one();
     let second = first.clone();
     first.try_send(1).expect("there is room");
     drop(first);
-    bench.quiet().await;
+    bench.settle().await;
     assert!(bench.node().is_alive(receiver));
     second.try_send(2).expect("there is room");
     drop(second);

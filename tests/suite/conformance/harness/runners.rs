@@ -14,7 +14,7 @@ use steadfast_sim::{BoxFuture, World};
 use super::bench::Bench;
 use super::cluster::{Cluster, SCHEDULES};
 use super::journal::{Journal, last_lines};
-use super::witness::Witness;
+use super::recording_runtime::RecordingRuntime;
 
 /// Generates a test of each named case on each runtime.
 macro_rules! cases {
@@ -60,7 +60,7 @@ macro_rules! cases_on_threads {
 pub(crate) use cases_on_threads;
 
 /// Timeout for awaiting an event in virtual time.
-pub(super) const PATIENCE: Duration = Duration::from_secs(3600);
+pub(super) const WAIT_LIMIT: Duration = Duration::from_secs(3600);
 
 /// A case with its type erased, so that the code that runs it is compiled once.
 pub(crate) type Case<T = Bench> = Arc<dyn Fn(T) -> BoxFuture<'static, ()> + Send + Sync>;
@@ -85,16 +85,21 @@ pub(crate) fn paused_executor() -> tokio::runtime::Runtime {
 /// Runs a case on tokio, on one thread with paused time.
 pub(crate) fn on_tokio(case: &Case) {
     let journal = Journal::default();
-    judge(&on_executor(&paused_executor(), &journal, case, PATIENCE));
+    check_trace(&on_executor(&paused_executor(), &journal, case, WAIT_LIMIT));
 }
 
 /// Like [`on_tokio`], but only counts events, so the checkers do not run.
 pub(crate) fn on_tokio_counting(case: &Case) {
-    on_executor(&paused_executor(), &Journal::only_counts(), case, PATIENCE);
+    on_executor(
+        &paused_executor(),
+        &Journal::only_counts(),
+        case,
+        WAIT_LIMIT,
+    );
 }
 
 /// Runs the standard checkers on a trace recorded on tokio.
-pub(super) fn judge(records: &[Record]) {
+pub(super) fn check_trace(records: &[Record]) {
     let mut findings = Findings::new();
     for mut checker in standard() {
         for record in records {
@@ -121,15 +126,15 @@ pub(crate) fn on_threads(case: &Case) {
         .expect("the executor starts");
     // The checkers do not run, because events from different threads may be recorded out of
     // order.
-    let patience = Duration::from_secs(60);
-    on_executor(&executor, &Journal::default(), case, patience);
+    let wait_limit = Duration::from_secs(60);
+    on_executor(&executor, &Journal::default(), case, wait_limit);
 }
 
 fn on_executor(
     executor: &tokio::runtime::Runtime,
     journal: &Journal,
     case: &Case,
-    patience: Duration,
+    wait_limit: Duration,
 ) -> Vec<Record> {
     block_on(executor, journal, async {
         let network = LocalNetwork::new();
@@ -139,8 +144,8 @@ fn on_executor(
             .storage(files.path())
             .build()
             .expect("the runtime starts");
-        let runtime = Witness::wrap(runtime, journal.clone());
-        let bench = Bench::new(runtime, journal.clone(), patience);
+        let runtime = RecordingRuntime::wrap(runtime, journal.clone());
+        let bench = Bench::new(runtime, journal.clone(), wait_limit);
         case(bench.clone()).await;
         bench.finish().await
     })
@@ -173,8 +178,8 @@ pub(crate) fn in_simulation_under(schedules: u64, case: &Case) {
 pub(super) async fn on_first_node(world: World, case: Case) -> Result<(), String> {
     let node = world.node(NodeId(1)).ok_or("n1 is down")?;
     let journal = Journal::default();
-    let runtime = Witness::wrap(node.runtime().clone(), journal.clone());
-    let bench = Bench::new(runtime, journal, PATIENCE);
+    let runtime = RecordingRuntime::wrap(node.runtime().clone(), journal.clone());
+    let bench = Bench::new(runtime, journal, WAIT_LIMIT);
     case(bench.clone()).await;
     // The simulator checks its own, more complete trace.
     bench.finish().await;

@@ -15,13 +15,13 @@ use crate::conformance::harness::paused_executor;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-struct Site {
+struct TestNode {
     node: Node<TokioRuntime>,
     membership: Membership<TokioRuntime>,
     incidents: Arc<Mutex<Vec<String>>>,
 }
 
-impl Site {
+impl TestNode {
     async fn start(builder: TokioBuilder, incarnation: u32, config: MembershipConfig) -> Self {
         let incidents = Arc::<Mutex<Vec<String>>>::default();
         let noted = incidents.clone();
@@ -34,10 +34,10 @@ impl Site {
             } else {
                 return;
             };
-            noted.lock().expect("nobody panics").push(what);
+            noted.lock().expect("no holder panics").push(what);
         });
         let node = Node::new(builder.build().expect("a runtime without storage"));
-        let membership = Membership::new(node.runtime(), config).expect("it makes sense");
+        let membership = Membership::new(node.runtime(), config).expect("it is valid");
         let spec = SupervisorSpec::new(Strategy::OneForOne).child(membership.child_spec("members"));
         let top = Supervisor::start(&node, "top", spec).await;
         top.expect("the port is free");
@@ -51,13 +51,13 @@ impl Site {
     /// Waits until it sees this incarnation of a node, or none.
     async fn sees(&self, node: u32, incarnation: Option<u32>) {
         let clock = self.node.runtime();
-        let begun = clock.now();
-        let wanted = incarnation.map(Incarnation);
-        while self.membership.incarnation_of(NodeId(node)) != wanted {
-            let told = self.told("");
+        let started_at = clock.now();
+        let expected = incarnation.map(Incarnation);
+        while self.membership.incarnation_of(NodeId(node)) != expected {
+            let reported = self.reported("");
             assert!(
-                clock.now().since(begun) < LIMIT,
-                "{wanted:?} of n{node}: {told:#?}"
+                clock.now().since(started_at) < LIMIT,
+                "{expected:?} of n{node}: {reported:#?}"
             );
             clock.sleep(Duration::from_millis(10)).await;
         }
@@ -65,28 +65,28 @@ impl Site {
 
     /// Asserts that no process exited and few incidents were reported, then stops the node.
     async fn end(self) {
-        assert_eq!(self.told("has ended"), Vec::<String>::new());
-        assert!(self.told("").len() <= 4, "{:#?}", self.told(""));
+        assert_eq!(self.reported("has ended"), Vec::<String>::new());
+        assert!(self.reported("").len() <= 4, "{:#?}", self.reported(""));
         self.node.stop(LIMIT).await;
         self.node.runtime().close().await;
     }
 
     /// Returns the incidents and exits that contain `what`.
-    fn told(&self, what: &str) -> Vec<String> {
-        let incidents = self.incidents.lock().expect("nobody panics");
-        let told = incidents.iter().filter(|incident| incident.contains(what));
-        told.cloned().collect()
+    fn reported(&self, what: &str) -> Vec<String> {
+        let incidents = self.incidents.lock().expect("no holder panics");
+        let reported = incidents.iter().filter(|incident| incident.contains(what));
+        reported.cloned().collect()
     }
 }
 
 /// A node of two comes back under a lower number, after it has left or crashed.
-fn comes_back(leaves: bool) {
+fn rejoins_with_lower_incarnation(leaves: bool) {
     paused_executor().block_on(async {
         let network = LocalNetwork::new();
         let start = async |node, incarnation| {
             let builder = TokioRuntime::builder(NodeId(node)).local_network(&network);
             let config = MembershipConfig::fast("duo").seeds([1, 2].map(NodeId));
-            Site::start(builder, incarnation, config.leaves_at_shutdown(leaves)).await
+            TestNode::start(builder, incarnation, config.leaves_at_shutdown(leaves)).await
         };
         let one = start(1, 500).await;
         let two = start(2, 100_000).await;
@@ -100,37 +100,42 @@ fn comes_back(leaves: bool) {
         one.node.runtime().sleep(LIMIT).await;
         assert!(one.membership.is_up(NodeId(2)) && again.membership.is_up(NodeId(1)));
         // Both nodes report it, with both numbers and the remedy.
-        let said = "n2.85600 comes after n2.100000, but incarnation numbers must increase";
-        assert_eq!(one.told(said).len(), 1, "{:#?}", one.told(""));
-        assert_eq!(again.told(said).len(), 1, "{:#?}", again.told(""));
-        assert!(again.told(said)[0].contains("correct the clock"));
+        let warning = "n2.85600 comes after n2.100000, but incarnation numbers must increase";
+        assert_eq!(one.reported(warning).len(), 1, "{:#?}", one.reported(""));
+        assert_eq!(
+            again.reported(warning).len(),
+            1,
+            "{:#?}",
+            again.reported("")
+        );
+        assert!(again.reported(warning)[0].contains("correct the clock"));
         // The next start has the greater number again, and needs nothing special.
         assert!(again.node.stop(LIMIT).await);
         drop(again);
         let later = start(2, 100_001).await;
         one.sees(2, Some(100_001)).await;
         later.sees(1, Some(500)).await;
-        assert_eq!(one.told(said).len(), 1, "{:#?}", one.told(""));
+        assert_eq!(one.reported(warning).len(), 1, "{:#?}", one.reported(""));
     });
 }
 
 #[test]
 fn a_node_that_left_is_a_member_again_under_a_lower_start_number() {
-    comes_back(true);
+    rejoins_with_lower_incarnation(true);
 }
 
 #[test]
 fn a_node_that_crashed_is_a_member_again_under_a_lower_start_number() {
-    comes_back(false);
+    rejoins_with_lower_incarnation(false);
 }
 
-fn over_tcp<F: Future<Output = ()>>(story: impl FnOnce() -> F) {
+fn over_tcp<F: Future<Output = ()>>(expected: impl FnOnce() -> F) {
     let executor = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
         .build()
         .expect("an executor");
-    executor.block_on(story());
+    executor.block_on(expected());
 }
 
 async fn bind() -> TcpNetwork {
@@ -139,7 +144,12 @@ async fn bind() -> TcpNetwork {
 }
 
 /// Starts a node that reaches these by their addresses.
-async fn start(node: u32, network: TcpNetwork, incarnation: u32, peers: [SocketAddr; 3]) -> Site {
+async fn start(
+    node: u32,
+    network: TcpNetwork,
+    incarnation: u32,
+    peers: [SocketAddr; 3],
+) -> TestNode {
     let peers = (1..).map(NodeId).zip(peers);
     let network = peers.fold(network, |network, (peer, address)| {
         network.peer(peer, address)
@@ -151,7 +161,7 @@ async fn start(node: u32, network: TcpNetwork, incarnation: u32, peers: [SocketA
         .probe(millis(100), millis(40))
         .suspicion(millis(400))
         .seek(millis(100), 2);
-    Site::start(builder, incarnation, config).await
+    TestNode::start(builder, incarnation, config).await
 }
 
 #[test]
@@ -163,24 +173,24 @@ fn a_second_node_with_the_id_of_one_that_lives_displaces_nobody() {
         let one = start(1, first, 10, peers).await;
         let real = start(2, second, 20, peers).await;
         let three = start(3, third, 30, peers).await;
-        for site in [&one, &real, &three] {
+        for test_node in [&one, &real, &three] {
             for (node, incarnation) in [(1, 10), (2, 20), (3, 30)] {
-                site.sees(node, Some(incarnation)).await;
+                test_node.sees(node, Some(incarnation)).await;
             }
         }
         // A later incarnation would replace an earlier one only if that were gone.
         let duplicate = start(2, fourth, 21, peers).await;
         one.node.runtime().sleep(Duration::from_secs(3)).await;
-        for site in [&one, &three] {
-            site.sees(2, Some(20)).await;
-            assert_eq!(site.told("replaced"), Vec::<String>::new());
+        for test_node in [&one, &three] {
+            test_node.sees(2, Some(20)).await;
+            assert_eq!(test_node.reported("replaced"), Vec::<String>::new());
         }
-        assert_eq!(real.told("replaced"), Vec::<String>::new());
+        assert_eq!(real.reported("replaced"), Vec::<String>::new());
         for node in [1, 3] {
             assert_eq!(duplicate.membership.incarnation_of(NodeId(node)), None);
         }
-        for site in [one, real, three, duplicate] {
-            site.end().await;
+        for test_node in [one, real, three, duplicate] {
+            test_node.end().await;
         }
     });
 }

@@ -21,14 +21,14 @@ coordination_cases! {
 const STEPS: usize = 6;
 
 /// Polls a future `steps` times, then drops it.
-async fn steps_and_drop<F: Future>(fixture: &Fixture, work: F, steps: usize) {
+async fn poll_then_drop<F: Future>(fixture: &Fixture, work: F, steps: usize) {
     let mut work: Pin<Box<F>> = Box::pin(work);
     for _ in 0..steps {
         let polled = work.as_mut().poll(&mut Context::from_waker(Waker::noop()));
         if polled.is_ready() {
             return;
         }
-        fixture.pass(Duration::from_millis(10)).await;
+        fixture.sleep(Duration::from_millis(10)).await;
     }
 }
 
@@ -36,20 +36,20 @@ async fn e10_a_request_that_is_dropped_delays_nobody_until_a_session_ends(fixtur
     let [a, b, c] = fixture.sessions().await;
     for steps in 0..STEPS {
         let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
-        steps_and_drop(&fixture, Mutex::new(&b, "x").lock(LONG), steps).await;
+        poll_then_drop(&fixture, Mutex::new(&b, "x").lock(LONG), steps).await;
         held.release().await.expect("it is held");
         let next = Mutex::new(&c, "x");
         let next = fixture.within(TTL / 4, next.lock(LONG)).await;
         let next = next.expect("somebody is in the way").expect("it is free");
         next.release().await.expect("it is held");
     }
-    fixture.empty().await;
+    fixture.assert_no_keys().await;
 }
 
 async fn e11_a_request_that_nobody_drives_does_not_stay_as_a_ghost(fixture: Fixture) {
     for steps in 0..STEPS {
-        let [ghost, next] = fixture.sessions().await;
-        let lock = Mutex::new(&ghost, "x");
+        let [stalled, next] = fixture.sessions().await;
+        let lock = Mutex::new(&stalled, "x");
         let mut request = Box::pin(lock.lock(LONG));
         for _ in 0..steps {
             let polled = request
@@ -58,16 +58,16 @@ async fn e11_a_request_that_nobody_drives_does_not_stay_as_a_ghost(fixture: Fixt
             if polled.is_ready() {
                 break;
             }
-            fixture.pass(Duration::from_millis(10)).await;
+            fixture.sleep(Duration::from_millis(10)).await;
         }
         // The request is neither polled nor dropped, so only its session limits its
         // lifetime.
-        ghost.orphan();
+        stalled.orphan();
         let had = Mutex::new(&next, "x").lock(TTL * 2).await;
         assert!(had.is_ok(), "after {steps} steps: {had:?}");
         drop(request);
     }
-    fixture.empty().await;
+    fixture.assert_no_keys().await;
 }
 
 async fn e10_a_wait_ends_by_its_limit_and_leaves_nothing(fixture: Fixture) {
@@ -77,49 +77,51 @@ async fn e10_a_wait_ends_by_its_limit_and_leaves_nothing(fixture: Fixture) {
     let waited = Mutex::new(&b, "x").lock(within).await;
     let lock = "x".into();
     assert_eq!(waited.err(), Some(LockError::TimedOut { lock, within }));
-    fixture.quiet().await;
-    assert_eq!(fixture.places().await.len(), 1);
+    fixture.settle().await;
+    assert_eq!(fixture.keys().await.len(), 1);
     drop(held);
-    fixture.empty().await;
+    fixture.assert_no_keys().await;
 }
 
 async fn f12_a_candidate_that_is_dropped_at_any_point_never_leads(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     for steps in 0..STEPS {
         let first = Election::new(&a, "x").campaign("a", LONG).await;
-        let first = first.expect("nobody leads");
-        steps_and_drop(&fixture, Election::new(&b, "x").campaign("b", LONG), steps).await;
+        let first = first.expect("there is no leader");
+        poll_then_drop(&fixture, Election::new(&b, "x").campaign("b", LONG), steps).await;
         first.resign().await.expect("it leads");
         let next = Election::new(&c, "x");
         let next = fixture.within(TTL / 4, next.campaign("c", LONG)).await;
-        let next = next.expect("somebody is in the way").expect("nobody leads");
+        let next = next
+            .expect("somebody is in the way")
+            .expect("there is no leader");
         let leader = Election::new(&a, "x").leader().await.expect("one leads");
         assert_eq!(leader.value, "c".into(), "after {steps} steps");
         next.resign().await.expect("it leads");
     }
-    fixture.empty().await;
+    fixture.assert_no_keys().await;
 }
 
 async fn g12_one_who_is_dropped_at_any_point_is_not_counted(fixture: Fixture) {
     for steps in 0..STEPS {
         let [gone, a, b] = fixture.sessions().await;
-        steps_and_drop(
+        poll_then_drop(
             &fixture,
             DoubleBarrier::new(&gone, "x", 2).enter(LONG),
             steps,
         )
         .await;
-        fixture.quiet().await;
+        fixture.settle().await;
         let first = DoubleBarrier::new(&a, "x", 2);
-        let first = fixture.beside(async move { first.enter(LONG).await });
-        fixture.quiet().await;
+        let first = fixture.spawn(async move { first.enter(LONG).await });
+        fixture.settle().await;
         assert!(!first.is_done(), "after {steps} steps");
         let second = DoubleBarrier::new(&b, "x", 2).enter(LONG).await;
-        let first = fixture.all([first]).await.remove(0);
+        let first = fixture.join_all([first]).await.remove(0);
         drop((
             first.expect("both are there"),
             second.expect("both are there"),
         ));
-        fixture.quiet().await;
+        fixture.settle().await;
     }
 }

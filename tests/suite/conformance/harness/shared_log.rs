@@ -3,9 +3,9 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// A list that several processes write to. Cheap to clone.
-pub(crate) struct Ledger<T>(Arc<Mutex<Vec<T>>>);
+pub(crate) struct SharedLog<T>(Arc<Mutex<Vec<T>>>);
 
-impl<T> Ledger<T> {
+impl<T> SharedLog<T> {
     /// Adds a line.
     pub(crate) fn write(&self, line: T) {
         self.lock().push(line);
@@ -34,13 +34,13 @@ impl<T> Ledger<T> {
     }
 }
 
-impl<T> Clone for Ledger<T> {
+impl<T> Clone for SharedLog<T> {
     fn clone(&self) -> Self {
         Self(self.0.clone())
     }
 }
 
-impl<T> Default for Ledger<T> {
+impl<T> Default for SharedLog<T> {
     fn default() -> Self {
         Self(Arc::default())
     }

@@ -8,8 +8,8 @@ use steadfast::membership::MembershipConfig;
 use steadfast::runtime::NodeId;
 use steadfast_sim::fault::{Fault, Target};
 
-use super::harness::{Cluster, Saying};
-use super::membership::agreement;
+use super::harness::{Cluster, Observation};
+use super::membership::convergence;
 
 const SECOND: Duration = Duration::from_secs(1);
 const MILLISECOND: Duration = Duration::from_millis(1);
@@ -19,9 +19,13 @@ fn nodes(range: std::ops::RangeInclusive<u32>) -> Vec<NodeId> {
     range.map(NodeId).collect()
 }
 
-fn downs(sayings: &[Saying], until: Duration) -> usize {
-    let early = sayings.iter().filter(|saying| saying.at < until);
-    let down = |saying: &&Saying| matches!(saying.event, MembershipEvent::MemberDown { .. });
+fn downs(observations: &[Observation], until: Duration) -> usize {
+    let early = observations
+        .iter()
+        .filter(|observation| observation.at < until);
+    let down = |observation: &&Observation| {
+        matches!(observation.event, MembershipEvent::MemberDown { .. })
+    };
     early.filter(down).count()
 }
 
@@ -38,18 +42,22 @@ fn h01_a_cut_between_two_is_bridged_by_the_others() {
             .length(end)
             .drive(move |world| async move {
                 let all: Vec<_> = (1..=size).collect();
-                agreement(&world, &all, 2 * SECOND).await.map(drop)
+                convergence(&world, &all, 2 * SECOND).await.map(drop)
             });
         for seed in 0..20 {
-            let sayings = cluster.run(seed).sayings();
-            let doubted = sayings.iter().filter(|saying| {
-                let event = &saying.event;
-                saying.at < end
+            let observations = cluster.run(seed).observations();
+            let doubted = observations.iter().filter(|observation| {
+                let event = &observation.event;
+                observation.at < end
                     && (matches!(event, MembershipEvent::MemberSuspected { .. })
                         || matches!(event, MembershipEvent::MemberDown { .. }))
             });
             // Two nodes have no third node for an indirect probe.
-            assert_eq!(doubted.count() > 0, size == 2, "seed {seed}: {sayings:#?}");
+            assert_eq!(
+                doubted.count() > 0,
+                size == 2,
+                "seed {seed}: {observations:#?}"
+            );
         }
     }
 }
@@ -79,15 +87,15 @@ fn h07_the_sides_of_a_long_split_find_each_other() {
                 let sides: [Vec<u32>; 2] = [numbers(&left), numbers(&right)];
                 async move {
                     let all: Vec<_> = (1..=size).collect();
-                    agreement(&world, &all, 2 * SECOND).await?;
+                    convergence(&world, &all, 2 * SECOND).await?;
                     world.sleep_until(60 * SECOND).await;
                     for side in &sides {
-                        agreement(&world, side, MILLISECOND).await?;
+                        convergence(&world, side, MILLISECOND).await?;
                     }
                     world.sleep_until(123 * SECOND).await;
-                    agreement(&world, &all, 10 * SECOND).await?;
+                    convergence(&world, &all, 10 * SECOND).await?;
                     world.sleep_until(139 * SECOND).await;
-                    agreement(&world, &all, MILLISECOND).await.map(drop)
+                    convergence(&world, &all, MILLISECOND).await.map(drop)
                 }
             });
         for seed in 0..10 {
@@ -107,9 +115,9 @@ fn h07_a_one_way_split_heals_too() {
         .length(40 * SECOND)
         .drive(|world| async move {
             let all = [1, 2, 3, 4, 5];
-            agreement(&world, &all, 2 * SECOND).await?;
+            convergence(&world, &all, 2 * SECOND).await?;
             world.sleep_until(23 * SECOND).await;
-            agreement(&world, &all, 10 * SECOND).await.map(drop)
+            convergence(&world, &all, 10 * SECOND).await.map(drop)
         });
     for seed in 0..20 {
         cluster.run(seed);
@@ -135,13 +143,16 @@ fn h14_stable_members_do_not_flap_on_a_faulty_network_and_the_dead_are_seen() {
             )
             .length(45 * SECOND);
         for seed in 0..seeds {
-            let sayings = cluster.run(seed).sayings();
-            assert_eq!(downs(&sayings, dies), 0, "{size} nodes, seed {seed}");
+            let observations = cluster.run(seed).observations();
+            assert_eq!(downs(&observations, dies), 0, "{size} nodes, seed {seed}");
             let mut seen = BTreeMap::new();
-            for saying in sayings.iter().filter(|saying| saying.at < 45 * SECOND) {
-                if let MembershipEvent::MemberDown { member } = saying.event {
-                    assert_eq!(member.node, NodeId(2), "seed {seed}: {saying:?}");
-                    seen.insert(saying.observer, saying.at - dies);
+            for observation in observations
+                .iter()
+                .filter(|observation| observation.at < 45 * SECOND)
+            {
+                if let MembershipEvent::MemberDown { member } = observation.event {
+                    assert_eq!(member.node, NodeId(2), "seed {seed}: {observation:?}");
+                    seen.insert(observation.observer, observation.at - dies);
                 }
             }
             assert_eq!(seen.len(), size as usize - 1, "{size} nodes, seed {seed}");
@@ -166,11 +177,12 @@ fn errors(preset: fn() -> MembershipConfig, probability: f64, seeds: u64) -> (us
         )
         .length(30 * SECOND);
     let errors = (0..seeds).map(|seed| {
-        let sayings = cluster.run(seed).sayings();
-        let suspected =
-            |saying: &&Saying| matches!(saying.event, MembershipEvent::MemberSuspected { .. });
-        let suspected = sayings.iter().filter(suspected).count();
-        (suspected, downs(&sayings, 30 * SECOND))
+        let observations = cluster.run(seed).observations();
+        let suspected = |observation: &&Observation| {
+            matches!(observation.event, MembershipEvent::MemberSuspected { .. })
+        };
+        let suspected = observations.iter().filter(suspected).count();
+        (suspected, downs(&observations, 30 * SECOND))
     });
     errors.fold((0, 0), |sum, errors| (sum.0 + errors.0, sum.1 + errors.1))
 }

@@ -10,31 +10,31 @@ use steadfast::registry::{
 use steadfast::runtime::{Network as _, NodeId};
 use steadfast_sim::fault::{Fault, Target};
 
-use super::fixture::{Fixture, GROUPS, NAMES, Setting, cluster_cases, nodes};
+use super::fixture::{Fixture, GROUPS, NAMES, Setup, cluster_cases, nodes};
 
 cluster_cases! {
     b01_others_see_a_name_its_metadata_and_one_change: nodes(2),
     b15_links_that_fail_one_way_and_late_empty_nothing: one_way(),
-    b17_changes_of_one_owner_are_seen_in_its_order: nodes(2).weather(),
-    b19_changes_that_overtake_a_snapshot_end_as_the_owner_has_it: overtaking(),
+    b17_changes_of_one_owner_are_seen_in_its_order: nodes(2).lossy(),
+    b19_changes_that_overtake_a_snapshot_end_as_the_owner_has_it: reordering(),
     b20_rows_of_a_scope_go_with_it_and_others_stay: nodes(2),
-    b21_leaving_a_scope_and_joining_again_are_seen_in_that_order: nodes(2).weather(),
-    b22_what_was_queued_before_a_scope_was_left_cannot_fill_it_again: held_back(),
-    b24_a_congested_link_stops_no_local_caller: held_back(),
+    b21_leaving_a_scope_and_joining_again_are_seen_in_that_order: nodes(2).lossy(),
+    b22_what_was_queued_before_a_scope_was_left_cannot_fill_it_again: congested(),
+    b24_a_congested_link_stops_no_local_caller: congested(),
     b27_what_was_not_sent_when_the_driver_crashed_is_sent_by_the_next: nodes(2),
-    b31_values_of_the_registry_are_seen_everywhere_and_so_is_their_end: nodes(3).weather(),
+    b31_values_of_the_registry_are_seen_everywhere_and_so_is_their_end: nodes(3).lossy(),
     b32_joining_again_and_joining_nobody_change_nothing: nodes(2),
     b37_other_versions_and_garbage_are_refused_and_harm_nothing: nodes(2),
 }
 
-fn one_way() -> Setting {
+fn one_way() -> Setup {
     let cut = Fault::Cut { in_flight: false };
     let (from, to) = (vec![NodeId(1)], vec![NodeId(2), NodeId(3)]);
     let target = Target::OneWay { from, to };
     nodes(3).on("deaf", cut, target, 12)
 }
 
-fn overtaking() -> Setting {
+fn reordering() -> Setup {
     let (probability, window) = (0.5, Duration::from_millis(200));
     let fault = Fault::Reorder {
         probability,
@@ -43,14 +43,14 @@ fn overtaking() -> Setting {
     nodes(2).crash(2, 5).at(0, fault, Target::All, 60_000)
 }
 
-fn held_back() -> Setting {
+fn congested() -> Setup {
     let (from, to) = (NodeId(1), NodeId(2));
     nodes(2).on("hold", Fault::Hold, Target::Link { from, to }, 5)
 }
 
 /// Subscribes to later changes of the name scope on a node.
 fn watch(fixture: &Fixture, node: u32) -> RegistrySubscription {
-    let watched = fixture.office(node).registry.watch(NAMES, Query::all());
+    let watched = fixture.handles(node).registry.watch(NAMES, Query::all());
     let mut watched = watched.expect("the scope is open");
     let first = watched.try_next();
     assert!(matches!(first, Some(Notice::Snapshot(_))), "{first:?}");
@@ -58,7 +58,7 @@ fn watch(fixture: &Fixture, node: u32) -> RegistrySubscription {
 }
 
 /// Waits for `count` changes and returns them as strings.
-async fn told(
+async fn next_changes(
     fixture: &Fixture,
     watched: &mut RegistrySubscription,
     count: usize,
@@ -85,13 +85,16 @@ async fn b01_others_see_a_name_its_metadata_and_one_change(fixture: Fixture) {
     let mut watched = watch(&fixture, 2);
     let process = fixture.process(1);
     let metadata = Metadata::new().with("tier", 2);
-    let wanted = Registration::new(NAMES, "k", process).metadata(metadata.clone());
-    fixture.enter(1, wanted).await.expect("free");
-    assert_eq!(told(&fixture, &mut watched, 1).await, ["registered"]);
-    let seen = fixture.office(2).registry.lookup(NAMES, "k");
+    let registration = Registration::new(NAMES, "k", process).metadata(metadata.clone());
+    fixture.register_with(1, registration).await.expect("free");
+    assert_eq!(
+        next_changes(&fixture, &mut watched, 1).await,
+        ["registered"]
+    );
+    let seen = fixture.handles(2).registry.lookup(NAMES, "k");
     let seen = seen.expect("the scope is open").expect("it was told");
     assert_eq!((seen.process, seen.metadata.clone()), (process, metadata));
-    fixture.pass(5).await;
+    fixture.sleep_secs(5).await;
     assert_eq!(watched.try_next(), None, "nothing is told twice");
 }
 
@@ -102,9 +105,9 @@ async fn b15_links_that_fail_one_way_and_late_empty_nothing(fixture: Fixture) {
         held.push((fixture.register(node, &name).await.expect("free"), name));
     }
     fixture.world.note("deaf");
-    fixture.pass(20).await;
+    fixture.sleep_secs(20).await;
     for (process, name) in held {
-        fixture.agree(&name, Some(process)).await;
+        fixture.converge_on(&name, Some(process)).await;
     }
 }
 
@@ -114,10 +117,10 @@ async fn b17_changes_of_one_owner_are_seen_in_its_order(fixture: Fixture) {
         fixture.register(1, "k").await.expect("free");
         let metadata = Metadata::new().with("v", 1);
         let update = Update::new(NAMES, "k", MetadataUpdate::Replace(metadata));
-        let updated = fixture.office(1).registry.update(update).await;
+        let updated = fixture.handles(1).registry.update(update).await;
         assert!(updated.is_ok(), "{updated:?}");
         fixture.unregister(1, "k").await;
-        let words = told(&fixture, &mut watched, 3).await;
+        let words = next_changes(&fixture, &mut watched, 3).await;
         assert_eq!(words, ["registered", "updated", "unregistered"]);
     }
 }
@@ -140,46 +143,49 @@ async fn b19_changes_that_overtake_a_snapshot_end_as_the_owner_has_it(fixture: F
         fixture.world.sleep(Duration::from_millis(40)).await;
     }
     for number in 0..200_u32 {
-        fixture.agree(&format!("k{number}"), None).await;
-        assert!(fixture.agreed(&format!("n{number}")).await.node == NodeId(1));
+        fixture.converge_on(&format!("k{number}"), None).await;
+        assert!(fixture.converged_holder(&format!("n{number}")).await.node == NodeId(1));
     }
 }
 
 async fn b20_rows_of_a_scope_go_with_it_and_others_stay(fixture: Fixture) {
     let process = fixture.register(1, "k").await.expect("free");
-    let wanted = Registration::new(GROUPS, "g", process);
-    fixture.enter(1, wanted).await.expect("a group");
-    fixture.agree("k", Some(process)).await;
-    let closed = fixture.office(1).registry.close_scope(NAMES).await;
+    let registration = Registration::new(GROUPS, "g", process);
+    fixture
+        .register_with(1, registration)
+        .await
+        .expect("a group");
+    fixture.converge_on("k", Some(process)).await;
+    let closed = fixture.handles(1).registry.close_scope(NAMES).await;
     assert_eq!(closed, Ok(1));
     let gone = || fixture.holder(2, "k").is_none();
     assert!(fixture.world.until(Duration::from_secs(10), gone).await);
-    let members = fixture.office(2).registry.members(GROUPS, "g");
+    let members = fixture.handles(2).registry.members(GROUPS, "g");
     assert_eq!(members.map(|all| all.len()), Ok(1));
 }
 
 async fn b21_leaving_a_scope_and_joining_again_are_seen_in_that_order(fixture: Fixture) {
     let process = fixture.register(1, "k").await.expect("free");
-    fixture.agree("k", Some(process)).await;
+    fixture.converge_on("k", Some(process)).await;
     let mut watched = watch(&fixture, 2);
-    let registry = fixture.office(1).registry;
+    let registry = fixture.handles(1).registry;
     assert_eq!(registry.close_scope(NAMES).await, Ok(1));
     assert_eq!(registry.open_scope(NAMES, Keys::Unique).await, Ok(()));
     let again = fixture.register(1, "k").await.expect("free again");
-    let words = told(&fixture, &mut watched, 2).await;
+    let words = next_changes(&fixture, &mut watched, 2).await;
     assert_eq!(words, ["unregistered", "registered"]);
-    fixture.agree("k", Some(again)).await;
+    fixture.converge_on("k", Some(again)).await;
 }
 
 async fn b22_what_was_queued_before_a_scope_was_left_cannot_fill_it_again(fixture: Fixture) {
     fixture.world.note("hold");
     fixture.register(1, "k").await.expect("free");
-    fixture.pass(1).await;
-    let closed = fixture.office(1).registry.close_scope(NAMES).await;
+    fixture.sleep_secs(1).await;
+    let closed = fixture.handles(1).registry.close_scope(NAMES).await;
     assert_eq!(closed, Ok(1));
-    fixture.pass(15).await;
+    fixture.sleep_secs(15).await;
     assert_eq!(fixture.holder(2, "k"), None);
-    let stats = fixture.office(2).registry.stats();
+    let stats = fixture.handles(2).registry.stats();
     assert_eq!(stats.entries(), 0);
 }
 
@@ -193,16 +199,16 @@ async fn b24_a_congested_link_stops_no_local_caller(fixture: Fixture) {
     }
     let took = fixture.world.time().saturating_sub(before);
     assert!(took < Duration::from_secs(1), "{took:?}");
-    fixture.pass(6).await;
+    fixture.sleep_secs(6).await;
     for (process, name) in held {
-        fixture.agree(&name, Some(process)).await;
+        fixture.converge_on(&name, Some(process)).await;
     }
 }
 
 async fn b27_what_was_not_sent_when_the_driver_crashed_is_sent_by_the_next(fixture: Fixture) {
-    let top = fixture.office(1).top;
+    let top = fixture.handles(1).top;
     for round in 0..5_u32 {
-        let children = top.which_children().await.expect("it answers");
+        let children = top.which_children().await.expect("the supervisor responds");
         let driver = children.iter().find(|child| &*child.id == "replication");
         let driver = driver.and_then(|child| child.process);
         let name = format!("k{round}");
@@ -210,8 +216,8 @@ async fn b27_what_was_not_sent_when_the_driver_crashed_is_sent_by_the_next(fixtu
         fixture.node(1).kill(driver.expect("it runs"));
         let late = format!("late{round}");
         let after = fixture.register(1, &late).await.expect("free");
-        fixture.agree(&name, Some(process)).await;
-        fixture.agree(&late, Some(after)).await;
+        fixture.converge_on(&name, Some(process)).await;
+        fixture.converge_on(&late, Some(after)).await;
     }
 }
 
@@ -220,31 +226,31 @@ async fn b31_values_of_the_registry_are_seen_everywhere_and_so_is_their_end(fixt
         let fixture = fixture.clone();
         async move {
             let value = value.map(MetadataValue::Int);
-            let seen = || (1..=3).all(|node| fixture.office(node).registry.meta("f") == value);
+            let seen = || (1..=3).all(|node| fixture.handles(node).registry.meta("f") == value);
             assert!(fixture.world.until(Duration::from_secs(20), seen).await);
         }
     };
-    let put = fixture.office(1).registry.put_meta("f", 1).await;
+    let put = fixture.handles(1).registry.put_meta("f", 1).await;
     assert_eq!(put, Ok(None));
     all_see(Some(1)).await;
-    let put = fixture.office(2).registry.put_meta("f", 2).await;
+    let put = fixture.handles(2).registry.put_meta("f", 2).await;
     assert_eq!(put, Ok(Some(MetadataValue::Int(1))));
     all_see(Some(2)).await;
-    let deleted = fixture.office(3).registry.delete_meta("f").await;
+    let deleted = fixture.handles(3).registry.delete_meta("f").await;
     assert_eq!(deleted, Ok(Some(MetadataValue::Int(2))));
     all_see(None).await;
 }
 
 async fn b32_joining_again_and_joining_nobody_change_nothing(fixture: Fixture) {
     let process = fixture.register(1, "k").await.expect("free");
-    fixture.agree("k", Some(process)).await;
+    fixture.converge_on("k", Some(process)).await;
     let mut watched = watch(&fixture, 2);
     for node in [1, 1, 2, 9] {
-        let joined = fixture.office(2).membership.join(NodeId(node));
+        let joined = fixture.handles(2).membership.join(NodeId(node));
         assert!(joined.is_ok(), "{joined:?}");
-        fixture.pass(2).await;
+        fixture.sleep_secs(2).await;
     }
-    fixture.agree("k", Some(process)).await;
+    fixture.converge_on("k", Some(process)).await;
     assert_eq!(watched.try_next(), None);
 }
 
@@ -257,10 +263,10 @@ async fn b37_other_versions_and_garbage_are_refused_and_harm_nothing(fixture: Fi
         assert!(sent.is_ok(), "{sent:?}");
     }
     let process = fixture.register(1, "k").await.expect("free");
-    fixture.agree("k", Some(process)).await;
+    fixture.converge_on("k", Some(process)).await;
     let other = fixture.register(2, "other").await.expect("free");
-    fixture.agree("other", Some(other)).await;
+    fixture.converge_on("other", Some(other)).await;
     // One in four has a different protocol version; the rest are garbage.
-    let counts = fixture.office(2).backend.counts();
+    let counts = fixture.handles(2).backend.counts();
     assert_eq!((counts.garbage, counts.other_version), (30, 10));
 }

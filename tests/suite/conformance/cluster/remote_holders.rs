@@ -9,25 +9,25 @@ use steadfast::registry::{
     Metadata, MetadataUpdate, Outcome, Query, Registration, RegistryError, Update,
 };
 
-use super::fixture::{Fixture, GROUPS, NAMES, Setting, cluster_cases, nodes};
+use super::fixture::{Fixture, GROUPS, NAMES, Setup, cluster_cases, nodes};
 
 cluster_cases! {
     the_address_of_a_holder_elsewhere_is_not_local: nodes(2),
     a_message_to_a_group_names_the_members_elsewhere: nodes(2),
-    indexes_equal_a_scan_through_split_and_heal: parted(),
+    indexes_equal_a_scan_through_split_and_heal: partitioned(),
 }
 
-fn parted() -> Setting {
+fn partitioned() -> Setup {
     nodes(3).split(&[1], &[2, 3], 15)
 }
 
 async fn the_address_of_a_holder_elsewhere_is_not_local(fixture: Fixture) {
     let process = fixture.register(2, "k").await.expect("free");
-    fixture.agree("k", Some(process)).await;
-    let registry = fixture.office(1).registry;
+    fixture.converge_on("k", Some(process)).await;
+    let registry = fixture.handles(1).registry;
     let address = registry.address::<u32>(NAMES, "k");
     assert_eq!(address.map(drop), Err(RegistryError::NotLocal { process }));
-    let own = fixture.office(2).registry.address::<u32>(NAMES, "k");
+    let own = fixture.handles(2).registry.address::<u32>(NAMES, "k");
     assert!(
         matches!(own, Err(RegistryError::NoHandle { .. })),
         "{own:?}"
@@ -36,41 +36,43 @@ async fn the_address_of_a_holder_elsewhere_is_not_local(fixture: Fixture) {
 
 async fn a_message_to_a_group_names_the_members_elsewhere(fixture: Fixture) {
     let far = fixture.process(2);
-    let joined = fixture.enter(2, Registration::new(GROUPS, "g", far)).await;
+    let joined = fixture
+        .register_with(2, Registration::new(GROUPS, "g", far))
+        .await;
     assert!(joined.is_ok(), "{joined:?}");
     let heard = Arc::new(AtomicU32::new(0));
-    let (registry, ear) = (fixture.office(1).registry, heard.clone());
+    let (registry, ear) = (fixture.handles(1).registry, heard.clone());
     let started = fixture
         .node(1)
         .start(ProcessSpec::new("member"), move |context| async move {
             let (address, mut mailbox) = context.mailbox::<u32>(4, FullPolicy::Reject);
-            let wanted = Registration::new(GROUPS, "g", context.id()).address(&address);
-            assert!(registry.register(wanted).await.is_ok());
+            let registration = Registration::new(GROUPS, "g", context.id()).address(&address);
+            assert!(registry.register(registration).await.is_ok());
             while let Some(message) = mailbox.receive().await {
                 ear.store(message, Ordering::Release);
             }
         });
-    let near = started.expect("the node takes processes");
-    let registry = fixture.office(1).registry;
+    let near = started.expect("the node is running");
+    let registry = fixture.handles(1).registry;
     let both = || {
         registry
             .members(GROUPS, "g")
             .is_ok_and(|all| all.len() == 2)
     };
     assert!(fixture.world.until(Duration::from_secs(30), both).await);
-    let told = registry
+    let received = registry
         .dispatch(GROUPS, "g", &7_u32)
         .expect("the scope is open");
-    let told: Vec<_> = told
+    let received: Vec<_> = received
         .into_iter()
         .map(|it| (it.process, it.outcome))
         .collect();
     assert_eq!(
-        told,
+        received,
         [(near, Outcome::Delivered), (far, Outcome::Elsewhere)]
     );
-    let told = || heard.load(Ordering::Acquire) == 7;
-    assert!(fixture.world.until(Duration::from_secs(1), told).await);
+    let received = || heard.load(Ordering::Acquire) == 7;
+    assert!(fixture.world.until(Duration::from_secs(1), received).await);
     let acted = registry.dispatch_with(GROUPS, "g", |entry| entry.process);
     let acted: Vec<_> = acted
         .expect("the scope is open")
@@ -81,17 +83,17 @@ async fn a_message_to_a_group_names_the_members_elsewhere(fixture: Fixture) {
 }
 
 /// Asserts that indexed queries by tier match a full scan on every node.
-fn found_as_scanned(fixture: &Fixture) {
+fn assert_index_matches_scan(fixture: &Fixture) {
     for node in fixture.up() {
-        let registry = fixture.office(node).registry;
+        let registry = fixture.handles(node).registry;
         let all = registry
             .select(NAMES, &Query::all())
             .expect("the scope is open");
         for tier in 0..4_i64 {
-            let wanted = Some(&tier.into());
+            let registration = Some(&tier.into());
             let scanned = all
                 .iter()
-                .filter(|entry| entry.metadata.get("tier") == wanted);
+                .filter(|entry| entry.metadata.get("tier") == registration);
             let scanned: Vec<_> = scanned.cloned().collect();
             let query = Query::all().is("tier", tier);
             assert_eq!(
@@ -113,10 +115,10 @@ async fn indexes_equal_a_scan_through_split_and_heal(fixture: Fixture) {
             let process = fixture.process(node);
             let tier = i64::from(step % 3) + i64::from(node == 2);
             let metadata = Metadata::new().with("tier", tier);
-            let wanted = Registration::new(NAMES, format!("k{}", step % 8), process);
+            let registration = Registration::new(NAMES, format!("k{}", step % 8), process);
             // If the name is already held, update its tier instead.
             if fixture
-                .enter(node, wanted.metadata(metadata))
+                .register_with(node, registration.metadata(metadata))
                 .await
                 .is_err()
             {
@@ -124,14 +126,14 @@ async fn indexes_equal_a_scan_through_split_and_heal(fixture: Fixture) {
                 let name = format!("k{}", step % 8);
                 let update = Update::new(NAMES, name, MetadataUpdate::Replace(metadata));
                 // Fails if the holder is remote.
-                drop(fixture.office(node).registry.update(update).await);
+                drop(fixture.handles(node).registry.update(update).await);
             }
         }
-        fixture.pass(1).await;
-        found_as_scanned(&fixture);
+        fixture.sleep_secs(1).await;
+        assert_index_matches_scan(&fixture);
     }
     for name in 0..8 {
-        fixture.agreed(&format!("k{name}")).await;
+        fixture.converged_holder(&format!("k{name}")).await;
     }
-    found_as_scanned(&fixture);
+    assert_index_matches_scan(&fixture);
 }

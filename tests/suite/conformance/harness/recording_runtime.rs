@@ -18,19 +18,19 @@ use super::task::WatchedTask;
 
 /// The runtime of a world, with a journal beside it.
 #[derive(Clone)]
-pub(crate) struct Witness<R> {
+pub(crate) struct RecordingRuntime<R> {
     runtime: R,
     journal: Journal,
 }
 
-impl<R: Runtime> Witness<R> {
+impl<R: Runtime> RecordingRuntime<R> {
     /// Wraps `runtime` and erases its type, so that every case is compiled once.
     pub(crate) fn wrap(runtime: R, journal: Journal) -> AnyRuntime {
         AnyRuntime::new(Self { runtime, journal })
     }
 }
 
-impl<R: Runtime> Observer for Witness<R> {
+impl<R: Runtime> Observer for RecordingRuntime<R> {
     fn observe(&self, event: &Event) {
         self.journal.write(self.runtime.now(), event.clone());
         self.runtime.observe(event);
@@ -45,7 +45,7 @@ impl<R: Runtime> Observer for Witness<R> {
     }
 }
 
-impl<R: Runtime> Identity for Witness<R> {
+impl<R: Runtime> Identity for RecordingRuntime<R> {
     fn node(&self) -> NodeId {
         self.runtime.node()
     }
@@ -55,7 +55,7 @@ impl<R: Runtime> Identity for Witness<R> {
     }
 }
 
-impl<R: Runtime> Spawner for Witness<R> {
+impl<R: Runtime> Spawner for RecordingRuntime<R> {
     #[track_caller]
     fn spawn<F>(&self, name: Label, task: F) -> TaskHandle
     where
@@ -69,7 +69,7 @@ impl<R: Runtime> Spawner for Witness<R> {
     }
 }
 
-impl<R: Runtime> Clock for Witness<R> {
+impl<R: Runtime> Clock for RecordingRuntime<R> {
     fn now(&self) -> Timestamp {
         self.runtime.now()
     }
@@ -83,13 +83,13 @@ impl<R: Runtime> Clock for Witness<R> {
     }
 }
 
-impl<R: Runtime> Entropy for Witness<R> {
+impl<R: Runtime> Entropy for RecordingRuntime<R> {
     fn stream(&self, label: &str) -> EntropyStream {
         self.runtime.stream(label)
     }
 }
 
-impl<R: Runtime> Network for Witness<R> {
+impl<R: Runtime> Network for RecordingRuntime<R> {
     fn payload_len_max(&self) -> usize {
         self.runtime.payload_len_max()
     }
@@ -103,7 +103,7 @@ impl<R: Runtime> Network for Witness<R> {
     }
 }
 
-impl<R: Runtime> Storage for Witness<R> {
+impl<R: Runtime> Storage for RecordingRuntime<R> {
     fn read(&self, file: &FileName) -> impl Future<Output = Result<Vec<u8>, StorageError>> + Send {
         self.runtime.read(file)
     }

@@ -9,9 +9,9 @@ use steadfast::registry::{
     Removal,
 };
 
-use super::fixture::{Fixture, GROUPS, NAMES, taken};
+use super::fixture::{Fixture, GROUPS, NAMES, assert_taken};
 use super::registry_cases;
-use crate::conformance::harness::Cue;
+use crate::conformance::harness::Command;
 
 registry_cases! {
     a01_who_registers_a_free_name_holds_it,
@@ -30,26 +30,30 @@ registry_cases! {
 }
 
 async fn a01_who_registers_a_free_name_holds_it(fixture: Fixture) {
-    let p = fixture.player("p");
-    let wanted = Registration::new(NAMES, "k", p);
-    let given = fixture.registry.register(wanted).await.expect("k is free");
-    assert!(given.fresh);
+    let p = fixture.process("p");
+    let registration = Registration::new(NAMES, "k", p);
+    let result = fixture
+        .registry
+        .register(registration)
+        .await
+        .expect("k is free");
+    assert!(result.fresh);
     assert_eq!(fixture.holder("k"), Some(p));
     assert_eq!(fixture.registry.held_by(p), [RegistryKey::new(NAMES, "k")]);
-    assert_eq!(fixture.entries(), [given.entry]);
-    fixture.sound();
+    assert_eq!(fixture.entries(), [result.entry]);
+    fixture.assert_consistent();
 }
 
 async fn a02_a_name_that_is_held_is_refused_and_nothing_changes(fixture: Fixture) {
-    let (p, q) = (fixture.player("p"), fixture.player("q"));
+    let (p, q) = (fixture.process("p"), fixture.process("q"));
     fixture
-        .give_with("k", p, Metadata::new().with("of", "p"))
+        .register_with("k", p, Metadata::new().with("of", "p"))
         .await;
     let before = fixture.entries();
-    let wanted = Registration::new(NAMES, "k", q).metadata(Metadata::new().with("of", "q"));
-    taken(&fixture.registry.register(wanted).await, p);
+    let registration = Registration::new(NAMES, "k", q).metadata(Metadata::new().with("of", "q"));
+    assert_taken(&fixture.registry.register(registration).await, p);
     assert_eq!(fixture.entries(), before);
-    fixture.gone(q);
+    fixture.assert_no_entries(q);
 }
 
 async fn a04_of_many_racers_exactly_one_wins_and_all_others_learn_who(fixture: Fixture) {
@@ -60,8 +64,8 @@ async fn a04_of_many_racers_exactly_one_wins_and_all_others_learn_who(fixture: F
         racers.push(fixture.bench.start(
             ProcessSpec::new("racer"),
             |context: Context| async move {
-                let wanted = Registration::new(NAMES, "k", context.id());
-                let result = registry.register(wanted).await;
+                let registration = Registration::new(NAMES, "k", context.id());
+                let result = registry.register(registration).await;
                 results
                     .lock()
                     .expect("no holder panics")
@@ -70,7 +74,7 @@ async fn a04_of_many_racers_exactly_one_wins_and_all_others_learn_who(fixture: F
             },
         ));
     }
-    fixture.bench.quiet().await;
+    fixture.bench.settle().await;
     let results = stay.lock().expect("no holder panics");
     assert_eq!(results.len(), racers.len());
     let winners: Vec<_> = results
@@ -81,15 +85,15 @@ async fn a04_of_many_racers_exactly_one_wins_and_all_others_learn_who(fixture: F
         panic!("the winners are {winners:?}");
     };
     for (racer, result) in results.iter().filter(|(racer, _)| racer != winner) {
-        taken(result, *winner);
-        fixture.gone(*racer);
+        assert_taken(result, *winner);
+        fixture.assert_no_entries(*racer);
     }
     assert_eq!(fixture.holder("k"), Some(*winner));
 }
 
 async fn a05_a_dead_holder_never_blocks_a_successor(fixture: Fixture) {
-    let p = fixture.player("p");
-    fixture.give("k", p).await;
+    let p = fixture.process("p");
+    fixture.register("k", p).await;
     let registry = fixture.registry.clone();
     let result = Arc::new(Mutex::new(None));
     let seen = result.clone();
@@ -99,64 +103,66 @@ async fn a05_a_dead_holder_never_blocks_a_successor(fixture: Fixture) {
             context.monitor(p);
             while !matches!(context.signal().await, Signal::Down { .. }) {}
             // Register as soon as the exit is observable.
-            let wanted = Registration::new(NAMES, "k", context.id());
-            let answer = registry.register(wanted).await;
-            *seen.lock().expect("no holder panics") = Some(answer.map(|given| given.fresh));
+            let registration = Registration::new(NAMES, "k", context.id());
+            let response = registry.register(registration).await;
+            *seen.lock().expect("no holder panics") = Some(response.map(|returned| returned.fresh));
             std::future::pending::<()>().await;
         });
-    fixture.bench.quiet().await;
-    fixture.end("p", p, ExitReason::failed("gone")).await;
-    fixture.bench.quiet().await;
+    fixture.bench.settle().await;
+    fixture.exit("p", p, ExitReason::failed("gone")).await;
+    fixture.bench.settle().await;
     assert_eq!(*result.lock().expect("no holder panics"), Some(Ok(true)));
     assert_eq!(fixture.holder("k"), Some(q));
-    fixture.gone(p);
+    fixture.assert_no_entries(p);
 }
 
 async fn a06_refusals_leave_nothing_behind(fixture: Fixture) {
-    let (p, q) = (fixture.player("p"), fixture.player("q"));
-    fixture.give("k", p).await;
+    let (p, q) = (fixture.process("p"), fixture.process("q"));
+    fixture.register("k", p).await;
     let before = fixture.registry.stats();
     for _ in 0..1_000 {
-        let wanted = Registration::new(NAMES, "k", q);
-        taken(&fixture.registry.register(wanted).await, p);
+        let registration = Registration::new(NAMES, "k", q);
+        assert_taken(&fixture.registry.register(registration).await, p);
     }
     let after = fixture.registry.stats();
     assert_eq!(after.bytes, before.bytes);
     assert_eq!(after.scopes, before.scopes);
-    fixture.gone(q);
+    fixture.assert_no_entries(q);
 }
 
 async fn a07_nothing_is_left_of_a_process_however_it_ends(fixture: Fixture) {
-    let bystander = fixture.player("bystander");
+    let bystander = fixture.process("bystander");
     fixture
-        .give_with("other", bystander, Metadata::new().with("tier", 1))
+        .register_with("other", bystander, Metadata::new().with("tier", 1))
         .await;
     let ends = [
-        Cue::End(ExitReason::Normal),
-        Cue::End(ExitReason::SHUTDOWN),
-        Cue::End(ExitReason::failed("broken")),
-        Cue::Panic("boom"),
+        Command::Exit(ExitReason::Normal),
+        Command::Exit(ExitReason::SHUTDOWN),
+        Command::Exit(ExitReason::failed("broken")),
+        Command::Panic("boom"),
     ];
-    for cue in ends {
-        let p = hold_much(&fixture).await;
-        fixture.bench.cue("p", cue);
+    for command in ends {
+        let p = register_many(&fixture).await;
+        fixture.bench.command("p", command);
         fixture.bench.exit_of(p).await;
-        fixture.gone(p);
+        fixture.assert_no_entries(p);
     }
-    let p = hold_much(&fixture).await;
+    let p = register_many(&fixture).await;
     fixture.bench.node().kill(p);
     fixture.bench.exit_of(p).await;
-    fixture.gone(p);
+    fixture.assert_no_entries(p);
     let left = fixture.select(&Query::all().is("tier", 1));
     assert_eq!(Fixture::names_of(&left), ["other".to_owned()]);
 }
 
 /// Many names and memberships for one process.
-async fn hold_much(fixture: &Fixture) -> ProcessId {
-    let p = fixture.player("p");
+async fn register_many(fixture: &Fixture) -> ProcessId {
+    let p = fixture.process("p");
     for number in 0..50 {
         let metadata = Metadata::new().with("tier", number % 3);
-        fixture.give_with(&format!("k{number}"), p, metadata).await;
+        fixture
+            .register_with(&format!("k{number}"), p, metadata)
+            .await;
         fixture.join("g", p).await;
     }
     assert_eq!(fixture.registry.held_by(p).len(), 51);
@@ -170,32 +176,32 @@ async fn a09_a_process_that_is_killed_right_after_it_registered_leaves_nothing(f
             .bench
             .start(ProcessSpec::new("p"), move |context: Context| async move {
                 let name = format!("k{number}");
-                let given = registry
+                let result = registry
                     .register(Registration::new(NAMES, name, context.id()))
                     .await;
-                assert!(given.is_ok(), "{given:?}");
+                assert!(result.is_ok(), "{result:?}");
                 context.node().kill(context.id());
                 std::future::pending::<()>().await;
             });
         assert_eq!(fixture.bench.exit_of(p).await, ExitReason::Killed);
-        fixture.gone(p);
+        fixture.assert_no_entries(p);
     }
     assert_eq!(fixture.entries(), Vec::<RegistryEntry>::new());
 }
 
 /// Registers its parent when it is dropped, which is while the parent is ending.
-struct LastWish {
+struct RegisterOnDrop {
     registry: Registry,
     parent: ProcessId,
-    answer: Arc<Mutex<Option<RegistryError>>>,
+    result: Arc<Mutex<Option<RegistryError>>>,
 }
 
-impl Drop for LastWish {
+impl Drop for RegisterOnDrop {
     fn drop(&mut self) {
-        let wanted = Registration::new(NAMES, "late", self.parent);
-        let answer = now(self.registry.register(wanted));
-        let refused = answer.and_then(Result::err);
-        *self.answer.lock().expect("no holder panics") = refused;
+        let registration = Registration::new(NAMES, "late", self.parent);
+        let answer = now(self.registry.register(registration));
+        let rejected = answer.and_then(Result::err);
+        *self.answer.lock().expect("no holder panics") = rejected;
     }
 }
 
@@ -206,85 +212,85 @@ fn now<T>(future: impl Future<Output = T>) -> Option<T> {
         .as_mut()
         .poll(&mut TaskContext::from_waker(Waker::noop()))
     {
-        Poll::Ready(answer) => Some(answer),
+        Poll::Ready(result) => Some(result),
         Poll::Pending => None,
     }
 }
 
 async fn a10_a_process_that_is_ending_is_refused(fixture: Fixture) {
-    let answer = Arc::new(Mutex::new(None));
-    let wish = (fixture.registry.clone(), answer.clone());
+    let result = Arc::new(Mutex::new(None));
+    let guard = (fixture.registry.clone(), result.clone());
     let p = fixture
         .bench
         .start(ProcessSpec::new("p"), |context: Context| async move {
-            let (registry, answer) = wish;
-            let wish = LastWish {
+            let (registry, result) = guard;
+            let guard = RegisterOnDrop {
                 registry,
                 parent: context.id(),
-                answer,
+                result,
             };
             let child =
                 context.spawn_child(ProcessSpec::new("child"), move |_context| async move {
-                    let _wish = wish;
+                    let _guard = guard;
                     std::future::pending::<()>().await;
                 });
             child.expect("the process may have children");
             std::future::pending::<()>().await;
         });
-    fixture.bench.quiet().await;
+    fixture.bench.settle().await;
     fixture.bench.node().kill(p);
     fixture.bench.exit_of(p).await;
     let expected = Some(RegistryError::NoProcess { process: p });
-    assert_eq!(*answer.lock().expect("no holder panics"), expected);
+    assert_eq!(*result.lock().expect("no holder panics"), expected);
     assert_eq!(fixture.holder("late"), None);
 }
 
 async fn a10_a_process_that_has_ended_is_refused(fixture: Fixture) {
-    let p = fixture.player("p");
-    fixture.end("p", p, ExitReason::Normal).await;
+    let p = fixture.process("p");
+    fixture.exit("p", p, ExitReason::Normal).await;
     for scope in [NAMES, GROUPS] {
-        let answer = fixture
+        let result = fixture
             .registry
             .register(Registration::new(scope, "k", p))
             .await;
-        assert_eq!(answer, Err(RegistryError::NoProcess { process: p }));
+        assert_eq!(result, Err(RegistryError::NoProcess { process: p }));
     }
-    fixture.gone(p);
+    fixture.assert_no_entries(p);
 }
 
 async fn a11_a_process_that_gives_up_on_a_taken_name_is_in_no_table(fixture: Fixture) {
-    let p = fixture.player("p");
-    fixture.give("k", p).await;
-    let refused = fixture
+    let p = fixture.process("p");
+    fixture.register("k", p).await;
+    let rejected = fixture
         .race(1, |context: Context, registry| async move {
-            let wanted = Registration::new(NAMES, "k", context.id());
-            (context.id(), registry.register(wanted).await)
+            let registration = Registration::new(NAMES, "k", context.id());
+            (context.id(), registry.register(registration).await)
         })
         .await;
-    for (q, answer) in refused {
-        taken(&answer, p);
+    for (q, result) in rejected {
+        assert_taken(&result, p);
         assert!(!fixture.bench.node().is_alive(q));
-        fixture.gone(q);
+        fixture.assert_no_entries(q);
     }
     assert_eq!(fixture.holder("k"), Some(p));
 }
 
 async fn a46_entries_outlive_the_process_that_first_used_the_registry(fixture: Fixture) {
-    let first = fixture.player("first");
+    let first = fixture.process("first");
     fixture.open("young", Keys::Unique).await;
-    let wanted = Registration::new("young", "first", first);
-    let given = fixture.registry.register(wanted).await;
-    assert!(given.is_ok(), "{given:?}");
-    let second = fixture.player("second");
-    let wanted = Registration::new("young", "second", second);
-    let given = fixture.registry.register(wanted).await;
-    assert!(given.is_ok(), "{given:?}");
+    let registration = Registration::new("young", "first", first);
+    let result = fixture.registry.register(registration).await;
+    assert!(result.is_ok(), "{result:?}");
+    let second = fixture.process("second");
+    let registration = Registration::new("young", "second", second);
+    let result = fixture.registry.register(registration).await;
+    assert!(result.is_ok(), "{result:?}");
     fixture
-        .end("first", first, ExitReason::failed("gone"))
+        .exit("first", first, ExitReason::failed("gone"))
         .await;
     let holder = fixture.registry.whereis("young", "second");
     assert_eq!(holder, Ok(Some(second)));
-    fixture.gone(first);
+    fixture.assert_no_entries(first);
 }
 
 async fn a54_a_process_may_let_go_while_it_is_ending(fixture: Fixture) {
@@ -294,17 +300,17 @@ async fn a54_a_process_may_let_go_while_it_is_ending(fixture: Fixture) {
         let p = fixture
             .bench
             .start(ProcessSpec::new("p"), move |context: Context| async move {
-                let given = registry
+                let result = registry
                     .register(Registration::new(NAMES, "k", context.id()))
                     .await;
-                assert!(given.is_ok(), "{given:?}");
+                assert!(result.is_ok(), "{result:?}");
                 context.node().kill(context.id());
                 let removal = Removal::new(NAMES, "k").of(context.id());
                 let gone = registry.unregister(removal).await;
                 assert!(gone.is_ok(), "{gone:?}");
             });
         fixture.bench.exit_of(p).await;
-        fixture.gone(p);
+        fixture.assert_no_entries(p);
     }
     let gone = |event: &steadfast::event::RegistryEvent| {
         matches!(
@@ -313,7 +319,7 @@ async fn a54_a_process_may_let_go_while_it_is_ending(fixture: Fixture) {
         )
     };
     let gone = fixture
-        .facts(mark)
+        .events(mark)
         .iter()
         .filter(|event| gone(event))
         .count();
@@ -321,19 +327,19 @@ async fn a54_a_process_may_let_go_while_it_is_ending(fixture: Fixture) {
 }
 
 async fn a_process_that_registers_its_name_again_replaces_its_metadata(fixture: Fixture) {
-    let p = fixture.player("p");
+    let p = fixture.process("p");
     fixture
-        .give_with("k", p, Metadata::new().with("old", 1))
+        .register_with("k", p, Metadata::new().with("old", 1))
         .await;
-    let wanted = Registration::new(NAMES, "k", p).metadata(Metadata::new().with("new", 2));
+    let registration = Registration::new(NAMES, "k", p).metadata(Metadata::new().with("new", 2));
     let again = fixture
         .registry
-        .register(wanted)
+        .register(registration)
         .await
         .expect("it is its own name");
     assert!(!again.fresh);
     assert_eq!(again.entry.metadata, Metadata::new().with("new", 2));
     assert_eq!(fixture.entries(), [again.entry]);
     assert_eq!(fixture.select(&Query::all().is("old", 1)), []);
-    fixture.sound();
+    fixture.assert_consistent();
 }
