@@ -508,7 +508,7 @@ fn every_store_engine_runs_the_contract_on_tokio_and_in_simulation() {
         "tests/raft/on_tokio.rs",
         "tests/raft/contract.rs",
         "core/tests/etcd/promises.rs",
-        "sim/tests/etcd_store.rs",
+        "sim/tests/integration/etcd_store.rs",
     ];
     for file in files {
         let text = fs::read_to_string(root().join(file)).expect(file);

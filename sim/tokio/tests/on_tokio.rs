@@ -1,5 +1,6 @@
 //! Runs the same behaviours directly on tokio, without this package, to verify the expected
-//! observations.
+//! observations. This is a separate binary so that it does not link the simulator, which
+//! replaces functions of libc.
 
 #![expect(
     clippy::disallowed_macros,
@@ -9,23 +10,23 @@
     reason = "these are programs under test, written as people write them"
 )]
 
-#[path = "behaviours/datagrams.rs"]
+#[path = "integration/datagrams.rs"]
 mod datagrams;
-#[path = "behaviours/intervals.rs"]
+#[path = "integration/expected.rs"]
+mod expected;
+#[path = "integration/intervals.rs"]
 mod intervals;
-#[path = "behaviours/join_sets.rs"]
+#[path = "integration/join_sets.rs"]
 mod join_sets;
-#[path = "behaviours/seen.rs"]
-mod seen;
-#[path = "behaviours/selects.rs"]
+#[path = "integration/selects.rs"]
 mod selects;
-#[path = "behaviours/streams.rs"]
+#[path = "integration/streams.rs"]
 mod streams;
-#[path = "behaviours/sync.rs"]
+#[path = "integration/sync.rs"]
 mod sync;
-#[path = "behaviours/tasks.rs"]
+#[path = "integration/tasks.rs"]
 mod tasks;
-#[path = "behaviours/time.rs"]
+#[path = "integration/time.rs"]
 mod time;
 
 /// Turns each function into a test that must match its recorded observation.
@@ -42,7 +43,7 @@ macro_rules! behaviours {
                         .build()
                         .unwrap();
                     let seen = format!("{:?}", runtime.block_on(super::$name()));
-                    assert_eq!(seen, crate::seen::seen(stringify!($name)));
+                    assert_eq!(seen, crate::expected::observation(stringify!($name)));
                 }
             )*
         }

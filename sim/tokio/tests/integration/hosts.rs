@@ -1,13 +1,5 @@
 //! Plain programs as hosts and clients of a simulated test.
 
-#![expect(
-    clippy::disallowed_macros,
-    clippy::unwrap_used,
-    reason = "these are programs under test, written as people write them"
-)]
-
-extern crate steadfast_tokio as tokio;
-
 use std::future::pending;
 use std::io;
 use std::panic::{UnwindSafe, catch_unwind};
@@ -252,7 +244,10 @@ fn blocked_worker_is_reported_with_its_location() {
         let test = quick("blocks").seeds(0..1).watchdog(SECOND / 2);
         test.client("client", client).run_programs();
     });
-    for part in ["blocks the simulation's only thread", "tests/hosts.rs:"] {
+    for part in [
+        "blocks the simulation's only thread",
+        "integration/hosts.rs:",
+    ] {
         assert!(text.contains(part), "{part}: {text}");
     }
 }
@@ -303,7 +298,7 @@ fn an_error_of_a_client_fails_the_test() {
         quick("asks").client("client", client).run_programs();
     });
     assert!(
-        text.contains("panicked") && text.contains("tests/hosts.rs:"),
+        text.contains("panicked") && text.contains("integration/hosts.rs:"),
         "{text}"
     );
 }
@@ -323,7 +318,7 @@ fn a_lost_panic_fails_the_test_with_its_place() {
             .run(|_world| async { Ok(()) });
     });
     assert!(text.contains("nobody hears this"), "{text}");
-    assert!(text.contains("tests/hosts.rs:"), "{text}");
+    assert!(text.contains("integration/hosts.rs:"), "{text}");
     let ignores = quick("lost").host("server", program).ignore_lost_panics();
     ignores.run(|_world| async { Ok(()) });
 }

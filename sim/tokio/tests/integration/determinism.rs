@@ -1,13 +1,9 @@
 //! A plain program under all faults behaves identically wherever its seed is run.
 
 #![expect(
-    clippy::disallowed_macros,
     clippy::disallowed_methods,
-    clippy::disallowed_types,
     reason = "these are programs under test, written as people write them"
 )]
-
-extern crate steadfast_tokio as tokio;
 
 use std::collections::HashMap;
 use std::io;

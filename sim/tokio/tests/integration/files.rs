@@ -1,7 +1,5 @@
 //! Files on a simulated disk and on the real one, and the bugs that a simulated disk exposes.
 
-extern crate steadfast_tokio as tokio;
-
 use std::io::{ErrorKind, IoSlice, SeekFrom};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;

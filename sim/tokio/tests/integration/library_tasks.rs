@@ -7,6 +7,7 @@
 use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
+use real_tokio as tokio;
 use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Test, TestError, test};
 use steadfast_tokio::time::{Instant, sleep};

@@ -1,7 +1,7 @@
-//! Tokio behaviours that programs rely on, tested on both of this package's backends: tokio
-//! and the simulator.
+//! Tests of this package on tokio and in the simulator.
 //!
-//! Each behaviour returns its observations, which must match those on tokio itself.
+//! The functions listed in `behaviours!` return their observations, which must match those on
+//! tokio itself (`expected.txt`) on both backends.
 
 #![expect(
     clippy::disallowed_macros,
@@ -11,30 +11,35 @@
 )]
 
 extern crate steadfast_tokio as tokio;
+extern crate tokio as real_tokio;
 
+mod backends;
 mod datagrams;
+mod determinism;
+mod expected;
 mod faults;
+mod files;
+mod hosts;
 mod intervals;
 mod join_sets;
+mod library_tasks;
 mod node_limits;
-mod seen;
 mod selects;
 mod streams;
 mod sync;
 mod tasks;
 mod time;
-mod world;
 
 /// Turns each function into a test that must observe the same on both backends.
 macro_rules! behaviours {
     ($clock:ident: $($name:ident)*) => {
-        mod in_both_worlds {
+        mod on_both_backends {
             $(
                 #[test]
                 fn $name() {
-                    crate::world::compare(
+                    crate::backends::compare(
                         stringify!($name),
-                        crate::world::Clock::$clock,
+                        crate::backends::Clock::$clock,
                         super::$name,
                     );
                 }

@@ -2,8 +2,8 @@
 //! itself.
 
 /// Returns the expected observation of a behaviour on any backend.
-pub(crate) fn seen(name: &str) -> &'static str {
-    let mut lines = include_str!("seen.txt").lines();
+pub(crate) fn observation(name: &str) -> &'static str {
+    let mut lines = include_str!("expected.txt").lines();
     let line = lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-    line.unwrap_or_else(|| panic!("behaviours/seen.txt has no line for {name}"))
+    line.unwrap_or_else(|| panic!("expected.txt has no line for {name}"))
 }

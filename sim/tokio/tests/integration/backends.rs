@@ -29,14 +29,18 @@ pub(crate) fn compare<F>(name: &'static str, clock: Clock, behaviour: fn() -> F)
 where
     F: Future<Output: Debug> + 'static,
 {
-    let seen = crate::seen::seen(name);
+    let expected = crate::expected::observation(name);
     assert_eq!(
         on_tokio(clock, behaviour),
-        seen,
+        expected,
         "left: outside of a simulation"
     );
     let simulated = move || async move {
-        assert_eq!(format!("{:?}", behaviour().await), seen, "left: simulated");
+        assert_eq!(
+            format!("{:?}", behaviour().await),
+            expected,
+            "left: simulated"
+        );
         let node = SimRuntime::current().expect("the program runs on a node");
         node.shared_state::<Ended>()
             .0
