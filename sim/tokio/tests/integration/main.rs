@@ -24,6 +24,7 @@ mod intervals;
 mod join_sets;
 mod library_tasks;
 mod node_limits;
+mod release_warning;
 mod selects;
 mod streams;
 mod sync;
