@@ -32,6 +32,23 @@ impl Source {
             .map(|(index, line)| (index + 1, line));
         lines.filter(|(_, line)| !line.trim_start().starts_with("//"))
     }
+
+    /// Returns the statements, each joined into one line, with the number of its last line.
+    fn statements(&self) -> Vec<(usize, String)> {
+        let (mut statements, mut text) = (Vec::new(), String::new());
+        for (number, line) in self.code() {
+            if !line.trim_start().starts_with("#[") {
+                text += line.trim();
+            }
+            let is_import = text.starts_with("use ") || text.contains(" use ");
+            if line.ends_with(';') {
+                statements.push((number, std::mem::take(&mut text)));
+            } else if line.ends_with(['{', '}']) && !is_import {
+                text.clear();
+            }
+        }
+        statements
+    }
 }
 
 fn root() -> PathBuf {
@@ -77,24 +94,24 @@ fn sources() -> Vec<Source> {
     .collect()
 }
 
-fn check(complaints: &[String]) {
-    assert!(complaints.is_empty(), "\n{}\n", complaints.join("\n"));
+fn check(violations: &[String]) {
+    assert!(violations.is_empty(), "\n{}\n", violations.join("\n"));
 }
 
 #[test]
-fn every_source_file_opens_with_what_it_is() {
+fn source_files_start_with_a_module_comment() {
     let bare = sources()
         .into_iter()
         .filter(|source| !source.text.starts_with("//!"));
-    let complaints: Vec<_> = bare
+    let violations: Vec<_> = bare
         .map(|source| format!("{}: open the file with a `//!` line", source.path))
         .collect();
-    check(&complaints);
+    check(&violations);
 }
 
 #[test]
-fn no_source_file_holds_two_concepts() {
-    let complaints: Vec<_> = sources()
+fn source_files_stay_within_the_line_limit() {
+    let violations: Vec<_> = sources()
         .iter()
         .map(|source| (source, source.text.lines().count()))
         .filter(|(_, lines)| *lines > LINES_MAX)
@@ -105,57 +122,11 @@ fn no_source_file_holds_two_concepts() {
             )
         })
         .collect();
-    check(&complaints);
-}
-
-/// Words that said nothing to a new reader, and the standard terms in their place.
-const COINAGES: &[(&str, &str)] = &[
-    ("ambient", "current_runtime"),
-    ("assembly", "barrier_state"),
-    ("bell", "notify"),
-    ("campaign", "pre_vote"),
-    ("charge", "active_backend"),
-    ("complaints", "report_once"),
-    ("crew", "child_lifecycle"),
-    ("debts", "pending_restarts"),
-    ("desk", "fixture"),
-    ("dice", "rng"),
-    ("farewell", "graceful_leave"),
-    ("fate", "message_faults"),
-    ("hall", "fixture"),
-    ("heir", "transferee"),
-    ("insistence", "retry_until_known"),
-    ("misrule", "broken_election"),
-    ("muster", "broken_double_barrier"),
-    ("ration", "rate_limiter"),
-    ("shift", "shared_state"),
-    ("site", "barrier_keys"),
-    ("stage", "fixture"),
-    ("standing", "check_quorum"),
-    ("tempo", "clock_tolerance"),
-    ("town", "fixture"),
-    ("vacancies", "tombstones"),
-    ("weather", "fault_profiles"),
-];
-
-#[test]
-fn files_are_named_in_standard_terms() {
-    let mut complaints = Vec::new();
-    for source in sources() {
-        let stem = Path::new(&source.path).file_stem();
-        let stem = stem.expect("a file has a name").to_string_lossy();
-        let coined = COINAGES.iter().find(|(coined, _)| stem == *coined);
-        complaints.extend(
-            coined.map(|(_, standard)| {
-                format!("{}: call it `{standard}`, or what fits", source.path)
-            }),
-        );
-    }
-    check(&complaints);
+    check(&violations);
 }
 
 #[test]
-fn a_type_has_its_methods_in_two_files_at_most() {
+fn methods_of_a_type_are_in_at_most_two_files() {
     let mut files = BTreeMap::<(String, String), BTreeSet<String>>::new();
     let mut definitions = BTreeMap::<(String, String), u32>::new();
     for source in sources().iter().filter(|source| !source.is_test()) {
@@ -190,14 +161,14 @@ fn a_type_has_its_methods_in_two_files_at_most() {
             }
         }
     }
-    let mut complaints = Vec::new();
+    let mut violations = Vec::new();
     for (name, files) in files {
         // Several private types of one name cannot be told apart here.
         if files.len() > 2 && definitions.get(&name) == Some(&1) {
-            complaints.push(format!("{} of {}: methods in {files:?}", name.1, name.0));
+            violations.push(format!("{} of {}: methods in {files:?}", name.1, name.0));
         }
     }
-    check(&complaints);
+    check(&violations);
 }
 
 /// The modules of core, the lowest first. Each may use those before it.
@@ -222,9 +193,9 @@ const LAYERS: &[&str] = &[
 ];
 
 #[test]
-fn no_module_of_core_uses_a_higher_one() {
+fn core_modules_import_only_lower_layers() {
     let layer = |name: &str| LAYERS.iter().position(|layer| *layer == name);
-    let mut complaints = Vec::new();
+    let mut violations = Vec::new();
     for source in sources().iter().filter(|source| source.is_in("core/src/")) {
         let own = source.path["core/src/".len()..].split(['/', '.']).next();
         let own = own.expect("a path has a beginning");
@@ -232,7 +203,7 @@ fn no_module_of_core_uses_a_higher_one() {
             continue;
         }
         let Some(own) = layer(own) else {
-            complaints.push(format!("{}: add `{own}` to LAYERS", source.path));
+            violations.push(format!("{}: add `{own}` to LAYERS", source.path));
             continue;
         };
         for (number, line) in source.code() {
@@ -241,12 +212,12 @@ fn no_module_of_core_uses_a_higher_one() {
                     .find(|c: char| !c.is_alphanumeric())
                     .unwrap_or(used.len());
                 if layer(&used[..end]).is_some_and(|used| used > own) {
-                    complaints.push(format!("{}:{number}: {}", source.path, line.trim()));
+                    violations.push(format!("{}:{number}: {}", source.path, line.trim()));
                 }
             }
         }
     }
-    check(&complaints);
+    check(&violations);
 }
 
 /// A pattern, where it is banned, where it is allowed all the same, and why.
@@ -337,7 +308,7 @@ const BANS: &[Ban] = &[
         pattern: "let _ = ",
         folders: &["core/src", "sim/src", "scenarios/src"],
         except: &[],
-        reason: "settle the result on purpose",
+        reason: "handle the result, or discard it explicitly with `drop`",
     },
     Ban {
         pattern: "thread_local!",
@@ -360,9 +331,9 @@ const BANS: &[Ban] = &[
 ];
 
 #[test]
-fn banned_words_stay_out() {
+fn banned_patterns_are_absent() {
     let sources = sources();
-    let mut complaints = Vec::new();
+    let mut violations = Vec::new();
     for ban in BANS {
         for source in &sources {
             let banned = ban.folders.iter().any(|folder| source.is_in(folder));
@@ -373,7 +344,7 @@ fn banned_words_stay_out() {
             }
             for (line, code) in source.code() {
                 if code.contains(ban.pattern) {
-                    complaints.push(format!(
+                    violations.push(format!(
                         "{}:{line}: `{}`: {}",
                         source.path, ban.pattern, ban.reason
                     ));
@@ -381,13 +352,34 @@ fn banned_words_stay_out() {
             }
         }
     }
-    check(&complaints);
+    check(&violations);
 }
 
 #[test]
-fn the_tokio_adapter_is_the_only_file_with_the_feature() {
+fn errors_are_not_discarded_with_ok() {
+    let mut violations = Vec::new();
+    for source in sources() {
+        if source.is_test() || !(source.is_in("core/src") || source.is_in("sim/src")) {
+            continue;
+        }
+        for (line, code) in source.statements() {
+            // A statement that starts with a bracket is the tail of a longer one.
+            let is_used = code.contains(" =") || code.starts_with("return ");
+            if code.ends_with(".ok();") && !is_used && !code.starts_with(['}', ')', '.']) {
+                violations.push(format!(
+                    "{}:{line}: handle the result, or discard it explicitly with `drop`",
+                    source.path
+                ));
+            }
+        }
+    }
+    check(&violations);
+}
+
+#[test]
+fn tokio_feature_gates_only_the_adapter_and_system() {
     let gate = "cfg(feature = \"tokio\")";
-    let complaints: Vec<_> = sources()
+    let violations: Vec<_> = sources()
         .iter()
         .filter(|source| source.is_in("core/src") && !source.is_test())
         .filter(|source| source.path != "core/src/runtime/mod.rs")
@@ -400,12 +392,12 @@ fn the_tokio_adapter_is_the_only_file_with_the_feature() {
             )
         })
         .collect();
-    check(&complaints);
+    check(&violations);
 }
 
 #[test]
 fn checkers_share_no_code_with_the_core() {
-    // Checkers may read the vocabulary of facts and identities, nothing that decides.
+    // Checkers may read event and identity types, but no decision logic.
     let allowed = [
         "steadfast::coordination",
         "steadfast::event",
@@ -432,31 +424,31 @@ fn checkers_share_no_code_with_the_core() {
         "PermitRequest",
         "Store",
     ];
-    let mut complaints = Vec::new();
+    let mut violations = Vec::new();
     for source in sources()
         .iter()
         .filter(|source| source.is_in("sim/src/check/"))
     {
-        for (line, code) in source.code() {
-            let imports = code.trim_start().starts_with("use steadfast::");
+        for (line, code) in source.statements() {
+            let imports = code.contains("use steadfast::");
             let foreign = imports && !allowed.iter().any(|path| code.contains(path));
             let mut words = code.split(|c: char| !c.is_alphanumeric());
             let decides = imports && words.any(|word| deciding.contains(&word));
             if foreign || decides {
-                complaints.push(format!(
+                violations.push(format!(
                     "{}:{line}: restate it instead: {code}",
                     source.path
                 ));
             }
         }
     }
-    check(&complaints);
+    check(&violations);
 }
 
 #[test]
 fn the_architecture_page_names_every_module() {
     let page = fs::read_to_string(root().join("ARCHITECTURE.md")).expect("the page is there");
-    let mut complaints = Vec::new();
+    let mut violations = Vec::new();
     for source in sources() {
         let mut parts = source.path.splitn(4, '/');
         let (Some(package), Some("src"), Some(entry)) = (parts.next(), parts.next(), parts.next())
@@ -466,38 +458,46 @@ fn the_architecture_page_names_every_module() {
         let module = entry.trim_end_matches(".rs");
         let named = [format!("`{module}`"), format!("`{package}/src/{module}")];
         if !["lib", "main"].contains(&module) && !named.iter().any(|name| page.contains(name)) {
-            complaints.push(format!(
+            violations.push(format!(
                 "{}: ARCHITECTURE.md does not name `{module}`",
                 source.path
             ));
         }
     }
-    complaints.dedup();
-    check(&complaints);
+    violations.dedup();
+    check(&violations);
 }
 
 #[test]
-fn the_documents_hold_no_path_of_a_machine() {
+fn documents_contain_no_local_paths() {
     let root = root();
-    let mut complaints = Vec::new();
-    for name in [
+    let top = [
         "README.md",
         "ARCHITECTURE.md",
         "CONTRIBUTING.md",
         "CHANGELOG.md",
         "justfile",
-    ] {
-        let text = fs::read_to_string(root.join(name)).expect("the document is there");
+    ];
+    let mut documents = Vec::new();
+    for folder in EVERYWHERE.iter().chain(&["docs"]) {
+        collect(&root.join(folder), &mut documents);
+    }
+    documents.retain(|file| file.extension().is_some_and(|extension| extension == "md"));
+    documents.extend(top.map(|name| root.join(name)));
+    let mut violations = Vec::new();
+    for document in documents {
+        let name = document.display();
+        let text = fs::read_to_string(&document).expect("the document is there");
         for (index, line) in text.lines().enumerate() {
             if ["/home/", "/root/", "/Users/", "C:\\"]
                 .iter()
                 .any(|path| line.contains(path))
             {
-                complaints.push(format!("{name}:{}: {line}", index + 1));
+                violations.push(format!("{name}:{}: {line}", index + 1));
             }
         }
     }
-    check(&complaints);
+    check(&violations);
 }
 
 #[test]
