@@ -211,5 +211,6 @@ async fn c62_a_child_that_waits_can_be_terminated_at_once(bench: Bench) {
     bench
         .assert_log(top.id(), mark, &["exit a: panic: boom"])
         .await;
+    assert_eq!(bench.summary(mark), "!a ~a ^a");
     top.restart_child("a").await.expect("it starts");
 }

@@ -187,6 +187,7 @@ async fn c39_a_dynamic_child_that_ignores_its_restart_is_dropped(bench: Bench) {
     let children = top.which_children().await.expect("the supervisor responds");
     assert_eq!(children.len(), 1);
     assert!(children[0].id != removed && children[0].status == ChildStatus::Running);
+    assert_eq!(bench.summary(mark), "!a#1 ~a#1 -a#1 oa#1 ]a#1");
 }
 
 async fn dynamic_child_can_be_stopped_in_every_backoff(bench: Bench) {

@@ -119,6 +119,7 @@ async fn c47_a_panic_before_a_child_is_up_is_told_with_its_text(bench: Bench) {
     let writer = Some(StartChildError::Failed(reason.clone()));
     assert_eq!(failed.err(), writer);
     let process = bench.spawned(mark, "top/a").await;
+    assert_eq!(bench.summary(mark), "[a !a xa ]a");
     let once = vec![(top.id(), reason)];
     assert_eq!(bench.observed_exits(process), once);
     // The error was returned to the caller, so no incident is reported.
@@ -405,6 +406,11 @@ async fn c55_peers_are_told_of_an_end_for_good_once(bench: Bench) {
         }
         bench.exit_of(process).await;
         bench.settle().await;
+        // Terminating a child that has exited is not another exit.
+        if restart != Restart::Temporary {
+            assert_eq!(top.terminate_child("b").await, Ok(()));
+            bench.settle().await;
+        }
         let once = vec![link_exit(process, reason)];
         assert_eq!(declared.take(), once);
         assert_eq!(declaring.take(), once);
@@ -434,4 +440,14 @@ async fn c55_a_peer_that_does_not_trap_exits_ends_too(bench: Bench) {
             .count()
     });
     assert_eq!(restarts, 1);
+
+    // A graceful exit propagates too, and a transient peer then stays stopped.
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .child(bench.worker("x").restart(Restart::Transient))
+        .child(bench.worker("y").restart(Restart::Temporary).peers(["x"]));
+    let top = bench.supervise(spec).await;
+    let mark = bench.mark();
+    bench.command("y", Command::Exit(ExitReason::SHUTDOWN));
+    let expected = ["exit y: shutdown", "exit x: shutdown"];
+    bench.assert_log(top.id(), mark, &expected).await;
 }

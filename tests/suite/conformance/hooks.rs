@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use steadfast::failure::Severity;
 use steadfast::process::{Context, ExitReason, ProcessId};
 use steadfast::supervision::{
     ChildSpec, Restart, ShutdownPolicy, StartChildError, StartError, Strategy, Supervisor,
     SupervisorSpec,
 };
 
-use super::harness::{Command, LONG, OnStart, OnStop, STOP_LIMIT, SharedLog};
+use super::harness::{Command, LONG, Mark, OnStart, OnStop, STOP_LIMIT, SharedLog};
 use super::{Bench, cases};
 
 cases! {
@@ -44,6 +45,11 @@ async fn c54_a_panic_in_the_first_start_ends_the_start_of_the_supervisor(bench: 
     assert_eq!(started.err(), Some(failed));
     assert_eq!(bench.node().process_count(), 0);
     assert!(bench.now().since(started_at) < STEP);
+    assert_eq!(
+        bench.summary(Mark::default()),
+        "supervisor [a [b [c +a !b xb stopping .a -a stopped"
+    );
+    assert_eq!(bench.incidents(Mark::default()), []);
 }
 
 async fn c54_a_panic_before_the_first_step_is_a_panic_of_the_child(bench: Bench) {
@@ -117,7 +123,7 @@ async fn c54_panics_while_stopping_hold_up_nobody(bench: Bench) {
         "exit a: panic: not now",
     ];
     bench.assert_log(top.id(), mark, &expected).await;
-    assert_eq!(bench.incidents(mark).len(), 4);
+    assert_eq!(bench.severities(mark), [Severity::Error; 4]);
 }
 
 /// Calls a closure on drop.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use steadfast::event::{Event, SupervisionEvent};
+use steadfast::failure::Severity;
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::supervision::{
     ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, Strategy, SupervisorSpec,
@@ -68,6 +69,7 @@ async fn c20_one_failure_too_many_stops_all_in_reverse_under_every_strategy(benc
         bench.assert_log(top.id(), mark, &expected).await;
         assert_eq!(bench.count(mark, escalated), 0);
 
+        let last = incarnations(&bench, top.id(), "a")[1];
         let mark = bench.mark();
         bench.command("a", Command::Panic("boom"));
         let reason = bench.exit_of(top.id()).await;
@@ -80,6 +82,18 @@ async fn c20_one_failure_too_many_stops_all_in_reverse_under_every_strategy(benc
         bench.assert_log(top.id(), mark, &expected).await;
         assert_eq!(bench.count(mark, escalated), 1);
         assert_eq!(bench.node().process_count(), 0);
+        assert_eq!(
+            bench.summary(mark),
+            "!a intensity:a stopping .c -c .b -b stopped"
+        );
+        assert_eq!(bench.severities(mark), [Severity::Error]);
+        let detail = format!(
+            "restart 2 within 1s is above the limit of 1: child `a` {last} ended: panic: boom"
+        );
+        let reason = ExitReason::Shutdown(Some(detail.into()));
+        // A later caller receives the same reason.
+        assert_eq!(top.ended().await, reason);
+        assert_eq!(top.ended().await, reason);
     }
 }
 
@@ -95,10 +109,23 @@ async fn c20_one_failure_too_many_ends_a_dynamic_supervisor(bench: Bench) {
     bench.command("a", Command::Panic("boom"));
     bench.settle().await;
     assert!(bench.node().is_alive(top.id()));
+    let mark = bench.mark();
     bench.command("b", Command::Panic("boom"));
     let reason = bench.exit_of(top.id()).await;
     assert_eq!(reason, ExitReason::SHUTDOWN);
     assert_eq!(bench.node().process_count(), 0);
+    assert_eq!(
+        bench.summary(mark),
+        "!b#2 intensity:b#2 ]b#2 stopping .a#1 -a#1 ]a#1 stopped"
+    );
+    let reason = top.ended().await;
+    assert!(
+        reason
+            .to_string()
+            .contains("above the limit of 1: child `b#2`"),
+        "{reason}"
+    );
+    assert_eq!(top.ended().await, reason);
 }
 
 /// The processes that `supervisor` has started as `child`.
@@ -146,6 +173,13 @@ async fn c20_an_escalation_is_one_failure_for_the_parent(bench: Bench) {
     bench.command("a", Command::Panic("boom"));
     let reason = bench.exit_of(top.id()).await;
     assert_eq!(reason, ExitReason::SHUTDOWN);
+    // The reason names each level down to the child that failed.
+    let reason = top.ended().await.to_string();
+    let nested = format!("child `inner` {inner} ended: shutdown: restart 2 within 1s");
+    assert!(
+        reason.contains(&nested) && reason.ends_with("ended: panic: boom"),
+        "{reason}"
+    );
 }
 
 async fn c20_an_escalation_does_not_restart_a_transient_supervisor(bench: Bench) {
@@ -209,6 +243,8 @@ async fn c22_every_failed_try_to_restart_counts(bench: Bench) {
         bench.command("a", Command::Panic("boom"));
         let reason = bench.exit_of(top.id()).await;
         assert_eq!(reason, ExitReason::SHUTDOWN);
+        let reason = top.ended().await.to_string();
+        assert!(reason.ends_with("failed to start: error: no"), "{reason}");
         let expected = [
             "exit a: panic: boom",
             "fail a: error: no",
@@ -216,6 +252,10 @@ async fn c22_every_failed_try_to_restart_counts(bench: Bench) {
             "fail a: error: no",
         ];
         bench.assert_log(top.id(), mark, &expected).await;
+        assert_eq!(
+            bench.summary(mark),
+            "!a ~a !a xa ~a !a xa ~a !a xa intensity:a stopping stopped"
+        );
     }
     // One fewer, and it comes up.
     let spec = SupervisorSpec::new(Strategy::OneForOne)
@@ -254,6 +294,8 @@ async fn c22_every_failed_try_to_restart_a_dynamic_child_counts(bench: Bench) {
     }
     let reason = bench.exit_of(top.id()).await;
     assert_eq!(reason, ExitReason::SHUTDOWN);
+    let reason = top.ended().await.to_string();
+    assert!(reason.ends_with("failed to start: error: no"), "{reason}");
 }
 
 async fn c24_a_restarting_child_is_listed_and_counted_but_not_active(bench: Bench) {

@@ -214,6 +214,8 @@ async fn c64_once_a_restart_is_seen_the_new_process_is_answered_at_once(bench: B
             let result = top.which_child("a").await;
             assert_eq!(result.map(|child| child.process), Ok(Some(new)));
         }
+        let starts = top.which_child("a").await.map(|child| child.starts);
+        assert_eq!(starts, Ok(11));
         top.stop(LONG).await.expect("it stops");
     }
 }
@@ -299,6 +301,7 @@ async fn c75_an_id_in_a_loop_of_failing_restarts_is_present_and_not_started(benc
     let looping = |entries: &[JournalEntry]| (failures(entries) >= 3).then_some(());
     bench.until("the loop", looping).await;
     assert_restarting(&bench, &top).await;
+    top.start_child(bench.worker("b")).await.expect("it starts");
     assert_eq!(top.terminate_child("a").await, Ok(()));
     let failed = bench.since(Mark::default(), failures);
     assert!(failed < FAILURES as usize, "the loop was over");

@@ -121,6 +121,7 @@ async fn c14_a_temporary_bystander_is_stopped_and_not_brought_back(bench: Bench)
                 &["exit a: panic: boom", "exit t: shutdown", "start a"],
             )
             .await;
+        assert_eq!(bench.summary(mark), "!a ~a .t -t ]t +a");
         let children = top.which_children().await.expect("the supervisor responds");
         let ids: Vec<_> = children.iter().map(|child| child.id.as_str()).collect();
         assert_eq!(ids, ["a"]);

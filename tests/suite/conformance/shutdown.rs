@@ -7,7 +7,7 @@ use steadfast::failure::Severity;
 use steadfast::process::{Context, ExitReason, ProcessId};
 use steadfast::supervision::{
     ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, ShutdownPolicy, StartedChild, Strategy,
-    SupervisorSpec,
+    SupervisorCallError, SupervisorSpec,
 };
 
 use super::harness::{Command, LONG, Mark, OnStop, STOP_LIMIT};
@@ -75,6 +75,8 @@ async fn c25_a_brutal_stop_kills_at_once_and_is_no_error(bench: Bench) {
     assert_eq!(errors(&bench, mark), 0);
     let status = top.which_child("a").await.map(|child| child.status);
     assert_eq!(status, Ok(ChildStatus::Stopped));
+    assert_eq!(bench.summary(mark), ".a -a");
+    assert_eq!(bench.incidents(mark), []);
 }
 
 async fn c26_a_child_that_ignores_its_stop_is_killed_after_the_limit_and_not_before(bench: Bench) {
@@ -87,6 +89,9 @@ async fn c26_a_child_that_ignores_its_stop_is_killed_after_the_limit_and_not_bef
     assert!(took >= 3 * SECOND && took < 3 * SECOND + STEP, "{took:?}");
     bench.assert_log(top.id(), mark, &["exit a: killed"]).await;
     assert_eq!(errors(&bench, mark), 1);
+    assert_eq!(bench.summary(mark), ".a ka -a");
+    let (_, what) = bench.incidents(mark).remove(0);
+    assert!(what.contains("did not stop within 3s"), "{what}");
 }
 
 async fn c26_a_child_that_stops_within_the_limit_is_not_killed(bench: Bench) {
@@ -113,6 +118,7 @@ async fn c27_an_infinite_stop_waits_as_long_as_it_takes(bench: Bench) {
         .assert_log(top.id(), mark, &["exit a: shutdown"])
         .await;
     assert_eq!(errors(&bench, mark), 0);
+    assert_eq!(bench.incidents(mark), []);
 }
 
 async fn c29_dynamic_children_stop_side_by_side(bench: Bench) {
@@ -131,12 +137,23 @@ async fn c29_dynamic_children_stop_side_by_side(bench: Bench) {
     let brutal = brutal.shutdown(ShutdownPolicy::Brutal);
     top.start_child(brutal).await.expect("it starts");
 
-    let started_at = bench.now();
+    let (mark, started_at) = (bench.mark(), bench.now());
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     let took = bench.now().since(started_at);
     // The longest takes five seconds; one after the other they would take 17.
     assert!(took >= 5 * SECOND && took < 5 * SECOND + STEP, "{took:?}");
     assert_eq!(bench.node().process_count(), 0);
+    let summary = bench.summary(mark);
+    assert!(
+        summary.starts_with("stopping .g#7 .f#6 .e#5 .d#4 .c#3 .b#2 .a#1 "),
+        "{summary}"
+    );
+    assert!(
+        summary.contains("kf#6") && summary.ends_with("-e#5 ]e#5 stopped"),
+        "{summary}"
+    );
+    assert_eq!(bench.severities(mark), [Severity::Error]);
+    assert_eq!(top.count_children().await, Err(SupervisorCallError::Gone));
 }
 
 /// Ways in which a child ends by itself.
@@ -215,6 +232,13 @@ async fn c31_a_dynamic_child_that_stops_badly_is_reported_and_the_others_still_s
     assert_eq!(errors(&bench, mark), 2);
     for process in processes {
         assert_eq!(times_observed(&bench, process), 1);
+    }
+    let incidents = bench.incidents(mark);
+    for text in ["error: no", "panic: boom"] {
+        assert!(
+            incidents.iter().any(|(_, what)| what.contains(text)),
+            "{incidents:?}"
+        );
     }
 }
 

@@ -52,6 +52,12 @@ async fn assert_auto_shutdown(bench: &Bench, top: &SupervisorRef, mark: Mark, ex
     assert_eq!(reason, ExitReason::SHUTDOWN);
     bench.assert_log(top.id(), mark, expected).await;
     assert_eq!(auto_shutdowns(bench, mark), 1);
+    let summary = bench.summary(mark);
+    let is_ordered = summary.contains("auto:s1 stopping .last -last");
+    assert!(
+        is_ordered && summary.ends_with(".first -first stopped"),
+        "{summary}"
+    );
     assert_eq!(bench.node().process_count(), 0);
 }
 

@@ -59,6 +59,10 @@ fn invalid_specs(bench: &Bench) -> Vec<(SupervisorSpec, SpecError)> {
         factor: -1.0,
         ..LONG_BACKOFF
     };
+    let bad_backoff = SpecError::BadBackoff {
+        factor: shrinking.factor.to_string().into(),
+        jitter: shrinking.jitter.to_string().into(),
+    };
     vec![
         (spec().child(bench.worker("")), SpecError::MissingId),
         (
@@ -79,12 +83,10 @@ fn invalid_specs(bench: &Bench) -> Vec<(SupervisorSpec, SpecError)> {
             SpecError::ZeroPeriod,
         ),
         (
-            spec().backoff(shrinking),
-            SpecError::BadBackoff {
-                factor: shrinking.factor.to_string().into(),
-                jitter: shrinking.jitter.to_string().into(),
-            },
+            spec().child(bench.worker("b").backoff(shrinking)),
+            bad_backoff.clone(),
         ),
+        (spec().backoff(shrinking), bad_backoff),
         (
             spec().child(significant(Restart::Transient)),
             SpecError::SignificantUnderNever { child: "s".into() },

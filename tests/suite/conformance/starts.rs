@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason};
 use steadfast::supervision::{
-    ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, RestartChildError, StartChildError,
-    StartedChild, Strategy, SupervisorCallError, SupervisorRef, SupervisorSpec,
+    ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisorSpec, Restart, RestartChildError,
+    StartChildError, StartedChild, Strategy, SupervisorCallError, SupervisorRef, SupervisorSpec,
     TerminateChildError, WhichChildError,
 };
 
@@ -70,6 +70,10 @@ async fn c04_a_permanent_or_transient_child_that_ignores_its_start_keeps_its_spe
             &["ignore a", "ignore b", "start c"],
         )
         .await;
+    assert_eq!(
+        bench.summary(Mark::default()),
+        "supervisor [a [b [c -a oa -b ob +c"
+    );
     assert_eq!(status(&top, "a").await, Some(ChildStatus::Stopped));
     assert_eq!(status(&top, "b").await, Some(ChildStatus::Stopped));
 
@@ -79,6 +83,7 @@ async fn c04_a_permanent_or_transient_child_that_ignores_its_start_keeps_its_spe
     // A spec that is kept can be started later.
     let started = top.restart_child("d").await.map(|_| ());
     assert_eq!(started, Ok(()));
+    assert_eq!(bench.incidents(Mark::default()), []);
 }
 
 async fn c04_a_temporary_child_that_ignores_its_start_loses_its_spec(bench: Bench) {
@@ -107,6 +112,7 @@ async fn c04_a_dynamic_child_that_ignores_its_start_is_dropped(bench: Bench) {
     // A later stop is clean.
     let stopped = top.stop(STOP_LIMIT).await;
     assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert_eq!(bench.incidents(Mark::default()), []);
 }
 
 async fn c05_what_a_child_hands_over_reaches_whoever_started_it(bench: Bench) {
@@ -167,6 +173,9 @@ async fn c06_a_child_that_fails_to_start_leaves_no_spec(bench: Bench) {
 async fn c06_a_failed_restart_on_request_keeps_the_spec(bench: Bench) {
     let top = bench.supervise(empty().child(bench.worker("a"))).await;
     assert_eq!(top.terminate_child("a").await, Ok(()));
+    bench.script_starts("a", [OnStart::Ignore]);
+    let ignored = top.restart_child("a").await.err();
+    assert_eq!(ignored, Some(RestartChildError::Ignored));
     for (on_start, reason) in [
         (OnStart::Fail("no"), ExitReason::failed("no")),
         (OnStart::Panic("boom"), ExitReason::Panic("boom".into())),
@@ -223,6 +232,19 @@ async fn c09_a_restart_on_request_names_what_is_in_its_way(bench: Bench) {
     bench.command("t", Command::Exit(ExitReason::Normal));
     bench.settle().await;
     assert_eq!(error(top.restart_child("t").await), unknown);
+
+    // Deleting fails for the same reasons.
+    let deleted = top.delete_child("a").await;
+    assert_eq!(deleted, Err(DeleteChildError::Restarting));
+    for child in ["nobody", "t"] {
+        assert_eq!(
+            top.delete_child(child).await,
+            Err(DeleteChildError::NotFound)
+        );
+    }
+    assert_eq!(top.terminate_child("a").await, Ok(()));
+    top.restart_child("a").await.expect("it starts");
+    assert_eq!(top.delete_child("a").await, Err(DeleteChildError::Running));
 }
 
 async fn c10_a_child_is_stopped_once_and_again_without_complaint(bench: Bench) {
@@ -271,6 +293,7 @@ async fn c10_a_dynamic_child_is_stopped_even_while_it_is_being_restarted(bench: 
     bench.sleep(LONG).await;
     let expected = ["exit a#1: panic: boom", "exit b#2: shutdown"];
     bench.assert_log(top.id(), mark, &expected).await;
+    assert_eq!(bench.summary(mark), "!a#1 ~a#1 ^a#1 ]a#1 .b#2 -b#2 ]b#2");
     // A terminated dynamic child is removed, so a second call returns `NotFound`, as in
     // Elixir.
     let unknown = Err(TerminateChildError::NotFound);

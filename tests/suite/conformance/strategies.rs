@@ -40,6 +40,7 @@ async fn c15_under_one_for_one_only_the_failed_child_is_new(bench: Bench) {
     bench
         .assert_log(top.id(), mark, &["exit b: panic: boom", "start b"])
         .await;
+    assert_eq!(bench.summary(mark), "!b ~b +b");
 }
 
 async fn c16_under_one_for_all_all_are_stopped_in_reverse_and_started_in_order(bench: Bench) {
@@ -51,6 +52,9 @@ async fn c16_under_one_for_all_all_are_stopped_in_reverse_and_started_in_order(b
         let [last, first] = others.map(|other| format!("exit {other}: shutdown"));
         let expected = [&exit, &last, &first, "start a", "start b", "start c"];
         bench.assert_log(top.id(), mark, &expected).await;
+        let [last, first] = others;
+        let summary = format!("!{failed} ~{failed} .{last} -{last} .{first} -{first} +a +b +c");
+        assert_eq!(bench.summary(mark), summary);
     }
 }
 
@@ -75,6 +79,10 @@ async fn c17_a_failed_start_within_a_restart_of_all_starts_the_whole_set_again(b
         "start c",
     ];
     bench.assert_log(top.id(), mark, &expected).await;
+    assert_eq!(
+        bench.summary(mark),
+        "!c ~c .b -b .a -a +a !b xb ~b .a -a +a !b xb ~b .a -a +a +b +c"
+    );
 }
 
 async fn under_rest_for_one_the_later_ones_are_stopped_in_reverse_and_started_in_order(
@@ -93,6 +101,7 @@ async fn under_rest_for_one_the_later_ones_are_stopped_in_reverse_and_started_in
         "start d",
     ];
     bench.assert_log(top.id(), mark, &expected).await;
+    assert_eq!(bench.summary(mark), "!b ~b .d -d .c -c +b +c +d");
     let mark = bench.mark();
     bench.command("d", Command::Panic("boom"));
     bench
@@ -117,4 +126,8 @@ async fn c19_a_failed_start_within_a_restart_of_the_rest_does_not_touch_earlier_
         "start d",
     ];
     bench.assert_log(top.id(), mark, &expected).await;
+    assert_eq!(
+        bench.summary(mark),
+        "!b ~b .d -d .c -c +b !c xc ~c !c xc ~c +c +d"
+    );
 }

@@ -146,6 +146,8 @@ async fn c46_the_kill_of_a_supervisor_ends_all_below_it(bench: Bench) {
     assert_eq!(last, Some(top.id()));
     let killed = ends.iter().all(|(_, why)| *why == ExitReason::Killed);
     assert!(killed, "{ends:?}");
+    assert_eq!(top.ended().await, ExitReason::Killed);
+    assert_eq!(top.count_children().await, Err(SupervisorCallError::Gone));
 }
 
 async fn c46_the_kill_of_a_nested_supervisor_ends_all_below_it_before_it_is_restarted(
@@ -231,6 +233,8 @@ async fn c59_a_static_supervisor_that_stops_takes_no_children(bench: Bench) {
 
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
     assert_eq!(spawns(&bench, mark), 0);
+    let summary = bench.summary(mark);
+    assert!(!summary.contains('['), "a spec was added: {summary}");
     let late = top.start_child(bench.worker("late")).await;
     assert_eq!(late.err(), Some(SupervisorCallError::Gone.into()));
 }

@@ -145,7 +145,9 @@ async fn c66_new_children_come_without_a_process_and_others_stay(bench: Bench) {
         .intensity(10, LONG)
         .child(bench.worker("a"))
         .child(bench.worker("d"));
+    let mark = bench.mark();
     assert_eq!(top.upgrade(upgrade).await, Ok(()));
+    assert_eq!(bench.summary(mark), "reconfigured [a [d");
     let new = top.which_child("d").await.expect("it is there");
     assert_eq!((new.process, new.status), (None, ChildStatus::Stopped));
     let mut expected = vec![None];

@@ -63,34 +63,6 @@ fn value(proposer: usize) -> Value {
 }
 
 #[test]
-fn all_proposers_learn_one_value_that_one_of_them_proposed() {
-    story(async |fixture| {
-        assert_eq!(instance(&fixture).learn(LONG).await, Ok(None));
-        let learned = Arc::new(Mutex::new(Vec::new()));
-        for proposer in 0..5 {
-            let (instance, learned) = (instance(&fixture), learned.clone());
-            fixture.beside(async move {
-                let decision = instance.propose(value(proposer), LONG).await.unwrap();
-                learned.lock().unwrap().push(decision);
-            });
-        }
-        fixture.quiet().await;
-        let decision = check(&fixture).await;
-        let learned = learned.lock().unwrap().clone();
-        assert_eq!(learned, vec![decision.clone(); 5]);
-        assert!((0..5).any(|proposer| value(proposer) == decision.value));
-        // Later proposals return the same decision; other instances are independent.
-        let again = instance(&fixture).propose("late", LONG).await;
-        assert_eq!(again, Ok(decision.clone()));
-        let other = Consensus::new(&fixture.coordinator, "plan/");
-        let other = other.propose("other", LONG).await.unwrap();
-        assert_eq!(other.value, "other".into());
-        assert!(other.index > decision.index);
-        fixture.finish().await;
-    });
-}
-
-#[test]
 fn faults_delay_an_agreement_and_never_break_it() {
     story(async |fixture| {
         let mut stores = Vec::new();

@@ -70,35 +70,6 @@ fn g01_those_who_wait_are_blocked_until_the_release_and_then_all_pass() {
 }
 
 #[test]
-fn g02_a_barrier_that_is_held_is_not_held_again() {
-    story(async |fixture| {
-        let (a, b) = (fixture.session().await, fixture.session().await);
-        let held = Barrier::new(&a, "x").hold().await.unwrap();
-        let barrier = "x".into();
-        let already = Some(BarrierError::AlreadyHeld { barrier });
-        assert_eq!(Barrier::new(&a, "x").hold().await.err(), already);
-        assert_eq!(Barrier::new(&b, "x").hold().await.err(), already);
-        assert_eq!(fixture.places().await.len(), 1);
-        drop(held);
-        fixture.quiet().await;
-        assert!(Barrier::new(&b, "x").hold().await.is_ok());
-        fixture.finish().await;
-    });
-}
-
-#[test]
-fn a_holder_that_dies_blocks_nobody_longer_than_its_session_lasts() {
-    story(async |fixture| {
-        let (a, b) = (fixture.session().await, fixture.session().await);
-        let held = Barrier::new(&a, "x").hold().await.unwrap();
-        a.orphan();
-        Barrier::new(&b, "x").wait(TTL * 2).await.unwrap();
-        assert!(!held.is_held());
-        fixture.finish().await;
-    });
-}
-
-#[test]
 fn one_who_waits_is_answered_at_his_limit_or_with_his_session() {
     story(async |fixture| {
         let (a, b) = (fixture.session().await, fixture.session().await);
@@ -121,38 +92,6 @@ fn one_who_waits_is_answered_at_his_limit_or_with_his_session() {
         };
         assert_eq!(waited, Err(ended));
         held.release().await.unwrap();
-        fixture.finish().await;
-    });
-}
-
-#[test]
-fn g07_a_change_that_lifts_nothing_wakes_nobody_for_good() {
-    story(async |fixture| {
-        let holder = fixture.session().await;
-        let held = Barrier::new(&holder, "x").hold().await.unwrap();
-        let passed = Arc::new(AtomicUsize::new(0));
-        waits(&fixture, "x", &passed).await;
-        fixture.quiet().await;
-        let place = fixture.places().await.remove(0);
-        let entry = fixture.store.read(Read::new(KeyRange::key(place.as_str())));
-        let entry = entry.await.unwrap().into_first().unwrap();
-        for _ in 0..3 {
-            // The same value is written again, and other entries are created and deleted.
-            let beside = format!("{place}-other");
-            let put = [
-                Operation::put_leased(place.as_str(), &entry.value, holder.id()),
-                Operation::put(beside.as_str(), "1"),
-            ];
-            fixture.store.transact(Transaction::of(put)).await.unwrap();
-            fixture.quiet().await;
-            let deleted = fixture.store.delete(KeyRange::key(beside)).await;
-            assert_eq!(deleted, Ok(1));
-            fixture.quiet().await;
-        }
-        assert_eq!(passed.load(Ordering::SeqCst), 0);
-        held.release().await.unwrap();
-        fixture.quiet().await;
-        assert_eq!(passed.load(Ordering::SeqCst), 1);
         fixture.finish().await;
     });
 }

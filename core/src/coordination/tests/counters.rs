@@ -1,20 +1,22 @@
-//! Tests of counters over a healthy store.
+//! Tests of counters over a store that rejects, delays or drops requests.
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
+use super::faulty::{Fault, Faulty};
 use super::fixture::{Fixture, LONG, story};
 use crate::coordination::{Counter, CounterError};
-use crate::event::{CoordinationEvent, CounterEvent};
+use crate::event::{CoordinationEvent, CounterEvent, Event, FailureEvent};
+use crate::failure::Severity;
+use crate::runtime::{Clock as _, timeout};
 use crate::store::KeyRange;
 use crate::testing::TestRuntime;
 
-const KEY: &str = "steadfast/counter/4:hits/value";
-
-pub(super) fn counter(fixture: &Fixture) -> Counter<TestRuntime> {
+fn counter(fixture: &Fixture) -> Counter<TestRuntime> {
     Counter::new(&fixture.coordinator, "hits")
 }
 
-pub(super) fn facts(fixture: &Fixture) -> Vec<CounterEvent> {
+fn facts(fixture: &Fixture) -> Vec<CounterEvent> {
     let facts = fixture.facts().into_iter();
     facts
         .filter_map(|fact| match fact {
@@ -29,7 +31,7 @@ pub(super) fn facts(fixture: &Fixture) -> Vec<CounterEvent> {
 }
 
 /// Returns the sums of the confirmed and of the indeterminate additions.
-pub(super) fn added(fixture: &Fixture) -> (i64, i64) {
+fn added(fixture: &Fixture) -> (i64, i64) {
     let mut sums = (0, 0);
     for fact in facts(fixture) {
         match fact {
@@ -43,89 +45,214 @@ pub(super) fn added(fixture: &Fixture) -> (i64, i64) {
     sums
 }
 
+const WITHIN: Duration = Duration::from_secs(4);
+
+/// Returns the same counter over a faulty store.
+fn behind(fixture: &Fixture, faulty: &Arc<Faulty>) -> Counter<TestRuntime> {
+    Counter::new(&faulty.coordinator(fixture), "hits")
+}
+
+fn warnings(fixture: &Fixture) -> usize {
+    let events = fixture.node.runtime().events().into_iter();
+    events
+        .filter(|event| {
+            let Event::Failure(FailureEvent::Incident { severity, .. }) = event else {
+                return false;
+            };
+            *severity == Severity::Warning
+        })
+        .count()
+}
+
 #[test]
-fn g15_every_increment_of_many_clients_counts_once() {
+fn g15_under_faults_the_total_is_what_is_certain_and_some_of_what_is_not() {
     story(async |fixture| {
-        let answers = Arc::new(Mutex::new(Vec::new()));
-        for _ in 0..4 {
-            let (counter, answers) = (counter(&fixture), answers.clone());
+        let mut stores = Vec::new();
+        let answered = Arc::new(Mutex::new((0, 0)));
+        for client in 0..4 {
+            let faulty = Faulty::random(&fixture, &format!("faults of {client}"));
+            let (counter, answered) = (behind(&fixture, &faulty), answered.clone());
+            stores.push(faulty);
             fixture.beside(async move {
-                for _ in 0..5 {
-                    let answer = counter.add(1, LONG).await.unwrap();
-                    answers.lock().unwrap().push(answer);
+                for _ in 0..8 {
+                    let answer = counter.add(1, Duration::from_millis(400)).await;
+                    let mut answered = answered.lock().unwrap();
+                    match answer {
+                        Ok(_) => answered.0 += 1,
+                        Err(CounterError::Unknown { .. }) => answered.1 += 1,
+                        Err(CounterError::TimedOut { .. } | CounterError::Refused { .. }) => {}
+                        Err(error) => panic!("{error}"),
+                    }
                 }
             });
         }
-        fixture.quiet().await;
-        assert_eq!(counter(&fixture).load(LONG).await, Ok(20));
-        let mut answers = answers.lock().unwrap().clone();
-        answers.sort_unstable();
-        assert_eq!(answers, (1..=20).collect::<Vec<_>>());
-        assert_eq!(added(&fixture), (20, 0));
+        fixture.pass(LONG).await;
+        for faulty in &stores {
+            faulty.flush().await;
+            assert!(faulty.met() > 0);
+        }
+        let total = counter(&fixture).load(LONG).await.unwrap();
+        let (certain, unknown) = added(&fixture);
+        assert_eq!((certain, unknown), *answered.lock().unwrap());
+        assert!(certain > 0);
+        assert!(
+            (certain..=certain + unknown).contains(&total),
+            "{certain} <= {total} <= {certain} + {unknown}"
+        );
         fixture.finish().await;
     });
 }
 
 #[test]
-fn g16_a_value_is_set_only_if_it_is_the_expected_one_and_stored_in_any_case() {
-    story(async |fixture| {
-        let counter = counter(&fixture);
-        assert_eq!(counter.load(LONG).await, Ok(0));
-        let early = counter.compare_and_set(5, 6, LONG).await;
-        let (name, expected, found) = ("hits".into(), 5, 0);
-        let error = CounterError::Unexpected {
-            counter: name,
-            expected,
-            found,
-        };
-        assert_eq!(early, Err(error));
-        assert_eq!(fixture.store.get(KEY).await, Ok(None));
-        // A counter that was never written is zero.
-        assert_eq!(counter.compare_and_set(0, 5, LONG).await, Ok(()));
-        assert_eq!(counter.compare_and_set(5, 6, LONG).await, Ok(()));
-        assert!(counter.compare_and_set(5, 7, LONG).await.is_err());
-        assert_eq!(counter.load(LONG).await, Ok(6));
-        assert_eq!(counter.store(-3, LONG).await, Ok(Some(6)));
-        assert_eq!(counter.load(LONG).await, Ok(-3));
-        let stored = facts(&fixture).into_iter().filter_map(|fact| match fact {
-            CounterEvent::Stored { from, to, .. } => Some((from, to)),
-            CounterEvent::Added { .. }
-            | CounterEvent::Loaded { .. }
-            | CounterEvent::Unknown { .. }
-            | CounterEvent::Refused { .. } => None,
+fn g15_an_addition_whose_answer_was_lost_is_recognized() {
+    for rivals in [0, 2] {
+        story(async |fixture| {
+            let faulty = Faulty::scripted(&fixture, &[Fault::AnswerLost]);
+            let (slow, rival) = (behind(&fixture, &faulty), counter(&fixture));
+            rival.add(10, LONG).await.unwrap();
+            let clock = fixture.node.runtime().clone();
+            fixture.beside(async move {
+                clock.sleep(Duration::from_secs(1)).await;
+                for _ in 0..rivals {
+                    rival.add(100, LONG).await.unwrap();
+                }
+            });
+            assert_eq!(slow.add(1, WITHIN).await, Ok(11));
+            let total = counter(&fixture).load(LONG).await;
+            assert_eq!(total, Ok(11 + 100 * rivals));
+            assert_eq!(added(&fixture), (11 + 100 * rivals, 0));
+            assert_eq!(warnings(&fixture), 1);
+            fixture.finish().await;
         });
-        let expected = [(None, 5), (Some(5), 6), (Some(6), -3)];
-        assert_eq!(stored.collect::<Vec<_>>(), expected);
+    }
+}
+
+#[test]
+fn g15_an_addition_that_was_lost_is_made_again_though_others_were_quicker() {
+    story(async |fixture| {
+        let faulty = Faulty::scripted(&fixture, &[Fault::Late]);
+        let (slow, rival) = (behind(&fixture, &faulty), counter(&fixture));
+        let clock = fixture.node.runtime().clone();
+        fixture.beside(async move {
+            clock.sleep(Duration::from_secs(1)).await;
+            rival.add(100, LONG).await.unwrap();
+        });
+        assert_eq!(slow.add(1, WITHIN).await, Ok(101));
+        assert_eq!(added(&fixture), (101, 0));
         fixture.finish().await;
     });
 }
 
 #[test]
-fn g17_what_is_no_number_and_what_does_not_fit_are_errors() {
+fn g15_a_request_that_comes_late_does_not_count_twice() {
     story(async |fixture| {
-        let counter = counter(&fixture);
-        fixture.store.put(KEY, "five").await.unwrap();
-        let (name, content) = ("hits".into(), "five".into());
-        let corrupt = CounterError::Corrupt {
+        let faulty = Faulty::scripted(&fixture, &[Fault::Late]);
+        let slow = behind(&fixture, &faulty);
+        assert_eq!(slow.add(1, WITHIN).await, Ok(1));
+        faulty.flush().await;
+        assert_eq!(counter(&fixture).load(LONG).await, Ok(1));
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn g15_what_nobody_can_say_is_said_to_be_unknown_in_time() {
+    story(async |fixture| {
+        let faulty = Faulty::always(&fixture, Fault::RequestLost);
+        let slow = behind(&fixture, &faulty);
+        let began = fixture.node.runtime().now();
+        let answer = slow.add(7, WITHIN).await;
+        let unknown = matches!(answer, Err(CounterError::Unknown { .. }));
+        assert!(unknown, "{answer:?}");
+        assert_eq!(fixture.node.runtime().now().since(began), WITHIN);
+        let counter = "hits".into();
+        let by = 7;
+        assert_eq!(facts(&fixture), [CounterEvent::Unknown { counter, by }]);
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn g15_history_that_is_gone_says_nothing() {
+    story(async |fixture| {
+        let faulty = Faulty::scripted(&fixture, &[Fault::AnswerLost]);
+        let (slow, rival) = (behind(&fixture, &faulty), counter(&fixture));
+        let (store, clock) = (fixture.store.clone(), fixture.node.runtime().clone());
+        fixture.beside(async move {
+            clock.sleep(Duration::from_secs(1)).await;
+            rival.add(100, LONG).await.unwrap();
+            let last = store.put("another", "").await.unwrap();
+            store.compact(last).await.unwrap();
+        });
+        let answer = slow.add(1, WITHIN).await;
+        let unknown = matches!(answer, Err(CounterError::Unknown { .. }));
+        assert!(unknown, "{answer:?}");
+        assert_eq!(added(&fixture), (100, 1));
+        assert_eq!(counter(&fixture).load(LONG).await, Ok(101));
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn g15_an_addition_that_is_dropped_on_its_way_is_unknown() {
+    story(async |fixture| {
+        let faulty = Faulty::scripted(&fixture, &[Fault::AnswerLost]);
+        let slow = behind(&fixture, &faulty);
+        let limit = Duration::from_millis(100);
+        let adding = timeout(fixture.node.runtime(), limit, slow.add(1, WITHIN));
+        assert!(adding.await.is_err());
+        assert_eq!(added(&fixture), (0, 1));
+        assert_eq!(counter(&fixture).load(LONG).await, Ok(1));
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn a_store_that_refuses_changes_nothing_and_is_reported() {
+    story(async |fixture| {
+        let faulty = Faulty::always(&fixture, Fault::Refused);
+        let began = fixture.node.runtime().now();
+        let answer = behind(&fixture, &faulty).add(1, WITHIN).await;
+        let refused = matches!(answer, Err(CounterError::Refused { .. }));
+        assert!(refused, "{answer:?}");
+        faulty.isolate();
+        let answer = behind(&fixture, &faulty).load(WITHIN).await;
+        let unreadable = matches!(answer, Err(CounterError::Unreadable { .. }));
+        assert!(unreadable, "{answer:?}");
+        assert_eq!(fixture.node.runtime().now().since(began), WITHIN * 2);
+        let facts = facts(&fixture);
+        let refused = |fact: &CounterEvent| matches!(fact, CounterEvent::Refused { .. });
+        assert!(facts.len() == 2 && facts.iter().all(refused), "{facts:?}");
+        assert_eq!(warnings(&fixture), 2);
+        assert_eq!(counter(&fixture).load(LONG).await, Ok(0));
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn whoever_is_always_slower_gives_up_in_time() {
+    story(async |fixture| {
+        let slow = Fault::Slow(Duration::from_millis(50));
+        let faulty = Faulty::always(&fixture, slow);
+        let (slow, quick) = (behind(&fixture, &faulty), counter(&fixture));
+        let clock = fixture.node.runtime().clone();
+        fixture.beside(async move {
+            for _ in 0..1_000 {
+                quick.add(1, LONG).await.unwrap();
+                clock.sleep(Duration::from_millis(10)).await;
+            }
+        });
+        let began = fixture.node.runtime().now();
+        let answer = slow.add(1_000_000, WITHIN).await;
+        let (name, within) = ("hits".into(), WITHIN);
+        let error = CounterError::TimedOut {
             counter: name,
-            content,
+            within,
         };
-        assert_eq!(counter.load(LONG).await, Err(corrupt.clone()));
-        assert_eq!(counter.add(1, LONG).await, Err(corrupt.clone()));
-        assert_eq!(counter.compare_and_set(0, 1, LONG).await, Err(corrupt));
-        let entry = fixture.store.get(KEY).await.unwrap().unwrap();
-        assert_eq!(entry.value, "five".into());
-        assert_eq!(counter.store(i64::MAX, LONG).await, Ok(None));
-        let (name, value, by) = ("hits".into(), i64::MAX, 1);
-        let overflow = CounterError::Overflow {
-            counter: name,
-            value,
-            by,
-        };
-        assert_eq!(counter.add(1, LONG).await, Err(overflow));
-        assert_eq!(counter.add(-1, LONG).await, Ok(i64::MAX - 1));
-        let all = fixture.store.delete(KeyRange::prefix("steadfast/counter/"));
-        assert_eq!(all.await, Ok(1));
+        assert_eq!(answer, Err(error));
+        assert_eq!(fixture.node.runtime().now().since(began), WITHIN);
+        fixture.pass(LONG).await;
+        assert_eq!(counter(&fixture).load(LONG).await, Ok(1_000));
         fixture.finish().await;
     });
 }

@@ -14,49 +14,6 @@ use crate::store::{Invalid, LeaseError};
 use crate::testing::{TestRuntime, run};
 
 #[test]
-fn e30_a_closed_session_is_gone_at_once_and_an_orphan_when_its_time_has_run_out() {
-    story(async |fixture| {
-        let (a, b) = (fixture.session().await, fixture.session().await);
-        let (on_a, on_b) = (Mutex::new(&a, "a"), Mutex::new(&b, "b"));
-        let held = (
-            on_a.lock(LONG).await.unwrap(),
-            on_b.lock(LONG).await.unwrap(),
-        );
-        a.close().await.unwrap();
-        assert_eq!(a.close().await, Ok(()));
-        assert_eq!(a.end(), Some(SessionEnd::Closed));
-        assert_eq!(fixture.places().await.len(), 1);
-        let orphaned = fixture.node.runtime().now();
-        b.orphan();
-        assert_eq!(b.ended().await, SessionEnd::Orphaned);
-        assert_eq!(fixture.places().await.len(), 1);
-        fixture.pass(TTL * 2).await;
-        assert_eq!(fixture.places().await.len(), 0);
-        assert!(fixture.node.runtime().now().since(orphaned) < TTL * 3);
-        drop(held);
-        fixture.finish().await;
-    });
-}
-
-#[test]
-fn a_session_is_closed_when_nobody_uses_it_any_more() {
-    story(async |fixture| {
-        let session = fixture.session().await;
-        let id = session.id();
-        let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
-        drop(session);
-        fixture.pass(TTL * 3).await;
-        assert!(held.is_held());
-        drop(held);
-        fixture.quiet().await;
-        let session = id;
-        let removed = CoordinationEvent::Session(SessionEvent::Removed { session });
-        assert!(fixture.facts().contains(&removed), "{:?}", fixture.facts());
-        fixture.finish().await;
-    });
-}
-
-#[test]
 fn when_the_coordinator_stops_sessions_end_and_those_who_wait_are_told() {
     story(async |fixture| {
         let (a, b) = (fixture.session().await, fixture.session().await);

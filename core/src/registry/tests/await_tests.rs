@@ -52,11 +52,3 @@ fn a52_a_name_that_never_comes_ends_at_the_limit_and_a_dropped_wait_leaves_nothi
         assert_eq!(fixture.registry.filter_count(), 0);
     });
 }
-
-#[test]
-fn a40_waiting_in_an_unknown_scope_is_an_error() {
-    play(|fixture| async move {
-        let unknown = fixture.registry.await_registered("none", "a", LIMIT).await;
-        assert!(matches!(unknown, Err(RegistryError::UnknownScope { .. })));
-    });
-}

@@ -317,26 +317,6 @@ fn a_registry_is_as_it_was_configured() {
 }
 
 #[test]
-fn a51_the_figures_are_there_whatever_the_names_are() {
-    play(|fixture| async move {
-        let process = fixture.idler();
-        let odd = ["*", "a/b", "_", "\u{1F980}", "a b\nc", "$1", "{\"x\":1}"];
-        for name in odd {
-            fixture.register("names", name, process).await;
-            fixture.register("groups", name, process).await;
-            fixture.register("groups", name, process).await;
-        }
-        let stats = fixture.registry.stats();
-        if fixture.registry.backend_kind() != "naive" {
-            assert_eq!(stats.entries(), 3 * odd.len());
-            let partitions = stats.partitions.iter().map(|partition| partition.entries);
-            assert_eq!(partitions.sum::<usize>(), 3 * odd.len());
-        }
-        assert_eq!(fixture.registry.health().entries, 3 * odd.len());
-    });
-}
-
-#[test]
 fn a49_joins_and_leaves_of_one_member_at_the_same_time_leave_no_row_twice() {
     play(|fixture| async move {
         let process = fixture.idler();

@@ -70,22 +70,6 @@ fn a37_what_could_not_be_sent_comes_back() {
 }
 
 #[test]
-fn a39_a_group_is_nobody_to_send_to_by_name() {
-    play(|fixture| async move {
-        let process = fixture.idler();
-        fixture.register("groups", "g", process).await;
-        let refused = fixture.registry.via::<u32>("groups", "g").try_send(1);
-        assert!(matches!(
-            refused,
-            Err(ViaError::Registry {
-                error: RegistryError::Unsupported { .. },
-                message: 1
-            })
-        ));
-    });
-}
-
-#[test]
 fn a_handle_comes_back_as_what_it_was_and_as_nothing_else() {
     play(|fixture| async move {
         let process = fixture.idler();
@@ -108,78 +92,5 @@ fn a_handle_comes_back_as_what_it_was_and_as_nothing_else() {
         registry.unregister(removal).await.unwrap();
         let gone = registry.address::<u32>("names", "a").map(drop);
         assert!(matches!(gone, Err(RegistryError::NotRegistered { .. })));
-    });
-}
-
-async fn member(fixture: &Fixture, capacity: usize) -> (ProcessId, Address<u32>, Mailbox<u32>) {
-    let process = fixture.idler();
-    let (address, mailbox) = mailbox::<u32>(capacity, FullPolicy::Wait);
-    let wanted = Registration::new("groups", "g", process).address(&address);
-    fixture.registry.register(wanted).await.unwrap();
-    (process, address, mailbox)
-}
-
-#[test]
-fn a36_every_member_is_told_even_if_one_is_full_closed_or_has_nothing_to_be_told_by() {
-    play(|fixture| async move {
-        let (_, full, _kept) = member(&fixture, 1).await;
-        full.try_send(0).unwrap();
-        let (_, _, closed) = member(&fixture, 1).await;
-        drop(closed);
-        let bare = fixture.idler();
-        fixture.register("groups", "g", bare).await;
-        let (_, _, mut well) = member(&fixture, 1).await;
-        let told = fixture.registry.dispatch("groups", "g", &9_u32).unwrap();
-        let outcomes: Vec<_> = told.into_iter().map(|told| told.outcome).collect();
-        assert_eq!(
-            outcomes,
-            [
-                Outcome::Full,
-                Outcome::Closed,
-                Outcome::NoHandle,
-                Outcome::Delivered
-            ]
-        );
-        assert_eq!(well.try_receive(), Some(9));
-        assert_eq!(
-            fixture.registry.dispatch("groups", "none", &9_u32),
-            Ok(Vec::new())
-        );
-    });
-}
-
-struct Brittle;
-
-impl Clone for Brittle {
-    fn clone(&self) -> Self {
-        panic!("it broke");
-    }
-}
-
-#[test]
-fn a36_a_panic_for_one_member_keeps_nothing_from_the_others() {
-    play(|fixture| async move {
-        let members = [fixture.idler(), fixture.idler(), fixture.idler()];
-        for member in members {
-            fixture.register("groups", "g", member).await;
-        }
-        let done = fixture.registry.dispatch_with("groups", "g", |entry| {
-            assert_ne!(entry.process, members[1], "not this one");
-            entry.process
-        });
-        let done: Vec<_> = done.unwrap().into_iter().map(|acted| acted.done).collect();
-        assert_eq!(done[0], Ok(members[0]));
-        assert!(
-            done[1]
-                .as_ref()
-                .is_err_and(|text| text.contains("not this one"))
-        );
-        assert_eq!(done[2], Ok(members[2]));
-
-        let (address, _mailbox) = mailbox::<Brittle>(1, FullPolicy::Reject);
-        let wanted = Registration::new("names", "a", members[0]).address(&address);
-        fixture.registry.register(wanted).await.unwrap();
-        let told = fixture.registry.dispatch("names", "a", &Brittle).unwrap();
-        assert_eq!(told[0].outcome, Outcome::Panicked("it broke".into()));
     });
 }

@@ -44,48 +44,6 @@ fn news(subscription: &mut Subscription) -> String {
 }
 
 #[test]
-fn a29_a12_the_snapshot_comes_first_and_every_change_after_it_once_in_order() {
-    play(|fixture| async move {
-        let process = fixture.idler();
-        fixture.register("names", "a", process).await;
-        let mut all = fixture.registry.watch("names", Query::all()).unwrap();
-        fixture.register("names", "b", process).await;
-        let metadata = Metadata::new().with("tier", 1);
-        let update = Update::new("names", "b", MetadataUpdate::Replace(metadata.clone()));
-        fixture.registry.update(update).await.unwrap();
-        let removal = Removal::new("names", "b").of(process);
-        fixture.registry.unregister(removal).await.unwrap();
-        let notices = told(&mut all);
-        let Some(Notice::Changes(last)) = notices.last() else {
-            panic!("{notices:?}");
-        };
-        let [Change::Unregistered { entry, cause }] = &last[..] else {
-            panic!("{last:?}");
-        };
-        assert_eq!((&entry.metadata, cause), (&metadata, &Cause::Unregistered));
-        assert_eq!(spell(notices), "=a|+b|~b|-b|");
-        assert_eq!(fixture.registry.lookup("names", "b"), Ok(None));
-        let gone = |fact: &&RegistryEvent| matches!(fact, RegistryEvent::NameUnregistered { .. });
-        assert_eq!(fixture.facts().iter().filter(gone).count(), 1);
-    });
-}
-
-#[test]
-fn a30_a_change_is_told_once_however_many_filters_it_concerns() {
-    play(|fixture| async move {
-        let process = fixture.idler();
-        let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
-        subscription.add("names", Query::all().prefix("a")).unwrap();
-        subscription.add("names", Query::all().name("a")).unwrap();
-        subscription.add("groups", Query::all()).unwrap();
-        assert_eq!(news(&mut subscription), "||||");
-        fixture.register("names", "a", process).await;
-        fixture.register("groups", "a", process).await;
-        assert_eq!(news(&mut subscription), "+a|+a|");
-    });
-}
-
-#[test]
 fn a31_adding_a_filter_twice_is_adding_it_once_and_removing_it_is_complete() {
     play(|fixture| async move {
         let process = fixture.idler();
@@ -104,43 +62,6 @@ fn a31_adding_a_filter_twice_is_adding_it_once_and_removing_it_is_complete() {
         assert_eq!(fixture.registry.filter_count(), 1);
         drop(subscription);
         assert_eq!(fixture.registry.filter_count(), 0);
-    });
-}
-
-#[test]
-fn a32_a_process_is_told_of_its_own_registration() {
-    play(|fixture| async move {
-        let registry = fixture.registry.clone();
-        let told = fixture.beside_as(|own| async move {
-            let mut subscription = registry.watch("names", Query::all()).unwrap();
-            let wanted = Registration::new("names", "own", own);
-            registry.register(wanted).await.unwrap();
-            news(&mut subscription)
-        });
-        assert_eq!(told.result().await.as_deref(), Some("|+own|"));
-    });
-}
-
-#[test]
-fn a34_a35_what_an_exit_takes_along_is_one_batch_and_one_change_is_a_batch_of_one() {
-    play(|fixture| async move {
-        let (process, other) = (fixture.idler(), fixture.idler());
-        let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
-        for name in ["a", "b", "c"] {
-            fixture.register("names", name, process).await;
-        }
-        fixture.register("names", "d", other).await;
-        assert_eq!(news(&mut subscription), "|+a|+b|+c|+d|");
-        fixture.end(process).await;
-        let told = news(&mut subscription);
-        if fixture.registry.backend_kind() == "partitioned" {
-            // One batch for each partition that the names belong to.
-            let mut gone: Vec<_> = told.split(['|', '-']).filter(|it| !it.is_empty()).collect();
-            gone.sort_unstable();
-            assert_eq!(gone, ["a", "b", "c"]);
-        } else {
-            assert_eq!(told, "-a-b-c|");
-        }
     });
 }
 

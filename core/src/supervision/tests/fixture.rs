@@ -267,14 +267,6 @@ fn script(events: &[Event]) -> String {
     words.join(" ")
 }
 
-/// Returns the exit detail of a supervisor that exceeded its restart intensity.
-pub(super) fn given_up(reason: &ExitReason) -> String {
-    let ExitReason::Shutdown(Some(detail)) = reason else {
-        panic!("{reason}");
-    };
-    detail.to_string()
-}
-
 /// The incidents reported so far.
 pub(super) fn incidents(node: &Node<Rt>) -> Vec<(Severity, String)> {
     let mut incidents = Vec::new();

@@ -1,12 +1,12 @@
-//! Tests of backoff and per-child restart limits.
+//! Tests of backoff, concurrent failures and per-child restart limits.
 
 use super::fixture::*;
 use crate::event::{Event, SupervisionEvent};
 use crate::failure::Severity;
 use crate::process::{ExitReason, Node};
 use crate::supervision::{
-    AutoShutdown, Backoff, ChildStatus, DynamicSupervisor, DynamicSupervisorSpec, Restart,
-    RestartLimit, ShutdownPolicy, Strategy, SupervisorSpec,
+    AutoShutdown, Backoff, ChildSpec, ChildStatus, DynamicSupervisor, DynamicSupervisorSpec,
+    Restart, RestartLimit, ShutdownPolicy, Strategy, SupervisorSpec,
 };
 
 fn delays(node: &Node<Rt>) -> Vec<std::time::Duration> {
@@ -31,26 +31,6 @@ fn growing(jitter: f64) -> Backoff {
 
 fn spec(strategy: Strategy) -> SupervisorSpec<Rt> {
     SupervisorSpec::new(strategy).intensity(1000, seconds(10))
-}
-
-#[test]
-fn waits_grow_and_begin_anew_after_a_healthy_time() {
-    story(|node| async move {
-        let control = ChildControl::default();
-        let spec = spec(Strategy::OneForOne)
-            .backoff(growing(0.0))
-            .child(control.worker("a"));
-        let supervisor = start(&node, spec).await;
-        for _ in 0..5 {
-            control.end("a", crash());
-            pass(&node, seconds(10)).await;
-            process(&supervisor, "a").await;
-        }
-        pass(&node, seconds(100)).await;
-        control.end("a", crash());
-        pass(&node, seconds(10)).await;
-        assert_eq!(delays(&node), [1, 2, 4, 8, 8, 1].map(seconds));
-    });
 }
 
 #[test]
@@ -264,23 +244,6 @@ fn stopping_a_child_that_waits_for_its_restart_starts_its_siblings_without_it() 
 }
 
 #[test]
-fn a_restart_that_is_withdrawn_on_request_is_announced() {
-    story(|node| async move {
-        let control = ChildControl::default();
-        let spec = spec(Strategy::OneForOne)
-            .backoff(growing(0.0))
-            .child(control.worker("a"));
-        let supervisor = start(&node, spec).await;
-        let mut news = News::of(&node);
-        control.end("a", crash());
-        pass(&node, millis(500)).await;
-        supervisor.terminate_child("a").await.unwrap();
-        pass(&node, seconds(20)).await;
-        assert_eq!(news.read(), "!a ~a ^a");
-    });
-}
-
-#[test]
 fn times_may_be_longer_than_time() {
     const ENDLESS: std::time::Duration = std::time::Duration::MAX;
     story(|node| async move {
@@ -313,4 +276,31 @@ fn times_may_be_longer_than_time() {
         assert_eq!(status(&supervisor, "b").await, ChildStatus::Restarting);
         assert_eq!(supervisor.stop(ENDLESS).await, Ok(ExitReason::SHUTDOWN));
     });
+}
+
+#[test]
+fn children_that_fail_together_are_all_back_in_the_end() {
+    for strategy in [
+        Strategy::OneForOne,
+        Strategy::OneForAll,
+        Strategy::RestForOne,
+    ] {
+        story(|node| async move {
+            let (control, starts) = (ChildControl::default(), Starts::default());
+            let spec = spec(strategy)
+                .child(starts.child("a", &control))
+                .child(control.worker("b"))
+                .child(control.worker("c"));
+            let supervisor = start(&node, spec).await;
+            // Others fail while the supervisor waits for the start of the first.
+            starts.plan("a", &[Start::Ready(millis(5))]);
+            control.end("a", crash());
+            control.end("b", crash());
+            control.end("c", crash());
+            pass(&node, seconds(1)).await;
+            for id in ["a", "b", "c"] {
+                process(&supervisor, id).await;
+            }
+        });
+    }
 }

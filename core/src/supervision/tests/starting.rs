@@ -14,118 +14,6 @@ fn empty() -> SupervisorSpec<Rt> {
 }
 
 #[test]
-fn defaults_are_those_of_otp() {
-    let worker = idle("a");
-    assert_eq!(worker.restart_policy(), Restart::Permanent);
-    assert_eq!(
-        worker.shutdown_policy(),
-        ShutdownPolicy::Timeout(seconds(5))
-    );
-    assert!(!worker.is_significant());
-    let supervisor = ChildSpec::supervisor("b", empty());
-    assert_eq!(supervisor.restart_policy(), Restart::Permanent);
-    assert_eq!(supervisor.shutdown_policy(), ShutdownPolicy::Infinite);
-    let flags = empty().flags();
-    assert_eq!(flags.limit.intensity, 1);
-    assert_eq!(flags.limit.period, seconds(5));
-    assert_eq!(flags.auto_shutdown, AutoShutdown::Never);
-}
-
-/// Returns invalid specs with their expected errors.
-fn wrong() -> Vec<(SupervisorSpec<Rt>, SpecError)> {
-    let any = || empty().auto_shutdown(AutoShutdown::AnySignificant);
-    let a = || "a".into();
-    let bad = Backoff {
-        base: seconds(1),
-        factor: -1.0,
-        cap: seconds(1),
-        jitter: 0.0,
-        reset_after: seconds(1),
-    };
-    let bad_backoff = || SpecError::BadBackoff {
-        factor: "-1".into(),
-        jitter: "0".into(),
-    };
-    let no_period = RestartLimit {
-        intensity: 1,
-        period: seconds(0),
-    };
-    let intensity = RestartLimit::INTENSITY_MAX + 1;
-    vec![
-        (empty().child(idle("")), SpecError::MissingId),
-        (
-            empty().child(idle("a")).child(idle("a")),
-            SpecError::DuplicateId { child: a() },
-        ),
-        (empty().intensity(1, seconds(0)), SpecError::ZeroPeriod),
-        (
-            empty().intensity(intensity, seconds(1)),
-            SpecError::IntensityTooLarge { intensity },
-        ),
-        (
-            empty().child(idle("a").limit(no_period)),
-            SpecError::ZeroPeriod,
-        ),
-        (empty().backoff(bad), bad_backoff()),
-        (empty().child(idle("a").backoff(bad)), bad_backoff()),
-        (
-            empty().child(idle("a").restart(Restart::Transient).significant(true)),
-            SpecError::SignificantUnderNever { child: a() },
-        ),
-        (
-            any().child(idle("a").significant(true)),
-            SpecError::SignificantPermanent { child: a() },
-        ),
-        (
-            empty().child(idle("a").peers(["b"])),
-            SpecError::UnknownPeer {
-                child: a(),
-                peer: "b".into(),
-            },
-        ),
-        (
-            empty().child(ChildSpec::supervisor("inner", empty().child(idle("")))),
-            SpecError::Nested {
-                child: "inner".into(),
-                source: Box::new(SpecError::MissingId),
-            },
-        ),
-    ]
-}
-
-#[test]
-fn a_wrong_spec_is_refused_with_what_is_wrong_and_nothing_is_started() {
-    for (spec, error) in wrong() {
-        assert_eq!(spec.validate(), Err(error.clone()));
-        crate::testing::run(0, |node| async move {
-            let refused = Supervisor::start(&node, "top", spec).await.unwrap_err();
-            assert_eq!(refused, StartError::Invalid(error));
-            assert_eq!(node.runtime().events(), []);
-        });
-    }
-}
-
-#[test]
-fn a_wrong_child_is_refused_when_it_is_added() {
-    story(|node| async move {
-        let supervisor = start(&node, empty()).await;
-        let mut news = News::of(&node);
-        let significant = idle("a").restart(Restart::Transient).significant(true);
-        for (child, error) in [
-            (idle(""), SpecError::MissingId),
-            (
-                significant,
-                SpecError::SignificantUnderNever { child: "a".into() },
-            ),
-        ] {
-            let refused = supervisor.start_child(child).await.unwrap_err();
-            assert_eq!(refused, error.into());
-        }
-        assert_eq!(news.read(), "");
-    });
-}
-
-#[test]
 fn children_start_in_order_and_the_caller_waits_for_all() {
     story(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
@@ -142,36 +30,6 @@ fn children_start_in_order_and_the_caller_waits_for_all() {
             "supervisor [a [inner [b +a supervisor [deep +deep +inner +b]".trim_end_matches(']')
         );
     });
-}
-
-#[test]
-fn a_child_that_fails_to_start_stops_those_before_it_and_fails_the_supervisor() {
-    for (word, text) in [
-        (Start::Fail, "error: no start"),
-        (Start::Panic, "panic: no start"),
-    ] {
-        story(|node| async move {
-            let (control, starts) = (ChildControl::default(), Starts::default());
-            starts.plan("c", &[word]);
-            let spec = empty()
-                .child(idle("a"))
-                .child(idle("b"))
-                .child(starts.child("c", &control))
-                .child(idle("d"));
-            let mut news = News::of(&node);
-            let error = Supervisor::start(&node, "top", spec).await.unwrap_err();
-            let StartError::ChildFailed { child, reason } = &error else {
-                panic!("{error}");
-            };
-            assert_eq!((&**child, reason.to_string().as_str()), ("c", text));
-            assert_eq!(
-                news.read(),
-                "supervisor [a [b [c [d +a +b !c xc stopping .b -b .a -a stopped"
-            );
-            assert_eq!(node.process_count(), 0);
-            assert_eq!(incidents(&node), []);
-        });
-    }
 }
 
 #[test]
@@ -208,27 +66,6 @@ fn a_nested_supervisor_that_cannot_start_fails_its_parent() {
 }
 
 #[test]
-fn a_child_that_ignores_its_start_keeps_its_spec_unless_it_is_temporary() {
-    story(|node| async move {
-        let (control, starts) = (ChildControl::default(), Starts::default());
-        for id in ["a", "b", "c"] {
-            starts.plan(id, &[Start::Ignore]);
-        }
-        let child = |id, restart| starts.child(id, &control).restart(restart);
-        let spec = empty()
-            .child(child("a", Restart::Permanent))
-            .child(child("b", Restart::Transient))
-            .child(child("c", Restart::Temporary));
-        let mut news = News::of(&node);
-        let supervisor = start(&node, spec).await;
-        assert_eq!(news.read(), "supervisor [a [b [c -a oa -b ob -c oc ]c");
-        let count = supervisor.count_children().await.unwrap();
-        assert_eq!((count.specs, count.active), (2, 0));
-        assert_eq!(incidents(&node), []);
-    });
-}
-
-#[test]
 fn a_child_that_panics_after_it_ignored_its_start_has_failed() {
     story(|node| async move {
         let child = ChildSpec::worker("a", |context: Context<Rt>| async move {
@@ -238,25 +75,6 @@ fn a_child_that_panics_after_it_ignored_its_start_has_failed() {
         let spec = empty().child(child.acknowledged(seconds(1)));
         let error = Supervisor::start(&node, "top", spec).await.unwrap_err();
         assert!(error.to_string().contains("after all"), "{error}");
-    });
-}
-
-#[test]
-fn an_init_function_can_ignore_answer_nonsense_or_panic() {
-    story(|node| async move {
-        let ignored = Supervisor::start_with(&node, "top", || SupervisorInit::<Rt>::Ignore).await;
-        assert_eq!(ignored.unwrap_err(), StartError::Ignored);
-        let nonsense = || empty().child(idle("")).into();
-        let refused = Supervisor::start_with(&node, "top", nonsense).await;
-        assert_eq!(
-            refused.unwrap_err(),
-            StartError::Invalid(SpecError::MissingId)
-        );
-        let init = || -> SupervisorInit<Rt> { panic!("in init") };
-        let panicked = Supervisor::start_with(&node, "top", init).await;
-        let reason = ExitReason::Panic("in init".into());
-        assert_eq!(panicked.unwrap_err(), StartError::Exited(reason));
-        assert_eq!(node.process_count(), 0);
     });
 }
 

@@ -5,7 +5,9 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 
 use steadfast::coordination::{DoubleBarrier, Election, LockError, Mutex};
+use steadfast::event::{CoordinationEvent, ElectionEvent};
 
+use super::candidates::coordination_events;
 use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
 
@@ -100,6 +102,13 @@ async fn f12_a_candidate_that_is_dropped_at_any_point_never_leads(fixture: Fixtu
         next.resign().await.expect("it leads");
     }
     fixture.assert_no_keys().await;
+    let elected = coordination_events(&fixture).into_iter().filter(|event| {
+        matches!(
+            event,
+            CoordinationEvent::Election(ElectionEvent::Elected { .. })
+        )
+    });
+    assert_eq!(elected.count(), 2 * STEPS);
 }
 
 async fn g12_one_who_is_dropped_at_any_point_is_not_counted(fixture: Fixture) {

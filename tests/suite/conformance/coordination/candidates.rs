@@ -135,7 +135,7 @@ async fn f19_what_never_reached_a_store_ends_cleanly(fixture: Fixture) {
 }
 
 /// Returns the coordination events emitted so far.
-fn coordination_events(fixture: &Fixture) -> Vec<CoordinationEvent> {
+pub(super) fn coordination_events(fixture: &Fixture) -> Vec<CoordinationEvent> {
     fixture.bench.since(Default::default(), |entries| {
         let entries = entries.iter().filter_map(|entry| match &entry.event {
             Event::Coordination(event) => Some(event.clone()),

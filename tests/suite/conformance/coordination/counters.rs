@@ -1,7 +1,9 @@
 //! Linearizable counters.
 
 use steadfast::coordination::{Counter, CounterError};
+use steadfast::event::{CoordinationEvent, CounterEvent};
 
+use super::candidates::coordination_events;
 use super::coordination_cases;
 use super::fixture::{Fixture, LONG};
 
@@ -46,12 +48,27 @@ async fn g16_a_value_is_set_only_if_it_is_the_expected_one_and_stored_in_any_cas
         found,
     };
     assert_eq!(early, Err(unexpected));
+    assert_eq!(counter.load(LONG).await, Ok(0));
+    fixture.assert_no_keys().await;
     // A counter that was never written is zero.
     assert_eq!(counter.compare_and_set(0, 5, LONG).await, Ok(()));
     assert!(counter.compare_and_set(0, 7, LONG).await.is_err());
     assert_eq!(counter.load(LONG).await, Ok(5));
     assert_eq!(counter.store(-3, LONG).await, Ok(Some(5)));
     assert_eq!(counter.load(LONG).await, Ok(-3));
+    assert_eq!(counter.compare_and_set(-3, 6, LONG).await, Ok(()));
+    let stored = coordination_events(&fixture)
+        .into_iter()
+        .filter_map(|event| {
+            let CoordinationEvent::Counter(CounterEvent::Stored { from, to, .. }) = event else {
+                return None;
+            };
+            Some((from, to))
+        });
+    assert_eq!(
+        stored.collect::<Vec<_>>(),
+        [(None, 5), (Some(5), -3), (Some(-3), 6)]
+    );
 }
 
 async fn g17_what_is_no_number_and_what_does_not_fit_are_errors(fixture: Fixture) {
@@ -70,22 +87,27 @@ async fn g17_what_is_no_number_and_what_does_not_fit_are_errors(fixture: Fixture
         "{full:?}"
     );
     assert_eq!(counter.load(LONG).await, Ok(i64::MAX));
+    assert_eq!(counter.add(-1, LONG).await, Ok(i64::MAX - 1));
     let key = fixture.keys().await.remove(0);
     fixture
         .store
         .put(key.as_str(), "five")
         .await
         .expect("the store responds");
-    for corrupt in [counter.load(LONG).await, counter.add(1, LONG).await] {
-        assert!(
-            matches!(corrupt, Err(CounterError::Corrupt { .. })),
-            "{corrupt:?}"
-        );
-    }
+    let corrupt = Some(CounterError::Corrupt {
+        counter: "hits".into(),
+        content: "five".into(),
+    });
+    assert_eq!(counter.load(LONG).await.err(), corrupt);
+    assert_eq!(counter.add(1, LONG).await.err(), corrupt);
+    assert_eq!(counter.compare_and_set(0, 1, LONG).await.err(), corrupt);
     let entry = fixture
         .store
         .get(key.as_str())
         .await
         .expect("the store responds");
     assert_eq!(entry.map(|entry| entry.value), Some("five".into()));
+    // Storing a value repairs the counter.
+    assert_eq!(counter.store(1, LONG).await, Ok(None));
+    assert_eq!(fixture.keys().await, [key]);
 }

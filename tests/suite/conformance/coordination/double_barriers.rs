@@ -122,6 +122,8 @@ async fn g06_one_who_dies_inside_holds_the_others_no_longer_than_its_session_las
         .into_iter()
         .map(|one| spawn_leave(&fixture, one))
         .collect();
+    fixture.settle().await;
+    assert!(!waiting.iter().any(JoinHandle::is_done));
     fixture.sleep(TTL * 2).await;
     assert!(waiting.iter().all(|one| one.take() == Some(Ok(()))));
     let late = dead.leave(LONG).await;
@@ -214,6 +216,7 @@ async fn g12_one_whose_time_has_run_out_is_not_counted(fixture: Fixture) {
 async fn those_who_expect_another_number_are_refused(fixture: Fixture) {
     let waiting = spawn_enter(&fixture, 3).await;
     fixture.settle().await;
+    let keys = fixture.keys().await;
     let other = DoubleBarrier::new(&fixture.session().await, "x", 2);
     let rejected = other.enter(LONG).await;
     let (expected, found) = (2, 3);
@@ -223,5 +226,17 @@ async fn those_who_expect_another_number_are_refused(fixture: Fixture) {
         found,
     };
     assert_eq!(rejected.err(), Some(mismatch));
+    let session = fixture.session().await;
+    for expected in [0, other.expected_max() + 1] {
+        let invalid = DoubleBarrier::new(&session, "y", expected)
+            .enter(LONG)
+            .await
+            .err();
+        assert!(
+            matches!(invalid, Some(BarrierError::Count { .. })),
+            "{invalid:?}"
+        );
+        assert_eq!(fixture.keys().await, keys);
+    }
     assert!(!waiting.is_done());
 }

@@ -61,6 +61,14 @@ async fn f04_a_leader_that_campaigns_again_says_something_new_in_the_same_term(f
     assert_eq!(again.term(), first.term());
     let leader = election.leader().await.expect("one leads");
     assert_eq!(leader.value, "b".into());
+    // The leadership lasts until its last handle is dropped.
+    drop(first);
+    fixture.settle().await;
+    assert!(again.is_leading());
+    drop(again);
+    fixture.assert_no_keys().await;
+    let next = election.campaign("c", LONG).await;
+    assert!(next.is_ok(), "{next:?}");
 }
 
 async fn f06_a_leadership_that_was_saved_goes_on_under_another_session(fixture: Fixture) {

@@ -136,6 +136,8 @@ async fn e07_a_release_that_comes_late_takes_nothing_from_the_successor(fixture:
     a.orphan();
     let cause = held.lost().await;
     assert_eq!(cause, LossCause::Session(SessionEnd::Orphaned));
+    // The holder detects the loss before the lock is free.
+    assert!(Mutex::new(&b, "x").try_lock().await.is_err());
     let next = Mutex::new(&b, "x").lock(LONG).await;
     let next = next.expect("the time of the first has run out");
     assert!(next.token() > held.token());
@@ -215,4 +217,8 @@ async fn e19_a_holder_that_is_asked_to_let_go_learns_that_and_may(fixture: Fixtu
     assert!(asked.is_ok() && held.is_held());
     held.release().await.expect("it is held");
     fixture.assert_no_keys().await;
+    // The request does not carry over to the next holder.
+    let next = Mutex::new(&a, "x").lock(LONG).await.expect("free");
+    let stale = fixture.within(TTL, next.revocation_requested()).await;
+    assert!(stale.is_err());
 }

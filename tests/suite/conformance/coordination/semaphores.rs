@@ -25,7 +25,10 @@ async fn g14_permits_are_had_all_or_none(fixture: Fixture) {
     );
     let one = b.try_acquire(1).await.expect("one is free");
     let waited = b.acquire(1, Duration::from_millis(100)).await;
-    assert!(waited.is_err(), "{waited:?}");
+    assert!(
+        matches!(waited, Err(LockError::TimedOut { .. })),
+        "{waited:?}"
+    );
     let too_many = a.acquire(4, LONG).await;
     assert!(
         matches!(too_many, Err(LockError::Permits { .. })),
@@ -44,6 +47,11 @@ async fn g14_permits_are_had_all_or_none(fixture: Fixture) {
     assert_eq!(fixture.keys().await.len(), 1);
     let all = a.try_acquire(3).await;
     assert!(all.is_ok(), "{all:?}");
+    // Once the queue is empty, any session may set a different capacity.
+    drop(all);
+    fixture.settle().await;
+    let more = Semaphore::new(&session, "x", 4).acquire(4, LONG).await;
+    assert!(more.is_ok(), "{more:?}");
 }
 
 async fn g14_whoever_closes_or_dies_gives_its_permits_back(fixture: Fixture) {

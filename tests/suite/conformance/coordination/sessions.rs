@@ -1,7 +1,9 @@
 //! Sessions, under which everything is held.
 
 use steadfast::coordination::{Mutex, SessionEnd, SessionOptions};
+use steadfast::event::{CoordinationEvent, SessionEvent};
 
+use super::candidates::coordination_events;
 use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
 
@@ -21,6 +23,7 @@ async fn e30_a_closed_session_is_gone_at_once_and_an_orphan_when_its_time_has_ru
         Mutex::new(&b, "b").lock(LONG).await.expect("it is free"),
     );
     a.close().await.expect("the store responds");
+    assert_eq!(a.close().await, Ok(()));
     assert_eq!(a.end(), Some(SessionEnd::Closed));
     assert_eq!(fixture.keys().await.len(), 1);
     b.orphan();
@@ -66,10 +69,13 @@ async fn a_session_is_closed_when_nobody_uses_it_any_more(fixture: Fixture) {
         .lock(LONG)
         .await
         .expect("it is free");
+    let id = session.id();
     drop(session);
     fixture.settle().await;
     assert!(held.is_held());
     drop(held);
     fixture.settle().await;
     assert_eq!(fixture.store.leases().await, Ok(Vec::new()));
+    let removed = CoordinationEvent::Session(SessionEvent::Removed { session: id });
+    assert!(coordination_events(&fixture).contains(&removed));
 }

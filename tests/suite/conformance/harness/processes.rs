@@ -273,4 +273,44 @@ impl Bench {
         let expected: Vec<_> = expected.iter().map(|line| (*line).to_owned()).collect();
         assert_eq!(lines, expected);
     }
+
+    /// Summarizes all supervision events since `mark`, including the supervisors' decisions.
+    ///
+    /// `+a` started, `xa` failed to start, `oa` declined to start, `!a` exited by itself, `~a`
+    /// restart scheduled, `^a` restart cancelled, `.a` stop requested, `ka` killed after a
+    /// timeout, `-a` exited on request, `[a` added, `]a` removed.
+    pub(crate) fn summary(&self, mark: Mark) -> String {
+        use SupervisionEvent as E;
+        let word = |event: &E| match event {
+            E::ChildStarted { child, .. } => format!("+{child}"),
+            E::ChildExited {
+                child, expected, ..
+            } => format!("{}{child}", if *expected { '-' } else { '!' }),
+            E::RestartScheduled { child, .. } => format!("~{child}"),
+            E::RestartCancelled { child, .. } => format!("^{child}"),
+            E::ChildStopping { child, .. } => format!(".{child}"),
+            E::ChildStartFailed { child, .. } => format!("x{child}"),
+            E::ChildIgnored { child, .. } => format!("o{child}"),
+            E::ChildKilled { child, .. } => format!("k{child}"),
+            E::ChildAdded { child, .. } => format!("[{child}"),
+            E::ChildRemoved { child, .. } => format!("]{child}"),
+            E::ChildLimitExceeded { child, .. } => format!("limit:{child}"),
+            E::IntensityExceeded { child, .. } => format!("intensity:{child}"),
+            E::AutoShutdown { child, .. } => format!("auto:{child}"),
+            E::SupervisorStarted { .. } => "supervisor".to_owned(),
+            E::SupervisorReconfigured { .. } => "reconfigured".to_owned(),
+            E::SupervisorStopping { .. } => "stopping".to_owned(),
+            E::SupervisorStopped { .. } => "stopped".to_owned(),
+        };
+        self.since(mark, |entries| {
+            let events = entries.iter().filter_map(JournalEntry::supervision);
+            events.map(word).collect::<Vec<_>>().join(" ")
+        })
+    }
+
+    /// Returns the severities of the incidents since `mark`.
+    pub(crate) fn severities(&self, mark: Mark) -> Vec<Severity> {
+        let incidents = self.incidents(mark).into_iter();
+        incidents.map(|(severity, _)| severity).collect()
+    }
 }

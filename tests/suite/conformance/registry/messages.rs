@@ -73,6 +73,14 @@ async fn a36_a_member_that_is_full_or_gone_keeps_nothing_from_the_others(fixture
     assert_eq!(nobody, Ok(Vec::new()));
 }
 
+struct PanicsOnClone;
+
+impl Clone for PanicsOnClone {
+    fn clone(&self) -> Self {
+        panic!("no clone");
+    }
+}
+
 async fn a36_an_act_that_panics_for_one_member_goes_on_with_the_rest(fixture: Fixture) {
     let members = [
         fixture.process("a"),
@@ -93,6 +101,14 @@ async fn a36_an_act_that_panics_for_one_member_goes_on_with_the_rest(fixture: Fi
         .collect();
     let expected = vec![Ok(members[0]), Err("not this one".into()), Ok(members[2])];
     assert_eq!(done, expected);
+
+    // A panic while the message is cloned is contained too.
+    let (address, _mailbox) = mailbox::<PanicsOnClone>(1, FullPolicy::Reject);
+    let registration = Registration::new(NAMES, "k", members[0]).address(&address);
+    assert!(fixture.registry.register(registration).await.is_ok());
+    let sent = fixture.registry.dispatch(NAMES, "k", &PanicsOnClone);
+    let outcome = sent.expect("the scope is open").remove(0).outcome;
+    assert_eq!(outcome, Outcome::Panicked("no clone".into()));
 }
 
 async fn a37_a_name_without_a_holder_is_an_error_and_not_silence(fixture: Fixture) {
@@ -141,7 +157,7 @@ async fn a39_a_group_is_no_name_to_send_to(fixture: Fixture) {
         rejected,
         Err(ViaError::Registry {
             error: RegistryError::Unsupported { .. },
-            ..
+            message: 1
         })
     );
     assert!(unsupported, "{rejected:?}");

@@ -1,5 +1,6 @@
 //! Query semantics, with and without indexes.
 
+use crate::conformance::harness::LONG;
 use steadfast::process::ExitReason;
 use steadfast::registry::{
     Condition, Keys, Metadata, MetadataUpdate, MetadataValue, Query, Registration, RegistryError,
@@ -129,6 +130,12 @@ async fn a22_only_own_entries_that_match_are_taken_away(fixture: Fixture) {
         ["w/q".to_owned()]
     );
     fixture.assert_consistent();
+    let query = Query::all().limit(1);
+    let limited = fixture.registry.unregister_matching(NAMES, &query, p).await;
+    assert!(
+        matches!(limited, Err(RegistryError::InvalidQuery { .. })),
+        "{limited:?}"
+    );
 }
 
 async fn a25_a_query_that_makes_no_sense_is_a_typed_error(fixture: Fixture) {
@@ -192,6 +199,9 @@ async fn a40_every_call_names_the_scope_that_is_not_there(fixture: Fixture) {
         registry.members("nowhere", "k").err(),
         registry.select("nowhere", &all).err(),
         registry.count("nowhere", &all).err(),
+        registry.names("nowhere").err(),
+        registry.watch("nowhere", Query::all()).err(),
+        registry.await_registered("nowhere", "k", LONG).await.err(),
         registry.close_scope("nowhere").await.err(),
     ];
     let unknown = RegistryError::UnknownScope {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason, ProcessSpec};
-use steadfast::registry::{Keys, Query, RegisterAllError, Registration, RegistryError};
+use steadfast::registry::{Keys, Query, RegisterAllError, Registration, Registry, RegistryError};
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
@@ -49,6 +49,9 @@ async fn a47_rows_are_registered_all_or_not_at_all(fixture: Fixture) {
     assert_eq!(result.map(|result| result.len()), Ok(21));
     assert_eq!(fixture.entries().len(), 21);
     fixture.assert_consistent();
+    let too_many = vec![Registration::new(NAMES, "x", p); <Registry>::ROWS_MAX + 1];
+    let too_many = fixture.registry.register_all(too_many).await;
+    assert!(matches!(too_many, Err(RegisterAllError::Whole(_))));
 }
 
 async fn a50_a_scope_is_cleared_within_its_bound_and_no_other_is_touched(fixture: Fixture) {
@@ -56,11 +59,19 @@ async fn a50_a_scope_is_cleared_within_its_bound_and_no_other_is_touched(fixture
     fixture.register("kept", bystander).await;
     fixture.open("test", Keys::Unique).await;
     let obedient = fixture.process("obedient");
-    let stubborn = fixture.bench.start(
-        ProcessSpec::new("stubborn").trap_exit(true),
-        |_context: Context| std::future::pending::<()>(),
-    );
-    for (name, process) in [("a", obedient), ("b", stubborn), ("c", stubborn)] {
+    // Two, to show that they are awaited concurrently.
+    let stubborn = [(); 2].map(|()| {
+        fixture.bench.start(
+            ProcessSpec::new("stubborn").trap_exit(true),
+            |_context: Context| std::future::pending::<()>(),
+        )
+    });
+    for (name, process) in [
+        ("a", obedient),
+        ("b", stubborn[0]),
+        ("c", stubborn[1]),
+        ("d", stubborn[1]),
+    ] {
         let result = fixture
             .registry
             .register(Registration::new("test", name, process))
@@ -77,17 +88,21 @@ async fn a50_a_scope_is_cleared_within_its_bound_and_no_other_is_touched(fixture
     let passed = fixture.bench.now().since(start);
     assert!(passed >= limit && passed < limit * 2, "{passed:?}");
     let counts = (cleared.stopped, cleared.killed, cleared.entries);
-    assert_eq!(counts, (1, 1, 3));
-    assert!(!fixture.bench.node().is_alive(obedient));
-    assert!(!fixture.bench.node().is_alive(stubborn));
+    assert_eq!(counts, (1, 2, 4));
     let closed = fixture.registry.whereis("test", "a");
     let unknown = RegistryError::UnknownScope {
         scope: "test".into(),
     };
-    assert_eq!(closed, Err(unknown));
+    assert_eq!(closed, Err(unknown.clone()));
+    assert_eq!(
+        fixture.registry.clear_scope("test", limit).await,
+        Err(unknown)
+    );
     assert_eq!(fixture.holder("kept"), Some(bystander));
-    fixture.assert_no_entries(obedient);
-    fixture.assert_no_entries(stubborn);
+    for process in [obedient, stubborn[0], stubborn[1]] {
+        assert!(!fixture.bench.node().is_alive(process));
+        fixture.assert_no_entries(process);
+    }
 }
 
 async fn a_closed_scope_takes_its_entries_along(fixture: Fixture) {

@@ -90,14 +90,11 @@ async fn a15_a_function_is_called_once_and_both_old_and_new_are_answered(fixture
     fixture.register_with("k", p, tier(1)).await;
     let calls = Arc::new(AtomicU64::new(0));
     let counted = calls.clone();
-    let add = MetadataUpdate::With(Box::new(move |before: &Metadata| {
+    let add = Update::with(NAMES, "k", move |before: &Metadata| {
         counted.fetch_add(1, Ordering::Relaxed);
         before.clone().with("tier", 2)
-    }));
-    let updated = fixture
-        .registry
-        .update(Update::new(NAMES, "k", add).of(p))
-        .await;
+    });
+    let updated = fixture.registry.update(add.of(p)).await;
     let updated = updated.expect("p holds k");
     assert_eq!(calls.load(Ordering::Relaxed), 1);
     assert_eq!(updated.before, tier(1));
@@ -159,13 +156,7 @@ async fn a15_concurrent_functions_lose_no_update(fixture: Fixture) {
 async fn a15_compare_and_set_changes_only_what_was_expected(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.register_with("k", p, tier(1)).await;
-    let set = |from, to| {
-        Update::new(
-            NAMES,
-            "k",
-            MetadataUpdate::CompareAndSet(tier(from), tier(to)),
-        )
-    };
+    let set = |from, to| Update::compare_and_set(NAMES, "k", tier(from), tier(to));
     let result = fixture.registry.update(set(1, 2)).await;
     assert_eq!(result.map(|updated| updated.before), Ok(tier(1)));
     let result = fixture.registry.update(set(1, 3)).await;
@@ -238,19 +229,36 @@ async fn a45_what_is_absent_is_not_null(fixture: Fixture) {
     let deleted = fixture.registry.delete_meta("field").await;
     assert_eq!(deleted, Ok(None));
     assert_eq!(fixture.registry.meta("field"), None);
+    let unnamed = fixture.registry.put_meta("", 1).await;
+    assert!(
+        matches!(unnamed, Err(RegistryError::InvalidMetadata { .. })),
+        "{unnamed:?}"
+    );
 }
 
 async fn a27_a_name_never_ends_like_a_prefix(fixture: Fixture) {
     let p = fixture.process("p");
-    for scope in [NAMES, GROUPS] {
-        let join = Registration::new(scope, "a/", p);
-        let result = fixture.registry.register(join).await.err();
-        let invalid = matches!(result, Some(RegistryError::InvalidKey { .. }));
-        assert!(invalid, "{result:?}");
-        let leave = Removal::new(scope, "a/").of(p);
-        let result = fixture.registry.unregister(leave).await.err();
-        let invalid = matches!(result, Some(RegistryError::InvalidKey { .. }));
-        assert!(invalid, "{result:?}");
+    let registry = &fixture.registry;
+    for (scope, name) in [(NAMES, "a/"), (GROUPS, "a/"), (NAMES, ""), ("", "a")] {
+        for error in [
+            registry
+                .register(Registration::new(scope, name, p))
+                .await
+                .err(),
+            registry
+                .unregister(Removal::new(scope, name).of(p))
+                .await
+                .err(),
+            registry
+                .update(Update::replace(scope, name, tier(1)))
+                .await
+                .err(),
+        ] {
+            assert!(
+                matches!(error, Some(RegistryError::InvalidKey { .. })),
+                "{error:?}"
+            );
+        }
     }
     fixture.register("a/b", p).await;
     assert_eq!(fixture.select(&Query::all().prefix("a/")).len(), 1);

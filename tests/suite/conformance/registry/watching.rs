@@ -160,6 +160,12 @@ async fn a30_filters_that_overlap_tell_a_change_once(fixture: Fixture) {
     let expected = ["held k {tier: 1}", "left k {tier: 1}"];
     let received = words(&batches(&mut subscription));
     assert_eq!(received, expected.map(str::to_owned).to_vec());
+    // The same name in another scope is another change.
+    assert_eq!(subscription.add(GROUPS, Query::all()), Ok(()));
+    assert_eq!(snapshot(&mut subscription), []);
+    fixture.register("k", p).await;
+    fixture.join("k", p).await;
+    assert_eq!(words(&batches(&mut subscription)), ["held k {}"; 2]);
 }
 
 async fn a31_a_filter_added_twice_is_taken_away_once(fixture: Fixture) {
