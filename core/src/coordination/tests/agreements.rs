@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::faulty::{Fault, Faulty};
+use super::faulty_store::{Fault, FaultyStore};
 use super::fixture::{Fixture, LONG, story};
 use crate::coordination::{Consensus, ConsensusError, Decision};
 use crate::event::{ConsensusEvent, CoordinationEvent};
@@ -19,8 +19,8 @@ fn instance(fixture: &Fixture) -> Consensus<TestRuntime> {
 }
 
 /// Returns the same instance over a faulty store.
-fn behind(fixture: &Fixture, faulty: &Arc<Faulty>) -> Consensus<TestRuntime> {
-    Consensus::new(&faulty.coordinator(fixture), "plan")
+fn behind(faulty: &Arc<FaultyStore>) -> Consensus<TestRuntime> {
+    Consensus::new(&faulty.coordinator(), "plan")
 }
 
 fn facts(fixture: &Fixture) -> Vec<ConsensusEvent> {
@@ -68,8 +68,8 @@ fn faults_delay_an_agreement_and_never_break_it() {
         let mut stores = Vec::new();
         let learned = Arc::new(Mutex::new(Vec::new()));
         for proposer in 0..5 {
-            let faulty = Faulty::random(&fixture, &format!("faults of {proposer}"));
-            let (instance, learned) = (behind(&fixture, &faulty), learned.clone());
+            let faulty = FaultyStore::random(&fixture, &format!("faults of {proposer}"));
+            let (instance, learned) = (behind(&faulty), learned.clone());
             stores.push(faulty);
             fixture.beside(async move {
                 for attempt in 0..3 {
@@ -92,7 +92,7 @@ fn faults_delay_an_agreement_and_never_break_it() {
         let learned = learned.lock().unwrap().clone();
         assert!(!learned.is_empty());
         assert!(learned.iter().all(|learned| *learned == decision));
-        assert!(stores.iter().any(|faulty| faulty.met() > 0));
+        assert!(stores.iter().any(|faulty| faulty.injected() > 0));
         fixture.finish().await;
     });
 }
@@ -100,11 +100,8 @@ fn faults_delay_an_agreement_and_never_break_it() {
 #[test]
 fn a_proposal_whose_answer_was_lost_is_decided_once() {
     story(async |fixture| {
-        let faulty = Faulty::scripted(&fixture, &[Fault::AnswerLost]);
-        let decision = behind(&fixture, &faulty)
-            .propose("a", WITHIN)
-            .await
-            .unwrap();
+        let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
+        let decision = behind(&faulty).propose("a", WITHIN).await.unwrap();
         assert_eq!(decision.value, "a".into());
         assert_eq!(check(&fixture).await, decision);
         fixture.finish().await;
@@ -114,8 +111,8 @@ fn a_proposal_whose_answer_was_lost_is_decided_once() {
 #[test]
 fn a_proposal_that_comes_late_changes_nothing() {
     story(async |fixture| {
-        let faulty = Faulty::scripted(&fixture, &[Fault::Late]);
-        let slow = behind(&fixture, &faulty);
+        let faulty = FaultyStore::scripted(&fixture, &[Fault::Late]);
+        let slow = behind(&faulty);
         let rival = instance(&fixture);
         let clock = fixture.node.runtime().clone();
         fixture.beside(async move {
@@ -132,10 +129,10 @@ fn a_proposal_that_comes_late_changes_nothing() {
 
 #[test]
 fn a_proposer_whose_first_value_may_be_on_its_way_cannot_have_two_chosen() {
-    for fault in [Fault::AnswerLost, Fault::Late] {
+    for fault in [Fault::ResponseLost, Fault::Late] {
         story(async |fixture| {
-            let faulty = Faulty::scripted(&fixture, &[fault]);
-            let slow = behind(&fixture, &faulty);
+            let faulty = FaultyStore::scripted(&fixture, &[fault]);
+            let slow = behind(&faulty);
             let limit = Duration::from_millis(100);
             let first = timeout(fixture.node.runtime(), limit, slow.propose("a", WITHIN));
             assert!(first.await.is_err());
@@ -156,8 +153,8 @@ fn a_proposer_whose_first_value_may_be_on_its_way_cannot_have_two_chosen() {
 #[test]
 fn a_node_that_reaches_no_other_one_answers_what_it_knows() {
     story(async |fixture| {
-        let faulty = Faulty::scripted(&fixture, &[]);
-        let alone = behind(&fixture, &faulty);
+        let faulty = FaultyStore::scripted(&fixture, &[]);
+        let alone = behind(&faulty);
         faulty.isolate();
         let began = fixture.node.runtime().now();
         let answer = alone.propose("a", WITHIN).await;
@@ -181,8 +178,8 @@ fn a_node_that_reaches_no_other_one_answers_what_it_knows() {
 #[test]
 fn a_proposal_that_was_never_taken_is_said_to_be_none() {
     story(async |fixture| {
-        let faulty = Faulty::always(&fixture, Fault::Refused);
-        let answer = behind(&fixture, &faulty).propose("a", WITHIN).await;
+        let faulty = FaultyStore::always(&fixture, Fault::Rejected);
+        let answer = behind(&faulty).propose("a", WITHIN).await;
         let Err(ConsensusError::TimedOut { pending, .. }) = answer else {
             panic!("{answer:?}");
         };

@@ -1,11 +1,10 @@
 //! Many sessions contend for the same locks over a faulty store: mutual exclusion holds, no
 //! waiter starves, and no keys leak.
 
-use std::sync::Arc;
 use std::time::Duration;
 
+use super::faulty_store::FaultyStore;
 use super::fixture::{Fixture, LONG};
-use super::flaky::{FaultSwitch, Flaky};
 use super::ledger::Ledger;
 use crate::coordination::{
     CoordinatorOptions, Election, LockError, MultiLock, Mutex, ReadWriteLock, Semaphore, Session,
@@ -13,6 +12,7 @@ use crate::coordination::{
 };
 use crate::process::Node;
 use crate::runtime::{Clock as _, Entropy as _, EntropyStream, timeout};
+use crate::store::Store;
 use crate::testing::{TestRuntime, run};
 
 const CONTENDERS: u64 = 4;
@@ -84,8 +84,7 @@ async fn campaign(
     }
 }
 
-async fn contend(fixture: Fixture, faults: FaultSwitch, ttl: Duration) -> Ledger {
-    faults.set_on(true);
+async fn contend(fixture: Fixture, faults: &FaultyStore, ttl: Duration) -> Ledger {
     let runtime = fixture.node.runtime().clone();
     let mut contenders = Vec::new();
     for number in 0..CONTENDERS {
@@ -115,7 +114,7 @@ async fn contend(fixture: Fixture, faults: FaultSwitch, ttl: Duration) -> Ledger
         }));
     }
     runtime.sleep(Duration::from_secs(60)).await;
-    faults.set_on(false);
+    faults.heal();
     runtime.sleep(Duration::from_secs(30)).await;
     let ledger = Ledger::read(&fixture.facts());
     assert_eq!(ledger.held(), 0);
@@ -133,15 +132,11 @@ fn storm(seeds: std::ops::Range<u64>, ttl: Duration) -> (usize, usize) {
     let (mut granted, mut withdrawn) = (0, 0);
     for seed in seeds {
         let ledger = run(seed, async |node: Node<TestRuntime>| {
-            let faults = FaultSwitch::default();
-            let (runtime, switch) = (node.runtime().clone(), faults.clone());
-            let options = CoordinatorOptions::default();
-            let fixture = Fixture::over(node, options, |store| {
-                store
-                    .clone()
-                    .wrapped(|engine| Arc::new(Flaky::new(engine, runtime, switch)))
-            });
-            contend(fixture.await, faults, ttl).await
+            let mut faults = None;
+            let flaky =
+                |store: &Store| Store::new(faults.insert(FaultyStore::flaky(&node, store)).clone());
+            let fixture = Fixture::over(node.clone(), CoordinatorOptions::default(), flaky).await;
+            contend(fixture, &faults.unwrap(), ttl).await
         });
         granted += ledger.granted;
         withdrawn += ledger.withdrawn;

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::faulty::{Fault, Faulty};
+use super::faulty_store::{Fault, FaultyStore};
 use super::fixture::{Fixture, LONG, story};
 use crate::coordination::{Counter, CounterError};
 use crate::event::{CoordinationEvent, CounterEvent, Event, FailureEvent};
@@ -48,8 +48,8 @@ fn added(fixture: &Fixture) -> (i64, i64) {
 const WITHIN: Duration = Duration::from_secs(4);
 
 /// Returns the same counter over a faulty store.
-fn behind(fixture: &Fixture, faulty: &Arc<Faulty>) -> Counter<TestRuntime> {
-    Counter::new(&faulty.coordinator(fixture), "hits")
+fn behind(faulty: &Arc<FaultyStore>) -> Counter<TestRuntime> {
+    Counter::new(&faulty.coordinator(), "hits")
 }
 
 fn warnings(fixture: &Fixture) -> usize {
@@ -70,8 +70,8 @@ fn g15_under_faults_the_total_is_what_is_certain_and_some_of_what_is_not() {
         let mut stores = Vec::new();
         let answered = Arc::new(Mutex::new((0, 0)));
         for client in 0..4 {
-            let faulty = Faulty::random(&fixture, &format!("faults of {client}"));
-            let (counter, answered) = (behind(&fixture, &faulty), answered.clone());
+            let faulty = FaultyStore::random(&fixture, &format!("faults of {client}"));
+            let (counter, answered) = (behind(&faulty), answered.clone());
             stores.push(faulty);
             fixture.beside(async move {
                 for _ in 0..8 {
@@ -89,7 +89,7 @@ fn g15_under_faults_the_total_is_what_is_certain_and_some_of_what_is_not() {
         fixture.pass(LONG).await;
         for faulty in &stores {
             faulty.flush().await;
-            assert!(faulty.met() > 0);
+            assert!(faulty.injected() > 0);
         }
         let total = counter(&fixture).load(LONG).await.unwrap();
         let (certain, unknown) = added(&fixture);
@@ -107,8 +107,8 @@ fn g15_under_faults_the_total_is_what_is_certain_and_some_of_what_is_not() {
 fn g15_an_addition_whose_answer_was_lost_is_recognized() {
     for rivals in [0, 2] {
         story(async |fixture| {
-            let faulty = Faulty::scripted(&fixture, &[Fault::AnswerLost]);
-            let (slow, rival) = (behind(&fixture, &faulty), counter(&fixture));
+            let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
+            let (slow, rival) = (behind(&faulty), counter(&fixture));
             rival.add(10, LONG).await.unwrap();
             let clock = fixture.node.runtime().clone();
             fixture.beside(async move {
@@ -130,8 +130,8 @@ fn g15_an_addition_whose_answer_was_lost_is_recognized() {
 #[test]
 fn g15_an_addition_that_was_lost_is_made_again_though_others_were_quicker() {
     story(async |fixture| {
-        let faulty = Faulty::scripted(&fixture, &[Fault::Late]);
-        let (slow, rival) = (behind(&fixture, &faulty), counter(&fixture));
+        let faulty = FaultyStore::scripted(&fixture, &[Fault::Late]);
+        let (slow, rival) = (behind(&faulty), counter(&fixture));
         let clock = fixture.node.runtime().clone();
         fixture.beside(async move {
             clock.sleep(Duration::from_secs(1)).await;
@@ -146,8 +146,8 @@ fn g15_an_addition_that_was_lost_is_made_again_though_others_were_quicker() {
 #[test]
 fn g15_a_request_that_comes_late_does_not_count_twice() {
     story(async |fixture| {
-        let faulty = Faulty::scripted(&fixture, &[Fault::Late]);
-        let slow = behind(&fixture, &faulty);
+        let faulty = FaultyStore::scripted(&fixture, &[Fault::Late]);
+        let slow = behind(&faulty);
         assert_eq!(slow.add(1, WITHIN).await, Ok(1));
         faulty.flush().await;
         assert_eq!(counter(&fixture).load(LONG).await, Ok(1));
@@ -158,8 +158,8 @@ fn g15_a_request_that_comes_late_does_not_count_twice() {
 #[test]
 fn g15_what_nobody_can_say_is_said_to_be_unknown_in_time() {
     story(async |fixture| {
-        let faulty = Faulty::always(&fixture, Fault::RequestLost);
-        let slow = behind(&fixture, &faulty);
+        let faulty = FaultyStore::always(&fixture, Fault::RequestLost);
+        let slow = behind(&faulty);
         let began = fixture.node.runtime().now();
         let answer = slow.add(7, WITHIN).await;
         let unknown = matches!(answer, Err(CounterError::Unknown { .. }));
@@ -175,8 +175,8 @@ fn g15_what_nobody_can_say_is_said_to_be_unknown_in_time() {
 #[test]
 fn g15_history_that_is_gone_says_nothing() {
     story(async |fixture| {
-        let faulty = Faulty::scripted(&fixture, &[Fault::AnswerLost]);
-        let (slow, rival) = (behind(&fixture, &faulty), counter(&fixture));
+        let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
+        let (slow, rival) = (behind(&faulty), counter(&fixture));
         let (store, clock) = (fixture.store.clone(), fixture.node.runtime().clone());
         fixture.beside(async move {
             clock.sleep(Duration::from_secs(1)).await;
@@ -196,8 +196,8 @@ fn g15_history_that_is_gone_says_nothing() {
 #[test]
 fn g15_an_addition_that_is_dropped_on_its_way_is_unknown() {
     story(async |fixture| {
-        let faulty = Faulty::scripted(&fixture, &[Fault::AnswerLost]);
-        let slow = behind(&fixture, &faulty);
+        let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
+        let slow = behind(&faulty);
         let limit = Duration::from_millis(100);
         let adding = timeout(fixture.node.runtime(), limit, slow.add(1, WITHIN));
         assert!(adding.await.is_err());
@@ -210,13 +210,13 @@ fn g15_an_addition_that_is_dropped_on_its_way_is_unknown() {
 #[test]
 fn a_store_that_refuses_changes_nothing_and_is_reported() {
     story(async |fixture| {
-        let faulty = Faulty::always(&fixture, Fault::Refused);
+        let faulty = FaultyStore::always(&fixture, Fault::Rejected);
         let began = fixture.node.runtime().now();
-        let answer = behind(&fixture, &faulty).add(1, WITHIN).await;
+        let answer = behind(&faulty).add(1, WITHIN).await;
         let refused = matches!(answer, Err(CounterError::Refused { .. }));
         assert!(refused, "{answer:?}");
         faulty.isolate();
-        let answer = behind(&fixture, &faulty).load(WITHIN).await;
+        let answer = behind(&faulty).load(WITHIN).await;
         let unreadable = matches!(answer, Err(CounterError::Unreadable { .. }));
         assert!(unreadable, "{answer:?}");
         assert_eq!(fixture.node.runtime().now().since(began), WITHIN * 2);
@@ -233,8 +233,8 @@ fn a_store_that_refuses_changes_nothing_and_is_reported() {
 fn whoever_is_always_slower_gives_up_in_time() {
     story(async |fixture| {
         let slow = Fault::Slow(Duration::from_millis(50));
-        let faulty = Faulty::always(&fixture, slow);
-        let (slow, quick) = (behind(&fixture, &faulty), counter(&fixture));
+        let faulty = FaultyStore::always(&fixture, slow);
+        let (slow, quick) = (behind(&faulty), counter(&fixture));
         let clock = fixture.node.runtime().clone();
         fixture.beside(async move {
             for _ in 0..1_000 {

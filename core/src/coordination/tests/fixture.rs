@@ -1,14 +1,13 @@
 //! A node with a store and a coordinator.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use super::distant::Distant;
+use super::faulty_store::FaultyStore;
 use crate::coordination::{Coordinator, CoordinatorOptions, Session, SessionOptions};
 use crate::event::{CoordinationEvent, Event};
 use crate::process::{Node, ProcessId, ProcessSpec};
 use crate::runtime::Clock as _;
-use crate::store::{Engine, KeyRange, LocalOptions, LocalStore, Read, Store};
+use crate::store::{KeyRange, LocalOptions, LocalStore, Read, Store};
 use crate::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 use crate::testing::TestRuntime;
 
@@ -124,8 +123,7 @@ pub(super) fn story<F: Future<Output = ()>>(story: impl Fn(Fixture) -> F) {
 pub(super) fn far_story<F: Future<Output = ()>>(lost: u64, story: impl Fn(Fixture) -> F) {
     for seed in 0..10 {
         crate::testing::run(seed, async |node| {
-            let between = |near| Arc::new(Distant::new(&node, near, lost)) as Arc<dyn Engine>;
-            let far = |store: &Store| store.clone().wrapped(between);
+            let far = |store: &Store| Store::new(FaultyStore::remote(&node, store, lost));
             let fixture = Fixture::over(node.clone(), CoordinatorOptions::default(), far);
             story(fixture.await).await;
         });

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use super::fixture::{LIMIT, play, play_naive};
-use super::naive::Naive;
+use super::faulty_backend::FaultyBackend;
+use super::fixture::{LIMIT, play, play_faulty};
 use crate::registry::facade::Operation;
 use crate::registry::metadata::Value;
 use crate::registry::{
@@ -16,7 +16,7 @@ use crate::runtime::Clock;
 
 #[test]
 fn a41_a_late_answer_reaches_nobody_and_the_outcome_can_be_looked_up() {
-    play_naive(|fixture| async move {
+    play_faulty(|fixture| async move {
         let process = fixture.idler();
         let limit = Duration::from_millis(300);
         let registry = fixture.registry.clone().with_limit(limit);

@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::fixture::{Fixture, Kind, LIMIT, play_naive, told};
-use super::naive::Naive;
+use super::faulty_backend::FaultyBackend;
+use super::fixture::{Fixture, Kind, LIMIT, play_faulty, told};
 use crate::process::ProcessId;
 use crate::registry::change::Change;
 use crate::registry::key::Key;
@@ -22,7 +22,7 @@ const WITHIN: SwitchOptions = SwitchOptions::within(LIMIT);
 /// The observed state of a backend's driver.
 #[derive(Default)]
 struct Driver {
-    backend: Mutex<Option<Arc<Naive>>>,
+    backend: Mutex<Option<Arc<FaultyBackend>>>,
     process: Mutex<Option<ProcessId>>,
     starts: AtomicUsize,
 }
@@ -41,9 +41,9 @@ impl Driver {
 fn driven(driver: &Arc<Driver>) -> BackendSpec<TestRuntime> {
     let driver = driver.clone();
     BackendSpec::driven(move |_node, host| {
-        let backend = Arc::new(Naive::new(host).kind("driven"));
+        let backend = Arc::new(FaultyBackend::new(host, Arc::default()).named("driven"));
         *driver.backend.lock().unwrap() = Some(backend.clone());
-        let child = ChildSpec::worker("naive", move |context| {
+        let child = ChildSpec::worker("faulty", move |context| {
             driver.starts.fetch_add(1, Ordering::SeqCst);
             *driver.process.lock().unwrap() = Some(context.id());
             std::future::pending::<()>()
@@ -75,7 +75,7 @@ async fn settle(fixture: &Fixture) {
 
 #[test]
 fn a46_a_driver_that_crashes_is_restarted_and_no_entry_is_lost() {
-    play_naive(|fixture| async move {
+    play_faulty(|fixture| async move {
         let (driver, registry) = supervised(&fixture).await;
         let process = fixture.idler();
         let wanted = Registration::new("names", "a", process);
@@ -91,7 +91,7 @@ fn a46_a_driver_that_crashes_is_restarted_and_no_entry_is_lost() {
 
 #[test]
 fn a_switch_stops_the_driver_of_the_one_and_starts_that_of_the_other() {
-    play_naive(|fixture| async move {
+    play_faulty(|fixture| async move {
         let (old, registry) = supervised(&fixture).await;
         let faults = fixture.faults.clone();
         registry
@@ -113,7 +113,7 @@ fn a_switch_stops_the_driver_of_the_one_and_starts_that_of_the_other() {
 
 #[test]
 fn a_switch_that_is_cancelled_after_it_happened_changes_the_driver_all_the_same() {
-    play_naive(|fixture| async move {
+    play_faulty(|fixture| async move {
         let (old, registry) = supervised(&fixture).await;
         let new = Arc::new(Driver::default());
         let (own, spec) = (registry.clone(), driven(&new));
@@ -133,18 +133,18 @@ fn a_switch_that_is_cancelled_after_it_happened_changes_the_driver_all_the_same(
 
 #[test]
 fn without_a_supervisor_there_is_no_switch_to_a_backend_that_needs_a_driver() {
-    play_naive(|fixture| async move {
+    play_faulty(|fixture| async move {
         let driver = Arc::new(Driver::default());
         let refused = fixture.registry.switch_to(driven(&driver), WITHIN).await;
         assert_eq!(refused, Err(SwitchError::NoSupervisor));
-        assert_eq!(fixture.registry.backend_kind(), "naive");
+        assert_eq!(fixture.registry.backend_kind(), "faulty");
         assert_eq!(driver.starts(), 0);
     });
 }
 
 #[test]
 fn entries_of_other_nodes_are_given_up_only_if_the_caller_says_so() {
-    play_naive(|fixture| async move {
+    play_faulty(|fixture| async move {
         let (driver, registry) = supervised(&fixture).await;
         let process = fixture.idler();
         let wanted = Registration::new("names", "own", process);

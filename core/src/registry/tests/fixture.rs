@@ -3,9 +3,11 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use super::naive::{Faults, Naive};
+use super::faulty_backend::{Faults, FaultyBackend};
 use crate::event::{Event, RegistryEvent};
 use crate::process::{Context, Node, ProcessId, ProcessSpec};
+use crate::registry::change::Change;
+use crate::registry::entry::Entry;
 use crate::registry::local::LocalOptions;
 use crate::registry::watch::Subscription;
 use crate::registry::{BackendSpec, Keys, Local, Notice, Registration, Registry, RegistryConfig};
@@ -31,21 +33,21 @@ pub(super) fn play<F: Future<Output = ()>>(story: impl Fn(Fixture) -> F) {
 /// As [`play`], with the given number of seeds.
 pub(super) fn play_some<F: Future<Output = ()>>(seeds: u64, story: impl Fn(Fixture) -> F) {
     play_on(seeds, story, |seed| match seed % 3 {
-        0 => Kind::Naive,
+        0 => Kind::Faulty,
         1 => Kind::Memory,
         _ => Kind::Partitioned,
     });
 }
 
 /// As [`play`], on the fault-injecting backend.
-pub(super) fn play_naive<F: Future<Output = ()>>(story: impl Fn(Fixture) -> F) {
-    play_on(SEEDS, story, |_| Kind::Naive);
+pub(super) fn play_faulty<F: Future<Output = ()>>(story: impl Fn(Fixture) -> F) {
+    play_on(SEEDS, story, |_| Kind::Faulty);
 }
 
 /// The backend that a test runs on.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Kind {
-    Naive,
+    Faulty,
     Memory,
     Partitioned,
 }
@@ -54,7 +56,7 @@ impl Kind {
     pub(super) fn spec(self, faults: Arc<Faults>) -> BackendSpec<TestRuntime> {
         let options = LocalOptions::new;
         match self {
-            Self::Naive => BackendSpec::new(|_, host| Naive::with(host, faults)),
+            Self::Faulty => BackendSpec::new(|_, host| FaultyBackend::new(host, faults)),
             Self::Memory => BackendSpec::new(move |node: &Node<TestRuntime>, host| {
                 Local::memory(host, node.runtime(), options())
             }),
@@ -184,4 +186,30 @@ impl<T> Beside<T> {
 /// Drains the pending notices of a subscription.
 pub(super) fn told(subscription: &mut Subscription) -> Vec<Notice> {
     std::iter::from_fn(|| subscription.try_next()).collect()
+}
+
+/// Applies a subscription's notices to a table. Panics on a missed or duplicate change.
+pub(super) fn follow(table: &mut Vec<Entry>, notices: Vec<Notice>) {
+    for notice in notices {
+        match notice {
+            Notice::Snapshot(snapshot) | Notice::Resync { snapshot, .. } => {
+                *table = snapshot.entries
+            }
+            Notice::Changes(changes) => {
+                for change in changes {
+                    let known = table
+                        .iter()
+                        .position(|entry| entry.key == change.entry().key);
+                    match (change, known) {
+                        (Change::Registered(entry), None) => table.push(entry),
+                        (Change::Updated { entry, .. }, Some(at)) => table[at] = entry,
+                        (Change::Unregistered { entry, .. }, Some(at)) => {
+                            assert_eq!(table.remove(at), entry)
+                        }
+                        (change, known) => panic!("{change:?} does not apply to {known:?}"),
+                    }
+                }
+            }
+        }
+    }
 }

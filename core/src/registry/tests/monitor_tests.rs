@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::fixture::{Fixture, play_naive};
-use super::naive::{Faults, Naive};
+use super::faulty_backend::{Faults, FaultyBackend};
+use super::fixture::{Fixture, play_faulty};
 use crate::event::{Event, FailureEvent, HealthStatus, RegistryEvent};
 use crate::registry::{
     BackendConfig, BackendSpec, FailOver, Keys, MonitorConfig, Registration, Registry,
@@ -23,7 +23,7 @@ async fn monitored(
 ) -> (Arc<Faults>, Registry<TestRuntime>) {
     let faults = Arc::new(Faults::default());
     let own = faults.clone();
-    let spec = BackendSpec::new(|_, host| Naive::with(host, own));
+    let spec = BackendSpec::new(|_, host| FaultyBackend::new(host, own));
     let config = RegistryConfig::new()
         .scope("names", Keys::Unique)
         .monitor(monitor);
@@ -62,7 +62,7 @@ fn incidents(fixture: &Fixture) -> Vec<String> {
 
 #[test]
 fn a_change_of_health_is_announced_once_and_only_after_so_many_looks() {
-    play_naive(|fixture| async move {
+    play_faulty(|fixture| async move {
         let (faults, registry) = monitored(&fixture, MonitorConfig::new()).await;
         let runtime = fixture.node.runtime().clone();
         use HealthStatus::{Healthy, Unhealthy};
@@ -77,13 +77,13 @@ fn a_change_of_health_is_announced_once_and_only_after_so_many_looks() {
             turns(&fixture),
             [(Healthy, Unhealthy), (Unhealthy, Healthy)]
         );
-        assert_eq!(registry.backend_kind(), "naive");
+        assert_eq!(registry.backend_kind(), "faulty");
     });
 }
 
 #[test]
 fn a_backend_that_says_it_is_well_and_does_nothing_is_found_out() {
-    play_naive(|fixture| async move {
+    play_faulty(|fixture| async move {
         let (faults, registry) = monitored(&fixture, MonitorConfig::new()).await;
         faults.no_change.store(true, Ordering::SeqCst);
         let process = fixture.idler();
@@ -99,7 +99,7 @@ fn a_backend_that_says_it_is_well_and_does_nothing_is_found_out() {
 
 #[test]
 fn fail_over_goes_to_a_backend_that_holds_everything() {
-    play_naive(|fixture| async move {
+    play_faulty(|fixture| async move {
         let fail_over = FailOver::to(BackendConfig::partitioned(2));
         let monitor = MonitorConfig::new().fail_over(fail_over);
         let (faults, registry) = monitored(&fixture, monitor).await;
@@ -118,7 +118,7 @@ fn fail_over_goes_to_a_backend_that_holds_everything() {
 
 #[test]
 fn a_fail_over_that_would_lose_something_is_refused_and_an_incident_says_so() {
-    play_naive(|fixture| async move {
+    play_faulty(|fixture| async move {
         let fail_over = FailOver::to(BackendConfig::memory());
         let monitor = MonitorConfig::new().fail_over(fail_over);
         let (faults, registry) = monitored(&fixture, monitor).await;
@@ -128,7 +128,7 @@ fn a_fail_over_that_would_lose_something_is_refused_and_an_incident_says_so() {
         faults.no_export.store(true, Ordering::SeqCst);
         faults.report(HealthStatus::Unhealthy);
         fixture.node.runtime().sleep(SECOND * 7 / 2).await;
-        assert_eq!(registry.backend_kind(), "naive");
+        assert_eq!(registry.backend_kind(), "faulty");
         assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
         let incidents = incidents(&fixture);
         assert_eq!(incidents.len(), 1, "{incidents:?}");

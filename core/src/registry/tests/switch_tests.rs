@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::fixture::{Fixture, Kind, LIMIT, play, play_naive, told};
-use super::naive::{Faults, Naive};
+use super::faulty_backend::{Faults, FaultyBackend};
+use super::fixture::{Fixture, Kind, LIMIT, follow, play, play_faulty, told};
 use crate::Label;
 use crate::event::RegistryEvent;
 use crate::process::{FullPolicy, mailbox};
@@ -25,7 +25,7 @@ const WITHIN: SwitchOptions = SwitchOptions::within(LIMIT);
 fn failing() -> (Arc<Faults>, BackendSpec<TestRuntime>) {
     let faults = Arc::new(Faults::default());
     let own = faults.clone();
-    let spec = BackendSpec::new(|_, host| Naive::with(host, own).kind("failing"));
+    let spec = BackendSpec::new(|_, host| FaultyBackend::new(host, own).named("failing"));
     (faults, spec)
 }
 
@@ -48,7 +48,7 @@ fn a_switch_moves_names_groups_metadata_handles_and_values() {
             registry.list("groups"),
             registry.scopes(),
         );
-        for kind in [Kind::Partitioned, Kind::Naive, Kind::Memory] {
+        for kind in [Kind::Partitioned, Kind::Faulty, Kind::Memory] {
             let from = registry.backend_kind();
             let spec = kind.spec(fixture.faults.clone());
             let switched = registry.switch_to(spec, WITHIN).await.unwrap();
@@ -73,7 +73,7 @@ fn a_switch_moves_names_groups_metadata_handles_and_values() {
 
 #[test]
 fn a_first_backend_that_was_replaced_keeps_no_handle_alive() {
-    play_naive(|fixture| async move {
+    play_faulty(|fixture| async move {
         let node = &fixture.node;
         let registry = Registry::with_backend(node, "names", |host| {
             Replicated::new(host, node.runtime(), ReplicatedConfig::default()).unwrap()
@@ -91,30 +91,6 @@ fn a_first_backend_that_was_replaced_keeps_no_handle_alive() {
         let end = timeout(node.runtime(), LIMIT, mailbox.receive()).await;
         assert_eq!(end, Ok(None));
     });
-}
-
-/// Applies a subscription's notices to a table and checks that they are consistent.
-fn follow(table: &mut Vec<Entry>, notices: Vec<Notice>) {
-    for notice in notices {
-        match notice {
-            Notice::Snapshot(snapshot) | Notice::Resync { snapshot, .. } => {
-                *table = snapshot.entries;
-            }
-            Notice::Changes(changes) => {
-                for change in changes {
-                    let entry = change.entry();
-                    let known = table.iter().position(|known| known.key == entry.key);
-                    match (&change, known) {
-                        (Change::Registered(entry), None) => table.push(entry.clone()),
-                        (Change::Unregistered { entry, .. }, Some(at)) => {
-                            assert_eq!(table.remove(at), *entry);
-                        }
-                        (change, known) => panic!("{change:?} told over {known:?}"),
-                    }
-                }
-            }
-        }
-    }
 }
 
 /// Registers and unregisters names, then kills the holder if `number` is even. Returns the
@@ -156,7 +132,7 @@ fn nothing_is_lost_missed_or_told_twice_while_backends_change_under_load() {
             .collect();
         let (switching, faults) = (registry.clone(), fixture.faults.clone());
         let switches = fixture.beside(async move {
-            for kind in [Kind::Memory, Kind::Partitioned, Kind::Naive].repeat(4) {
+            for kind in [Kind::Memory, Kind::Partitioned, Kind::Faulty].repeat(4) {
                 let spec = kind.spec(faults.clone());
                 switching.switch_to(spec, WITHIN).await.unwrap();
                 let pause = Duration::from_micros(3);
@@ -226,21 +202,21 @@ fn a_backend_that_cannot_take_over_leaves_the_one_before_in_charge() {
 
 #[test]
 fn a_backend_that_cannot_say_what_it_holds_is_not_replaced() {
-    play_naive(|fixture| async move {
+    play_faulty(|fixture| async move {
         let process = fixture.idler();
         fixture.register("names", "a", process).await;
         fixture.faults.no_export.store(true, Ordering::SeqCst);
         let spec = Kind::Memory.spec(fixture.faults.clone());
         let refused = fixture.registry.switch_to(spec, WITHIN).await;
         assert!(matches!(refused, Err(SwitchError::Export(_))));
-        assert_eq!(fixture.registry.backend_kind(), "naive");
+        assert_eq!(fixture.registry.backend_kind(), "faulty");
         assert_eq!(fixture.registry.whereis("names", "a"), Ok(Some(process)));
     });
 }
 
 #[test]
 fn changes_under_way_are_waited_for_within_the_limit_and_new_ones_wait_at_the_gate() {
-    play_naive(|fixture| async move {
+    play_faulty(|fixture| async move {
         let process = fixture.idler();
         let runtime = fixture.node.runtime().clone();
         let register = |name: &'static str| {
@@ -264,7 +240,7 @@ fn changes_under_way_are_waited_for_within_the_limit_and_new_ones_wait_at_the_ga
             .await;
         let underway = SwitchError::Underway { changes: 1, limit };
         assert_eq!(refused, Err(underway));
-        assert_eq!(fixture.registry.backend_kind(), "naive");
+        assert_eq!(fixture.registry.backend_kind(), "faulty");
 
         let registry = fixture.registry.clone();
         let spec = Kind::Memory.spec(fixture.faults.clone());
@@ -293,7 +269,7 @@ fn changes_under_way_are_waited_for_within_the_limit_and_new_ones_wait_at_the_ga
 
 #[test]
 fn a_switch_that_is_cancelled_opens_the_gate_again() {
-    play_naive(|fixture| async move {
+    play_faulty(|fixture| async move {
         let process = fixture.idler();
         let runtime = fixture.node.runtime().clone();
         fixture.faults.late(true);
@@ -311,7 +287,7 @@ fn a_switch_that_is_cancelled_opens_the_gate_again() {
         fixture.faults.late(false);
         fixture.register("names", "late", process).await;
         assert_eq!(early.result().await, Some(true));
-        assert_eq!(fixture.registry.backend_kind(), "naive");
+        assert_eq!(fixture.registry.backend_kind(), "faulty");
     });
 }
 
@@ -321,7 +297,7 @@ fn switches_happen_one_after_the_other() {
         let process = fixture.idler();
         fixture.register("names", "a", process).await;
         let first = fixture.registry.backend_kind();
-        let switches = [Kind::Memory, Kind::Naive, Kind::Partitioned, Kind::Memory];
+        let switches = [Kind::Memory, Kind::Faulty, Kind::Partitioned, Kind::Memory];
         let switches = switches.map(|kind| {
             let (registry, spec) = (fixture.registry.clone(), kind.spec(fixture.faults.clone()));
             fixture.beside(async move { registry.switch_to(spec, WITHIN).await.is_ok() })

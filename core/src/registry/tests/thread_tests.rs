@@ -8,8 +8,8 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
-use super::fixture::{Fixture, Kind, LIMIT, play_some};
-use super::naive::{Faults, Naive};
+use super::faulty_backend::{Faults, FaultyBackend};
+use super::fixture::{Fixture, Kind, LIMIT, follow, play_some, told};
 use crate::Label;
 use crate::process::{ExitHook as _, ProcessId};
 use crate::registry::change::Change;
@@ -73,26 +73,7 @@ impl Follower {
     }
 
     fn catch_up(&mut self) {
-        while let Some(notice) = self.subscription.try_next() {
-            match notice {
-                Notice::Snapshot(snapshot) | Notice::Resync { snapshot, .. } => {
-                    self.table = snapshot.entries;
-                }
-                Notice::Changes(changes) => changes.iter().for_each(|change| self.apply(change)),
-            }
-        }
-    }
-
-    fn apply(&mut self, change: &Change) {
-        let key = &change.entry().key;
-        let known = self.table.iter().position(|entry| entry.key == *key);
-        match (change, known) {
-            (Change::Registered(entry), None) => self.table.push(entry.clone()),
-            (Change::Unregistered { .. }, Some(at)) => {
-                self.table.swap_remove(at);
-            }
-            (change, known) => panic!("{change:?} told over {known:?}"),
-        }
+        follow(&mut self.table, told(&mut self.subscription));
     }
 
     fn names(mut self) -> Vec<Label> {
@@ -125,7 +106,7 @@ fn at_the_same_time(fixture: &Fixture, switching: bool) {
             }
         });
         scope.spawn(move || {
-            let kinds = [Kind::Memory, Kind::Partitioned, Kind::Naive];
+            let kinds = [Kind::Memory, Kind::Partitioned, Kind::Faulty];
             for kind in kinds.into_iter().cycle() {
                 if !switching || done.load(Ordering::SeqCst) {
                     break;
@@ -169,7 +150,7 @@ fn an_end_while_the_data_move_is_missed_by_neither_backend() {
         fixture.register("names", "b", living).await;
         let faults = Arc::new(Faults::default());
         let own = faults.clone();
-        let spec = BackendSpec::new(|_, host| Naive::with(host, own).kind("next"));
+        let spec = BackendSpec::new(|_, host| FaultyBackend::new(host, own).named("next"));
         let (go, begin) = sync_channel(1);
         let (exited, told) = sync_channel(1);
         *faults.during_import.lock().unwrap() = Some(Box::new(move || {

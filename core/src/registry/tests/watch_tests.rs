@@ -1,6 +1,6 @@
 //! Tests of subscriptions.
 
-use super::fixture::{Fixture, LIMIT, play, play_naive, told};
+use super::fixture::{Fixture, LIMIT, follow, play, play_faulty, told};
 use crate::event::RegistryEvent;
 use crate::registry::change::Change;
 use crate::registry::entry::Entry;
@@ -124,31 +124,6 @@ fn a_subscriber_that_is_too_slow_gets_a_fresh_snapshot_and_never_stops_a_writer(
             }]
         );
     });
-}
-
-/// Applies a subscription's notices to a table, as a subscriber would.
-fn follow(table: &mut Vec<Entry>, notices: Vec<Notice>) {
-    for notice in notices {
-        match notice {
-            Notice::Snapshot(snapshot) | Notice::Resync { snapshot, .. } => {
-                *table = snapshot.entries;
-            }
-            Notice::Changes(changes) => {
-                for change in changes {
-                    let entry = change.entry();
-                    let known = table.iter().position(|known| known.key == entry.key);
-                    match (&change, known) {
-                        (Change::Registered(entry), None) => table.push(entry.clone()),
-                        (Change::Unregistered { .. }, Some(at)) => {
-                            table.remove(at);
-                        }
-                        (Change::Updated { entry, .. }, Some(at)) => table[at] = entry.clone(),
-                        (change, known) => panic!("{change:?} told over {known:?}"),
-                    }
-                }
-            }
-        }
-    }
 }
 
 #[test]
@@ -283,11 +258,11 @@ fn a_dropped_wait_takes_no_notice() {
 
 #[test]
 fn what_changes_right_after_the_snapshot_is_told() {
-    play_naive(|fixture| async move {
+    play_faulty(|fixture| async move {
         let process = fixture.idler();
         fixture.register("names", "a", process).await;
         let next = (Key::new("names", "b"), process);
-        *fixture.faults.after_a_look.lock().unwrap() = Some(next);
+        *fixture.faults.after_snapshot.lock().unwrap() = Some(next);
         let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
         assert_eq!(news(&mut subscription), "=a|+b|");
     });
