@@ -18,7 +18,7 @@ use steadfast_sim::{SimRuntime, TestError, assert_trace_snapshot};
 const SECOND: Duration = Duration::from_secs(1);
 
 /// The registry that a node created, shared with the test.
-type Made = std::sync::Mutex<Option<Registry<SimRuntime>>>;
+type SharedRegistry = std::sync::Mutex<Option<Registry<SimRuntime>>>;
 
 async fn local(node: &Node<SimRuntime>) -> Result<Registry<SimRuntime>, TestError> {
     let config = RegistryConfig::new()
@@ -37,7 +37,7 @@ fn spec() -> SupervisorSpec<SimRuntime> {
 }
 
 /// Registers the name at time `at`, notes the result and keeps running.
-async fn ask(
+async fn register_at(
     context: Context<SimRuntime>,
     registry: Registry<SimRuntime>,
     at: Duration,
@@ -52,7 +52,7 @@ async fn ask(
 }
 
 #[test]
-fn three_race_for_one_name() {
+fn one_of_three_concurrent_registrations_wins() {
     let trace = steadfast_sim::test("race")
         .nodes(1)
         .plan(|plan| plan.limits.safety = SECOND)
@@ -62,7 +62,7 @@ fn three_race_for_one_name() {
             let racers = ["one", "two", "three"];
             let spec = racers.into_iter().fold(spec(), |spec, racer| {
                 let registry = registry.clone();
-                let body = move |context| ask(context, registry.clone(), SECOND / 2);
+                let body = move |context| register_at(context, registry.clone(), SECOND / 2);
                 spec.child(ChildSpec::worker(racer, body))
             });
             start(node, spec).await
@@ -72,7 +72,7 @@ fn three_race_for_one_name() {
 }
 
 /// Takes the name, and panics after a while; its successor lives.
-async fn mortal(context: Context<SimRuntime>, registry: Registry<SimRuntime>) -> ExitReason {
+async fn crashes_once(context: Context<SimRuntime>, registry: Registry<SimRuntime>) -> ExitReason {
     let before = registry.whereis("agents", "planner");
     let first = before == Ok(None) && context.id().local == 2;
     let about = Metadata::new().with("first", first);
@@ -88,14 +88,14 @@ async fn mortal(context: Context<SimRuntime>, registry: Registry<SimRuntime>) ->
 }
 
 #[test]
-fn a_successor_finds_its_name_free() {
+fn restarted_process_finds_its_name_free() {
     let trace = steadfast_sim::test("handover")
         .nodes(1)
         .plan(|plan| plan.limits.safety = SECOND)
         .shows([Domain::Registry, Domain::Process, Domain::Supervision])
         .boot(|node| async move {
             let registry = local(&node).await?;
-            let body = move |context| mortal(context, registry.clone());
+            let body = move |context| crashes_once(context, registry.clone());
             start(node, spec().child(ChildSpec::worker("planner", body))).await
         })
         .event_log(1);
@@ -103,22 +103,22 @@ fn a_successor_finds_its_name_free() {
 }
 
 #[test]
-fn a_backend_changes_and_nobody_notices() {
+fn backend_switch_keeps_the_holder() {
     let trace = steadfast_sim::test("migration")
         .nodes(1)
         .plan(|plan| plan.limits.safety = SECOND)
         .shows([Domain::Registry, Domain::Run])
         .boot(|node| async move {
             let registry = local(&node).await?;
-            let made = node.runtime().shared_state::<Made>();
-            *made.lock().expect("nobody panicked") = Some(registry.clone());
-            let body = move |context| ask(context, registry.clone(), SECOND / 4);
+            let slot = node.runtime().shared_state::<SharedRegistry>();
+            *slot.lock().expect("nobody panicked") = Some(registry.clone());
+            let body = move |context| register_at(context, registry.clone(), SECOND / 4);
             start(node, spec().child(ChildSpec::worker("planner", body))).await
         })
         .trace(1, |world| async move {
             world.sleep(SECOND / 2).await;
-            let made = world.shared_state::<Made>();
-            let registry = made.lock().expect("nobody panicked").clone();
+            let slot = world.shared_state::<SharedRegistry>();
+            let registry = slot.lock().expect("nobody panicked").clone();
             let registry = registry.ok_or("the node has started")?;
             let partitioned = BackendSpec::new(|node: &Node<SimRuntime>, host| {
                 Local::partitioned(host, node.runtime(), MemoryOptions::new(), 4)
@@ -151,7 +151,7 @@ async fn shared(node: Node<SimRuntime>) -> Result<(), TestError> {
     registry.open_scope("agents", Keys::Unique).await?;
     // The claims are concurrent, so identity breaks the tie.
     let at = SECOND * 4 + SECOND / 10 * runtime.node().0;
-    let body = move |context| ask(context, registry.clone(), at);
+    let body = move |context| register_at(context, registry.clone(), at);
     let children = std::iter::once(membership.child_spec("membership"))
         .chain(driver)
         .chain([ChildSpec::worker("planner", body)]);
@@ -160,7 +160,7 @@ async fn shared(node: Node<SimRuntime>) -> Result<(), TestError> {
 }
 
 #[test]
-fn a_split_heals_and_one_holder_is_left() {
+fn healed_partition_leaves_one_holder() {
     let trace = steadfast_sim::test("split")
         .nodes(2)
         .plan(|plan| plan.limits.safety = SECOND * 12)

@@ -22,7 +22,7 @@ struct Found {
 }
 
 #[test]
-fn runs_that_found_a_bug_pass_now() {
+fn runs_that_once_found_a_bug_pass() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
     let text = fs::read_to_string(folder.join("seeds.toml")).expect("the list can be read");
     let seeds: Seeds = toml::from_str(&text).expect("the list is as its head says");

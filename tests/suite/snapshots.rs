@@ -15,7 +15,7 @@ async fn start(node: Node<SimRuntime>, spec: SupervisorSpec<SimRuntime>) -> Resu
 }
 
 /// Runs until it has lived for `life`, then panics.
-async fn mortal(context: Context<SimRuntime>, life: Duration) {
+async fn panics_after(context: Context<SimRuntime>, life: Duration) {
     context.runtime().sleep(life).await;
     panic!("out of luck");
 }
@@ -25,7 +25,7 @@ async fn idle(_context: Context<SimRuntime>) {
 }
 
 #[test]
-fn a_restart_limit_that_is_used_up() {
+fn exceeded_restart_limit_stops_the_supervisor() {
     let trace = steadfast_sim::test("escalation")
         .nodes(1)
         .plan(|plan| plan.limits.safety = Duration::from_secs(1))
@@ -35,7 +35,7 @@ fn a_restart_limit_that_is_used_up() {
                 .intensity(1, Duration::from_secs(5))
                 .child(ChildSpec::worker("first", idle))
                 .child(ChildSpec::worker("second", move |context| {
-                    mortal(context, life)
+                    panics_after(context, life)
                 }))
                 .child(ChildSpec::worker("third", idle));
             start(node, spec)
@@ -45,7 +45,7 @@ fn a_restart_limit_that_is_used_up() {
 }
 
 /// Sends a heartbeat every second to a peer that is temporarily down.
-async fn announce(context: Context<SimRuntime>) {
+async fn heartbeat(context: Context<SimRuntime>) {
     loop {
         context.runtime().sleep(Duration::from_secs(1)).await;
         if let Err(failure) = context.send(NodeId(2), Port(1), b"alive".to_vec()) {
@@ -55,7 +55,7 @@ async fn announce(context: Context<SimRuntime>) {
 }
 
 #[test]
-fn a_send_to_a_crashed_node_is_reported_by_name() {
+fn send_to_a_crashed_node_is_reported() {
     let trace = steadfast_sim::test("crash")
         .nodes(2)
         .plan(|plan| plan.limits.safety = Duration::from_secs(4))
@@ -73,7 +73,7 @@ fn a_send_to_a_crashed_node_is_reported_by_name() {
             start(
                 node,
                 if first {
-                    spec.child(ChildSpec::worker("announcer", announce))
+                    spec.child(ChildSpec::worker("announcer", heartbeat))
                 } else {
                     spec
                 },

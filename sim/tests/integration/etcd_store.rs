@@ -28,7 +28,7 @@ use steadfast_sim::{Key, SimRuntime, TestError, World, test};
 const WATCHDOG: Duration = Duration::from_secs(300);
 
 const MEMBER_PORT: Port = Port(2_379);
-const ANSWER_PORT: Port = Port(2_378);
+const RESPONSE_PORT: Port = Port(2_378);
 
 fn supervisor() -> SupervisorSpec<SimRuntime> {
     SupervisorSpec::new(Strategy::RestForOne).intensity(100, Duration::from_secs(1))
@@ -38,7 +38,7 @@ fn supervisor() -> SupervisorSpec<SimRuntime> {
 fn over(node: &Node<SimRuntime>, members: &[NodeId]) -> Result<Store, TestError> {
     let runtime = node.runtime().clone();
     let members = members.iter().copied();
-    let wire = MemberWire::open(&runtime, members, MEMBER_PORT, ANSWER_PORT)?;
+    let wire = MemberWire::open(&runtime, members, MEMBER_PORT, RESPONSE_PORT)?;
     let limits = Limits::default().history_len_max(150);
     let options = EtcdOptions::default().limits(limits);
     Ok(EtcdStore::over(runtime, Arc::new(wire), options))
@@ -110,7 +110,7 @@ impl Harness for OneMember {
 const SCHEDULES: u64 = 3;
 
 #[test]
-fn the_store_over_etcd_keeps_the_promises_in_simulation() {
+fn etcd_engine_satisfies_the_store_contract() {
     let count = cases::<OneMember>().len() as u64;
     test("etcd_contract")
         .nodes(2)
@@ -153,18 +153,24 @@ async fn start(
 
 /// The writes and watch events observed in one run.
 #[derive(Default)]
-struct Book {
+struct Observed {
     /// The acknowledged revision of each key.
     put: BTreeMap<String, Revision>,
     /// Keys whose write was indeterminate.
     unknown: Vec<String>,
     increments: u64,
     increments_unknown: u64,
-    told: Vec<(Revision, String)>,
+    events: Vec<(Revision, String)>,
 }
 
 /// Writes its own keys and increments a shared counter.
-async fn writer(world: &World, store: Store, name: &str, book: &Mutex<Book>, until: Duration) {
+async fn writer(
+    world: &World,
+    store: Store,
+    name: &str,
+    observed: &Mutex<Observed>,
+    until: Duration,
+) {
     let store = store.within(Duration::from_secs(2));
     let mut number = 0_u64;
     while world.time() < until {
@@ -173,15 +179,15 @@ async fn writer(world: &World, store: Store, name: &str, book: &Mutex<Book>, unt
         let put = store.put(key.as_str(), number.to_string()).await;
         let counted = increment(&store).await;
         {
-            let mut book = book.lock().expect("no test panics here");
+            let mut observed = observed.lock().expect("no test panics here");
             match put {
-                Ok(revision) => drop(book.put.insert(key, revision)),
-                Err(TransactError::Unknown(_)) => book.unknown.push(key),
+                Ok(revision) => drop(observed.put.insert(key, revision)),
+                Err(TransactError::Unknown(_)) => observed.unknown.push(key),
                 Err(_) => {}
             }
             match counted {
-                Ok(done) => book.increments += u64::from(done),
-                Err(TransactError::Unknown(_)) => book.increments_unknown += 1,
+                Ok(done) => observed.increments += u64::from(done),
+                Err(TransactError::Unknown(_)) => observed.increments_unknown += 1,
                 Err(_) => {}
             }
         }
@@ -204,7 +210,7 @@ async fn increment(store: &Store) -> Result<bool, TransactError> {
 }
 
 /// Consumes a single watch without ever recreating it.
-async fn watcher(world: &World, store: Store, book: &Mutex<Book>) -> TestError {
+async fn watcher(world: &World, store: Store, observed: &Mutex<Observed>) -> TestError {
     let mut watch = loop {
         match store.watch_from(KeyRange::prefix("w/"), Revision(1)).await {
             Ok(watch) => break watch,
@@ -214,9 +220,11 @@ async fn watcher(world: &World, store: Store, book: &Mutex<Book>) -> TestError {
     loop {
         match watch.next().await {
             Ok(changes) => {
-                let mut book = book.lock().expect("no test panics here");
+                let mut observed = observed.lock().expect("no test panics here");
                 for change in &changes.changes {
-                    book.told.push((changes.revision, change.key().to_string()));
+                    observed
+                        .events
+                        .push((changes.revision, change.key().to_string()));
                 }
             }
             Err(error) => return error.into(),
@@ -226,22 +234,22 @@ async fn watcher(world: &World, store: Store, book: &Mutex<Book>) -> TestError {
 
 /// Runs all writers to completion, and the watcher until it has received every event or
 /// `limit` is reached.
-async fn play(
+async fn run_workload(
     world: &World,
     members: &[NodeId],
     until: Duration,
     limit: Duration,
-) -> Result<Book, TestError> {
+) -> Result<Observed, TestError> {
     let client = world.node(CLIENT).ok_or("the client is down")?;
     let store = over(&client, members)?;
-    let book = Mutex::new(Book::default());
+    let observed = Mutex::new(Observed::default());
     {
         let mut writers: Vec<Pin<Box<dyn Future<Output = ()> + Send + '_>>> = ["a", "b", "c"]
             .map(|name| -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
-                Box::pin(writer(world, store.clone(), name, &book, until))
+                Box::pin(writer(world, store.clone(), name, &observed, until))
             })
             .into();
-        let mut watcher = Box::pin(watcher(world, store.clone(), &book));
+        let mut watcher = Box::pin(watcher(world, store.clone(), &observed));
         let mut end = Box::pin(world.sleep_until(limit));
         std::future::poll_fn(|task| {
             if let Poll::Ready(error) = watcher.as_mut().poll(task) {
@@ -255,44 +263,44 @@ async fn play(
             return Err("a writer does not come to an end".into());
         }
     }
-    audit(&store, &book).await?;
-    Ok(book.into_inner()?)
+    audit(&store, &observed).await?;
+    Ok(observed.into_inner()?)
 }
 
 /// Checks that each acknowledged write was applied once and that the watch reported every
 /// stored key.
-async fn audit(store: &Store, book: &Mutex<Book>) -> Result<(), TestError> {
+async fn audit(store: &Store, observed: &Mutex<Observed>) -> Result<(), TestError> {
     let reading = store.read(Read::new(KeyRange::prefix("w/"))).await?;
     let counter = store.get("counter").await?;
-    let book = book.lock().expect("no test panics here");
+    let observed = observed.lock().expect("no test panics here");
     let present: BTreeMap<_, _> = reading
         .entries
         .iter()
         .map(|entry| (entry.key.to_string(), entry.mod_revision))
         .collect();
-    for (key, revision) in &book.put {
+    for (key, revision) in &observed.put {
         if present.get(key) != Some(revision) {
             return Err(format!("{key} was put at {revision}: {:?}", present.get(key)).into());
         }
     }
     if let Some(key) = present
         .keys()
-        .find(|key| !book.put.contains_key(*key) && !book.unknown.contains(key))
+        .find(|key| !observed.put.contains_key(*key) && !observed.unknown.contains(key))
     {
         return Err(format!("{key} is there, and nobody may have put it").into());
     }
     let mut expected: Vec<_> = present.into_iter().map(|(key, at)| (at, key)).collect();
     expected.sort_unstable();
-    if book.told != expected {
+    if observed.events != expected {
         return Err(format!(
             "the watch told {} changes, and there were {}",
-            book.told.len(),
+            observed.events.len(),
             expected.len()
         )
         .into());
     }
     let counter = counter.map_or(0, |entry| entry.value.to_string().parse().unwrap_or(0));
-    let (done, unknown) = (book.increments, book.increments_unknown);
+    let (done, unknown) = (observed.increments, observed.increments_unknown);
     if counter < done || counter > done + unknown {
         return Err(format!("{done} increments, {unknown} unknown, and {counter}").into());
     }
@@ -333,11 +341,11 @@ fn random_faults(seed: u64, members: &[NodeId]) -> Vec<Episode> {
 }
 
 /// The workload duration, and the deadline for watches to deliver all events.
-const STORY: Duration = Duration::from_secs(10);
-const QUIET: Duration = Duration::from_secs(16);
+const WORKLOAD: Duration = Duration::from_secs(10);
+const DEADLINE: Duration = Duration::from_secs(16);
 
 #[test]
-fn a_watch_misses_nothing_while_members_of_a_cluster_crash() {
+fn watch_misses_nothing_while_members_crash() {
     test("etcd_cluster")
         .nodes(4)
         .seeds(0..4)
@@ -346,16 +354,16 @@ fn a_watch_misses_nothing_while_members_of_a_cluster_crash() {
         .faults(|seed| random_faults(seed, &MEMBERS))
         .plan(|plan| plan.limits.safety = Duration::from_secs(60))
         .run(|world| async move {
-            let book = play(&world, &MEMBERS, STORY, QUIET).await?;
-            if book.put.len() < 60 {
-                return Err(format!("only {} keys were put", book.put.len()).into());
+            let observed = run_workload(&world, &MEMBERS, WORKLOAD, DEADLINE).await?;
+            if observed.put.len() < 60 {
+                return Err(format!("only {} keys were put", observed.put.len()).into());
             }
             Ok(())
         });
 }
 
 #[test]
-fn a_watch_misses_nothing_while_the_only_member_is_restarted() {
+fn watch_misses_nothing_while_the_only_member_restarts() {
     test("etcd_restart")
         .nodes(4)
         .seeds(0..6)
@@ -364,16 +372,16 @@ fn a_watch_misses_nothing_while_the_only_member_is_restarted() {
         .faults(|seed| random_faults(seed, &MEMBERS[..1]))
         .plan(|plan| plan.limits.safety = Duration::from_secs(60))
         .run(|world| async move {
-            let book = play(&world, &MEMBERS[..1], STORY, QUIET).await?;
-            if book.put.len() < 60 {
-                return Err(format!("only {} keys were put", book.put.len()).into());
+            let observed = run_workload(&world, &MEMBERS[..1], WORKLOAD, DEADLINE).await?;
+            if observed.put.len() < 60 {
+                return Err(format!("only {} keys were put", observed.put.len()).into());
             }
             Ok(())
         });
 }
 
 #[test]
-fn a_client_goes_on_at_another_member_when_its_own_is_cut_off() {
+fn client_fails_over_when_its_member_is_partitioned() {
     test("etcd_failover")
         .nodes(4)
         .seeds(0..3)
@@ -401,9 +409,9 @@ fn a_client_goes_on_at_another_member_when_its_own_is_cut_off() {
                 return Err("what was put is not there".into());
             }
             let after = store.put("a", "2").await?;
-            let told = watch.next().await?;
-            if told.revision != after || world.time() > Duration::from_secs(15) {
-                return Err(format!("told {told:?}, put at {after}").into());
+            let events = watch.next().await?;
+            if events.revision != after || world.time() > Duration::from_secs(15) {
+                return Err(format!("told {events:?}, put at {after}").into());
             }
             Ok(())
         });
@@ -421,19 +429,22 @@ async fn restricted_cluster(world: &World) -> Result<Restrictions, TestError> {
 }
 
 /// Runs the workload while `change` alters the cluster's restrictions.
-async fn play_beside(world: &World, change: impl Future<Output = ()>) -> Result<Book, TestError> {
-    let mut play = std::pin::pin!(play(world, &MEMBERS, STORY, QUIET));
+async fn run_workload_during(
+    world: &World,
+    change: impl Future<Output = ()>,
+) -> Result<Observed, TestError> {
+    let mut run_workload = std::pin::pin!(run_workload(world, &MEMBERS, WORKLOAD, DEADLINE));
     let mut change = std::pin::pin!(change);
     let mut changed = false;
     std::future::poll_fn(|task| {
         changed = changed || change.as_mut().poll(task).is_ready();
-        play.as_mut().poll(task)
+        run_workload.as_mut().poll(task)
     })
     .await
 }
 
 #[test]
-fn nothing_that_a_cluster_without_room_refused_for_certain_is_there() {
+fn writes_rejected_by_a_full_cluster_are_absent() {
     test("etcd_room")
         .nodes(4)
         .seeds(0..6)
@@ -449,9 +460,9 @@ fn nothing_that_a_cluster_without_room_refused_for_certain_is_there() {
                     restrictions.make_room();
                 }
             };
-            let book = play_beside(&world, change).await?;
-            if book.put.len() < 60 || book.unknown.is_empty() {
-                let (put, unknown) = (book.put.len(), book.unknown.len());
+            let observed = run_workload_during(&world, change).await?;
+            if observed.put.len() < 60 || observed.unknown.is_empty() {
+                let (put, unknown) = (observed.put.len(), observed.unknown.len());
                 return Err(format!("{put} keys were put, and of {unknown} nobody knows").into());
             }
             Ok(())
@@ -459,7 +470,7 @@ fn nothing_that_a_cluster_without_room_refused_for_certain_is_there() {
 }
 
 #[test]
-fn a_client_goes_on_while_users_change_and_members_only_follow() {
+fn client_survives_auth_changes_and_demoted_members() {
     test("etcd_users")
         .nodes(4)
         .seeds(0..4)
@@ -478,9 +489,9 @@ fn a_client_goes_on_while_users_change_and_members_only_follow() {
                     restrictions.promote(member);
                 }
             };
-            let book = play_beside(&world, change).await?;
-            if book.put.len() < 60 || !book.unknown.is_empty() {
-                let (put, unknown) = (book.put.len(), book.unknown.len());
+            let observed = run_workload_during(&world, change).await?;
+            if observed.put.len() < 60 || !observed.unknown.is_empty() {
+                let (put, unknown) = (observed.put.len(), observed.unknown.len());
                 return Err(format!("{put} keys were put, and of {unknown} nobody knows").into());
             }
             Ok(())
@@ -488,7 +499,7 @@ fn a_client_goes_on_while_users_change_and_members_only_follow() {
 }
 
 #[test]
-fn a_user_who_may_read_a_prefix_needs_no_other_key() {
+fn prefix_permission_is_sufficient_for_all_operations() {
     test("etcd_permissions")
         .nodes(2)
         .seeds(0..2)
@@ -541,7 +552,7 @@ async fn session(world: &World, node: NodeId) -> Result<Session<SimRuntime>, Tes
 }
 
 #[test]
-fn a_lock_that_was_refused_for_want_of_room_is_free_once_there_is_some() {
+fn lock_rejected_by_a_full_store_is_free_afterwards() {
     test("etcd_locks_without_room")
         .nodes(4)
         .seeds(0..6)

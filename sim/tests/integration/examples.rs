@@ -18,13 +18,13 @@ fn command(arguments: &[&str]) -> Command {
 }
 
 #[test]
-fn a_store_that_writes_back_is_linearizable() {
+fn correct_store_is_linearizable() {
     let output = run(&[]);
     assert!(output.status.success(), "{output:?}");
 }
 
 #[test]
-fn one_that_does_not_is_caught_with_the_answers_that_contradict_each_other() {
+fn flawed_store_is_reported_with_the_conflicting_operations() {
     let output = run(&["--flawed"]);
     let report = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success());
@@ -33,7 +33,7 @@ fn one_that_does_not_is_caught_with_the_answers_that_contradict_each_other() {
 }
 
 #[test]
-fn the_capsule_of_a_failure_is_run_in_place_of_the_seeds() {
+fn capsule_variable_replays_the_failure() {
     let failed = run(&["--flawed"]);
     let report = String::from_utf8_lossy(&failed.stderr);
     let capsule = report
@@ -50,8 +50,8 @@ fn the_capsule_of_a_failure_is_run_in_place_of_the_seeds() {
     let command = format!("STEADFAST_CAPSULE={capsule} cargo test");
     assert!(again.contains(&command), "{again}");
     // Without the flaw the same run passes.
-    let mended = replay(&[]).expect("the example runs");
-    assert!(mended.status.success(), "{mended:?}");
-    let said = String::from_utf8_lossy(&mended.stdout);
-    assert!(said.starts_with("own_store: 1 run passed"), "{said}");
+    let fixed = replay(&[]).expect("the example runs");
+    assert!(fixed.status.success(), "{fixed:?}");
+    let stdout = String::from_utf8_lossy(&fixed.stdout);
+    assert!(stdout.starts_with("own_store: 1 run passed"), "{stdout}");
 }

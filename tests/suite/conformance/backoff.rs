@@ -13,14 +13,14 @@ use super::harness::{Command, JournalEntry, LONG, LONG_BACKOFF, Mark, OnStart, S
 use super::{Bench, cases};
 
 cases! {
-    c62_waits_grow_by_the_factor_up_to_the_cap,
-    c62_waits_of_factor_one_and_zero,
-    c62_jitter_takes_off_a_part_and_never_adds,
-    c62_a_failed_start_waits_longer_and_a_healthy_time_resets,
-    c62_a_healthy_time_just_too_short_does_not_reset,
-    c62_a_childs_own_back_off_goes_before_its_supervisors,
-    c62_a_stop_interrupts_a_wait_at_once,
-    c62_a_child_that_waits_can_be_terminated_at_once,
+    delay_grows_by_the_factor_up_to_the_cap,
+    factor_one_keeps_the_delay_and_factor_zero_removes_it,
+    jitter_only_shortens_the_delay,
+    failed_start_increases_the_delay_and_uptime_resets_it,
+    uptime_below_the_threshold_does_not_reset_the_delay,
+    child_backoff_overrides_supervisor_backoff,
+    stop_interrupts_backoff_immediately,
+    child_in_backoff_is_terminated_immediately,
 }
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -88,13 +88,13 @@ async fn waits(bench: &Bench, backoff: Backoff, times: usize) -> Vec<Duration> {
     waits
 }
 
-async fn c62_waits_grow_by_the_factor_up_to_the_cap(bench: Bench) {
+async fn delay_grows_by_the_factor_up_to_the_cap(bench: Bench) {
     let waits = waits(&bench, growing(2.0, 0.0), 6).await;
     let expected = [1, 2, 4, 8, 8, 8].map(|seconds| seconds * SECOND);
     assert_eq!(waits, expected.to_vec());
 }
 
-async fn c62_waits_of_factor_one_and_zero(bench: Bench) {
+async fn factor_one_keeps_the_delay_and_factor_zero_removes_it(bench: Bench) {
     let constant = waits(&bench, growing(1.0, 0.0), 4).await;
     assert_eq!(constant, [SECOND; 4]);
     let once = waits(&bench, growing(0.0, 0.0), 4).await;
@@ -102,7 +102,7 @@ async fn c62_waits_of_factor_one_and_zero(bench: Bench) {
     assert_eq!(once, [SECOND, zero, zero, zero]);
 }
 
-async fn c62_jitter_takes_off_a_part_and_never_adds(bench: Bench) {
+async fn jitter_only_shortens_the_delay(bench: Bench) {
     let waits = waits(&bench, growing(1.0, 0.5), 40).await;
     for wait in &waits {
         assert!(*wait >= SECOND / 2 && *wait <= SECOND, "{wait:?}");
@@ -111,7 +111,7 @@ async fn c62_jitter_takes_off_a_part_and_never_adds(bench: Bench) {
     assert!(waits.iter().any(|wait| *wait != waits[0]), "{waits:?}");
 }
 
-async fn c62_a_failed_start_waits_longer_and_a_healthy_time_resets(bench: Bench) {
+async fn failed_start_increases_the_delay_and_uptime_resets_it(bench: Bench) {
     let spec = with_backoff(growing(2.0, 0.0)).child(bench.worker("a"));
     bench.supervise(spec).await;
     bench.script_starts("a", [OnStart::Fail("no"), OnStart::Fail("no")]);
@@ -129,7 +129,7 @@ async fn c62_a_failed_start_waits_longer_and_a_healthy_time_resets(bench: Bench)
     assert_eq!(crash_and_measure_delay(&bench).await, 2 * SECOND);
 }
 
-async fn c62_a_healthy_time_just_too_short_does_not_reset(bench: Bench) {
+async fn uptime_below_the_threshold_does_not_reset_the_delay(bench: Bench) {
     let spec = with_backoff(growing(2.0, 0.0)).child(bench.worker("a"));
     bench.supervise(spec).await;
     assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
@@ -139,7 +139,7 @@ async fn c62_a_healthy_time_just_too_short_does_not_reset(bench: Bench) {
     assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
 }
 
-async fn c62_a_childs_own_back_off_goes_before_its_supervisors(bench: Bench) {
+async fn child_backoff_overrides_supervisor_backoff(bench: Bench) {
     let own = growing(2.0, 0.0);
     let spec = with_backoff(LONG_BACKOFF).child(bench.worker("a").backoff(own));
     bench.supervise(spec).await;
@@ -165,7 +165,7 @@ async fn assert_stops_immediately(bench: &Bench, top: &SupervisorRef) {
     assert_eq!(bench.node().process_count(), 0);
 }
 
-async fn c62_a_stop_interrupts_a_wait_at_once(bench: Bench) {
+async fn stop_interrupts_backoff_immediately(bench: Bench) {
     for strategy in [
         Strategy::OneForOne,
         Strategy::OneForAll,
@@ -193,7 +193,7 @@ async fn c62_a_stop_interrupts_a_wait_at_once(bench: Bench) {
     assert!(bench.now().since(started_at) < STEP);
 }
 
-async fn c62_a_child_that_waits_can_be_terminated_at_once(bench: Bench) {
+async fn child_in_backoff_is_terminated_immediately(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .backoff(LONG_BACKOFF)
         .child(bench.worker("a"));

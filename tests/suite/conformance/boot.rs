@@ -8,13 +8,13 @@ use super::harness::{Command, LONG, Mark, OnStart, STOP_LIMIT};
 use super::{Bench, cases};
 
 cases! {
-    c65_a_cycle_is_refused_and_named,
-    c65_an_unknown_dependency_is_refused_and_named,
-    c65_a_dependency_on_a_later_phase_is_refused_and_named,
-    c65_services_start_after_what_they_need_and_stop_before_it,
-    c65_the_order_is_that_of_the_declaration_where_nothing_else_decides,
-    c65_a_service_that_fails_to_start_stops_those_before_it_in_reverse,
-    c65_a_service_is_restarted_with_those_that_need_it_and_no_others,
+    dependency_cycle_is_rejected_with_its_path,
+    unknown_dependency_is_rejected,
+    dependency_on_a_later_phase_is_rejected,
+    services_start_in_dependency_order_and_stop_in_reverse,
+    independent_services_start_in_declaration_order,
+    failed_service_start_stops_earlier_services_in_reverse,
+    crashed_service_restarts_only_with_its_dependents,
 }
 
 /// Returns a scripted service in `phase`.
@@ -78,7 +78,7 @@ async fn assert_rejected(bench: &Bench, spec: BootSpec, error: PlanError, text: 
     assert_eq!(bench.since(Mark::default(), <[_]>::len), 0);
 }
 
-async fn c65_a_cycle_is_refused_and_named(bench: Bench) {
+async fn dependency_cycle_is_rejected_with_its_path(bench: Bench) {
     let spec = BootSpec::new(["base"])
         .service(service(&bench, "a", "base", &[]))
         .service(service(&bench, "b", "base", &["a", "d"]))
@@ -94,7 +94,7 @@ async fn c65_a_cycle_is_refused_and_named(bench: Bench) {
     assert_rejected(&bench, spec, error, "dependency cycle: a -> a").await;
 }
 
-async fn c65_an_unknown_dependency_is_refused_and_named(bench: Bench) {
+async fn unknown_dependency_is_rejected(bench: Bench) {
     let spec = shop(&bench).service(service(&bench, "extra", "base", &["disk", "printer"]));
     let error = PlanError::UnknownDependency {
         service: "extra".into(),
@@ -104,7 +104,7 @@ async fn c65_an_unknown_dependency_is_refused_and_named(bench: Bench) {
     assert_rejected(&bench, spec, error, text).await;
 }
 
-async fn c65_a_dependency_on_a_later_phase_is_refused_and_named(bench: Bench) {
+async fn dependency_on_a_later_phase_is_rejected(bench: Bench) {
     let spec = shop(&bench).service(service(&bench, "extra", "base", &["web"]));
     let error = PlanError::LaterPhase {
         service: "extra".into(),
@@ -116,7 +116,7 @@ async fn c65_a_dependency_on_a_later_phase_is_refused_and_named(bench: Bench) {
     assert_rejected(&bench, spec, error, text).await;
 }
 
-async fn c65_services_start_after_what_they_need_and_stop_before_it(bench: Bench) {
+async fn services_start_in_dependency_order_and_stop_in_reverse(bench: Bench) {
     // The order is deterministic for a given declaration.
     for _ in 0..3 {
         let mark = bench.mark();
@@ -135,7 +135,7 @@ async fn c65_services_start_after_what_they_need_and_stop_before_it(bench: Bench
     }
 }
 
-async fn c65_the_order_is_that_of_the_declaration_where_nothing_else_decides(bench: Bench) {
+async fn independent_services_start_in_declaration_order(bench: Bench) {
     let names = ["z", "b", "y", "a", "x", "c"];
     for turn in 0..names.len() {
         let mut declared = names;
@@ -157,7 +157,7 @@ async fn c65_the_order_is_that_of_the_declaration_where_nothing_else_decides(ben
     }
 }
 
-async fn c65_a_service_that_fails_to_start_stops_those_before_it_in_reverse(bench: Bench) {
+async fn failed_service_start_stops_earlier_services_in_reverse(bench: Bench) {
     bench.script_starts("orders", [OnStart::Fail("no room")]);
     let result = Boot::start(bench.node(), "shop", shop(&bench)).await;
     let expected = BootError::ServiceFailed {
@@ -170,7 +170,7 @@ async fn c65_a_service_that_fails_to_start_stops_those_before_it_in_reverse(benc
     assert_eq!(bench.node().process_count(), 0);
 }
 
-async fn c65_a_service_is_restarted_with_those_that_need_it_and_no_others(bench: Bench) {
+async fn crashed_service_restarts_only_with_its_dependents(bench: Bench) {
     let boot = Boot::start(bench.node(), "shop", shop(&bench)).await;
     let boot = boot.expect("it starts");
     let mark = bench.mark();

@@ -14,15 +14,15 @@ use super::harness::{Command, LONG, LONG_BACKOFF, OnStart};
 use super::{Bench, cases};
 
 cases! {
-    c34_the_counts_of_children_add_up,
-    c34_the_counts_of_dynamic_children_add_up,
-    c35_what_a_temporary_child_was_started_with_is_not_kept,
-    c37_no_more_children_than_the_maximum_alive_or_restarting,
-    c39_a_dynamic_child_that_ignores_its_restart_is_dropped,
+    child_counts_track_exits_and_restarts,
+    dynamic_child_counts_track_exits_and_restarts,
+    temporary_child_start_arguments_are_not_retained,
+    max_children_counts_running_and_restarting_children,
+    dynamic_child_that_ignores_its_restart_is_removed,
     dynamic_child_can_be_stopped_in_every_backoff,
 }
 
-async fn c34_the_counts_of_children_add_up(bench: Bench) {
+async fn child_counts_track_exits_and_restarts(bench: Bench) {
     let inner = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("deep"));
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("a"))
@@ -62,7 +62,7 @@ async fn c34_the_counts_of_children_add_up(bench: Bench) {
     assert_eq!(count().await, ChildCount { active, ..rest });
 }
 
-async fn c34_the_counts_of_dynamic_children_add_up(bench: Bench) {
+async fn dynamic_child_counts_track_exits_and_restarts(bench: Bench) {
     let spec = DynamicSupervisorSpec::new().backoff(LONG_BACKOFF);
     let top = bench.supervise_dynamic(spec).await;
     let count = async || top.count_children().await.expect("the supervisor responds");
@@ -107,7 +107,7 @@ fn started_with(argument: Arc<()>) -> ChildSpec {
     })
 }
 
-async fn c35_what_a_temporary_child_was_started_with_is_not_kept(bench: Bench) {
+async fn temporary_child_start_arguments_are_not_retained(bench: Bench) {
     let top = bench
         .supervise(SupervisorSpec::new(Strategy::OneForOne))
         .await;
@@ -131,7 +131,7 @@ async fn c35_what_a_temporary_child_was_started_with_is_not_kept(bench: Bench) {
     }
 }
 
-async fn c37_no_more_children_than_the_maximum_alive_or_restarting(bench: Bench) {
+async fn max_children_counts_running_and_restarting_children(bench: Bench) {
     let spec = DynamicSupervisorSpec::new()
         .max_children(2)
         .intensity(10, LONG)
@@ -167,7 +167,7 @@ async fn c37_no_more_children_than_the_maximum_alive_or_restarting(bench: Bench)
     assert_eq!(rejected, full);
 }
 
-async fn c39_a_dynamic_child_that_ignores_its_restart_is_dropped(bench: Bench) {
+async fn dynamic_child_that_ignores_its_restart_is_removed(bench: Bench) {
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     top.start_child(bench.worker("a")).await.expect("it starts");
     top.start_child(bench.worker("b")).await.expect("it starts");

@@ -15,18 +15,18 @@ use super::harness::{Command, JournalEntry, LONG, Mark, OnStart, OnStop, STOP_LI
 use super::{Bench, cases};
 
 cases! {
-    c47_a_supervisor_learns_every_reason_once,
-    c47_a_panic_before_a_child_is_up_is_told_with_its_text,
-    c47_a_panic_while_a_child_stops_is_told_with_its_text,
-    c49_linking_twice_gives_one_notice,
-    c49_unlinking_once_undoes_linking_twice,
-    c49_a_child_linked_to_its_supervisor_is_seen_once,
-    c49_a_child_that_moved_is_none_of_its_old_supervisors_business,
-    c50_a_withdrawn_monitor_takes_back_a_notice_that_is_queued,
-    c50_each_monitor_gives_its_own_notice,
-    c55_a_supervised_restart_is_no_news_for_peers,
-    c55_peers_are_told_of_an_end_for_good_once,
-    c55_a_peer_that_does_not_trap_exits_ends_too,
+    supervisor_observes_each_exit_reason_once,
+    panic_during_start_is_reported_with_its_message,
+    panic_during_stop_is_reported_with_its_message,
+    duplicate_link_delivers_one_signal,
+    one_unlink_removes_a_duplicate_link,
+    exit_of_a_child_linked_to_its_supervisor_is_observed_once,
+    moved_child_is_independent_of_its_old_supervisor,
+    demonitor_removes_a_queued_signal,
+    each_monitor_delivers_its_own_signal,
+    restart_sends_no_signal_to_peers,
+    final_exit_signals_each_peer_once,
+    peer_that_does_not_trap_exits_also_exits,
 }
 
 /// An error with a cause.
@@ -66,7 +66,7 @@ async fn process_of(top: &SupervisorRef, id: &str) -> ProcessId {
     child.process.expect("it runs")
 }
 
-async fn c47_a_supervisor_learns_every_reason_once(bench: Bench) {
+async fn supervisor_observes_each_exit_reason_once(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, LONG)
         .child(bench.worker("a"));
@@ -109,7 +109,7 @@ async fn c47_a_supervisor_learns_every_reason_once(bench: Bench) {
     }
 }
 
-async fn c47_a_panic_before_a_child_is_up_is_told_with_its_text(bench: Bench) {
+async fn panic_during_start_is_reported_with_its_message(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(100, LONG);
     let top = bench.supervise(spec).await;
     bench.script_starts("a", [OnStart::Panic("no luck")]);
@@ -137,7 +137,7 @@ async fn c47_a_panic_before_a_child_is_up_is_told_with_its_text(bench: Bench) {
     assert_eq!(bench.incidents(mark).len(), 1);
 }
 
-async fn c47_a_panic_while_a_child_stops_is_told_with_its_text(bench: Bench) {
+async fn panic_during_stop_is_reported_with_its_message(bench: Bench) {
     let child = ChildSpec::worker("a", |context: Context| async move {
         let reason = context.exit_requested().await;
         assert!(reason.is_abnormal(), "not now");
@@ -194,7 +194,7 @@ fn link_exit(process: ProcessId, reason: ExitReason) -> Signal {
     }
 }
 
-async fn c49_linking_twice_gives_one_notice(bench: Bench) {
+async fn duplicate_link_delivers_one_signal(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, LONG)
         .child(bench.worker("a"));
@@ -224,7 +224,7 @@ async fn c49_linking_twice_gives_one_notice(bench: Bench) {
     assert_eq!(signals.take(), []);
 }
 
-async fn c49_unlinking_once_undoes_linking_twice(bench: Bench) {
+async fn one_unlink_removes_a_duplicate_link(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let target = process_of(&top, "a").await;
@@ -240,7 +240,7 @@ async fn c49_unlinking_once_undoes_linking_twice(bench: Bench) {
     assert_eq!(signals.take(), []);
 }
 
-async fn c49_a_child_linked_to_its_supervisor_is_seen_once(bench: Bench) {
+async fn exit_of_a_child_linked_to_its_supervisor_is_observed_once(bench: Bench) {
     let (journal, control) = (bench.clone(), bench.control().clone());
     let child = ChildSpec::worker("a", move |context: Context| {
         let parent = journal.parent_of(context.id()).expect("it has a parent");
@@ -266,7 +266,7 @@ async fn c49_a_child_linked_to_its_supervisor_is_seen_once(bench: Bench) {
     }
 }
 
-async fn c49_a_child_that_moved_is_none_of_its_old_supervisors_business(bench: Bench) {
+async fn moved_child_is_independent_of_its_old_supervisor(bench: Bench) {
     let spec = || SupervisorSpec::new(Strategy::OneForAll).intensity(100, LONG);
     let old = Supervisor::start(bench.node(), "old", spec().child(bench.worker("b"))).await;
     let old = old.expect("it starts");
@@ -295,7 +295,7 @@ async fn c49_a_child_that_moved_is_none_of_its_old_supervisors_business(bench: B
     assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
 }
 
-async fn c50_a_withdrawn_monitor_takes_back_a_notice_that_is_queued(bench: Bench) {
+async fn demonitor_removes_a_queued_signal(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let target = process_of(&top, "a").await;
@@ -318,7 +318,7 @@ async fn c50_a_withdrawn_monitor_takes_back_a_notice_that_is_queued(bench: Bench
         .await;
 }
 
-async fn c50_each_monitor_gives_its_own_notice(bench: Bench) {
+async fn each_monitor_delivers_its_own_signal(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let target = process_of(&top, "a").await;
@@ -345,7 +345,7 @@ fn signal_recorder(name: &'static str, signals: &SharedLog<Signal>) -> ChildSpec
     ChildSpec::worker(name, body).trap_exit(true)
 }
 
-async fn c55_a_supervised_restart_is_no_news_for_peers(bench: Bench) {
+async fn restart_sends_no_signal_to_peers(bench: Bench) {
     let signals = SharedLog::default();
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, LONG)
@@ -367,7 +367,7 @@ async fn c55_a_supervised_restart_is_no_news_for_peers(bench: Bench) {
     assert_eq!(signals.take(), []);
 }
 
-async fn c55_peers_are_told_of_an_end_for_good_once(bench: Bench) {
+async fn final_exit_signals_each_peer_once(bench: Bench) {
     let limit = RestartLimit {
         intensity: 0,
         period: LONG,
@@ -421,7 +421,7 @@ async fn c55_peers_are_told_of_an_end_for_good_once(bench: Bench) {
     }
 }
 
-async fn c55_a_peer_that_does_not_trap_exits_ends_too(bench: Bench) {
+async fn peer_that_does_not_trap_exits_also_exits(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, LONG)
         .child(bench.worker("a").peers(["b"]))

@@ -13,14 +13,14 @@ use super::harness::{Command, LONG, Mark, OnStart, OnStop, STOP_LIMIT, SharedLog
 use super::{Bench, cases};
 
 cases! {
-    c54_a_panic_in_the_first_start_ends_the_start_of_the_supervisor,
-    c54_a_panic_before_the_first_step_is_a_panic_of_the_child,
-    c54_panics_in_restarts_use_up_the_intensity_and_nothing_hangs,
-    c54_panics_while_stopping_hold_up_nobody,
-    c54_a_destructor_that_panics_holds_up_nobody,
-    c60_destructors_have_run_before_an_end_is_told,
-    c60_a_process_killed_twice_ends_once,
-    c60_a_kill_overrides_a_stop_in_progress,
+    panic_in_first_start_fails_the_supervisor_start,
+    panic_before_first_poll_is_a_child_panic,
+    panics_during_restarts_exhaust_the_intensity,
+    panics_during_stop_do_not_block_shutdown,
+    panicking_destructor_does_not_block_shutdown,
+    destructors_run_before_the_exit_is_published,
+    process_killed_repeatedly_exits_once,
+    kill_overrides_a_stop_in_progress,
 }
 
 /// Tolerance for the simulated time that polling takes.
@@ -30,7 +30,7 @@ fn panicked(text: &'static str) -> ExitReason {
     ExitReason::Panic(text.into())
 }
 
-async fn c54_a_panic_in_the_first_start_ends_the_start_of_the_supervisor(bench: Bench) {
+async fn panic_in_first_start_fails_the_supervisor_start(bench: Bench) {
     bench.script_starts("b", [OnStart::Panic("no luck")]);
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("a"))
@@ -52,7 +52,7 @@ async fn c54_a_panic_in_the_first_start_ends_the_start_of_the_supervisor(bench: 
     assert_eq!(bench.incidents(Mark::default()), []);
 }
 
-async fn c54_a_panic_before_the_first_step_is_a_panic_of_the_child(bench: Bench) {
+async fn panic_before_first_poll_is_a_child_panic(bench: Bench) {
     /// Panics when it is called rather than when it is run.
     fn body(_: Context) -> std::future::Pending<()> {
         panic!("no body")
@@ -73,7 +73,7 @@ async fn c54_a_panic_before_the_first_step_is_a_panic_of_the_child(bench: Bench)
     assert_eq!(count.specs, 0);
 }
 
-async fn c54_panics_in_restarts_use_up_the_intensity_and_nothing_hangs(bench: Bench) {
+async fn panics_during_restarts_exhaust_the_intensity(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForAll)
         .intensity(5, LONG)
         .child(bench.worker("a"))
@@ -92,7 +92,7 @@ async fn c54_panics_in_restarts_use_up_the_intensity_and_nothing_hangs(bench: Be
     assert_eq!(bench.node().process_count(), 0);
 }
 
-async fn c54_panics_while_stopping_hold_up_nobody(bench: Bench) {
+async fn panics_during_stop_do_not_block_shutdown(bench: Bench) {
     let panics_on_stop = |name: &'static str| {
         let body = |context: Context| async move {
             let reason = context.exit_requested().await;
@@ -135,7 +135,7 @@ impl<F: FnMut()> Drop for OnDrop<F> {
     }
 }
 
-async fn c54_a_destructor_that_panics_holds_up_nobody(bench: Bench) {
+async fn panicking_destructor_does_not_block_shutdown(bench: Bench) {
     let panics_on_drop = |name: &'static str| {
         let child = ChildSpec::worker(name, |_context: Context| async move {
             let guard = OnDrop(|| panic!("no way out"));
@@ -191,7 +191,7 @@ fn records_drop(
     })
 }
 
-async fn c60_destructors_have_run_before_an_end_is_told(bench: Bench) {
+async fn destructors_run_before_the_exit_is_published(bench: Bench) {
     let writer = SharedLog::default();
     for shutdown in [
         ShutdownPolicy::Brutal,
@@ -225,7 +225,7 @@ async fn c60_destructors_have_run_before_an_end_is_told(bench: Bench) {
     }
 }
 
-async fn c60_a_process_killed_twice_ends_once(bench: Bench) {
+async fn process_killed_repeatedly_exits_once(bench: Bench) {
     let writer = SharedLog::default();
     let child = records_drop(&bench, "a", &writer).restart(Restart::Temporary);
     let top = bench
@@ -247,7 +247,7 @@ async fn c60_a_process_killed_twice_ends_once(bench: Bench) {
     assert_eq!(bench.observed_exits(process), once);
 }
 
-async fn c60_a_kill_overrides_a_stop_in_progress(bench: Bench) {
+async fn kill_overrides_a_stop_in_progress(bench: Bench) {
     let slow = bench.scripted("a", OnStop::ExitAfter(LONG));
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(
         slow.shutdown(ShutdownPolicy::Infinite)

@@ -13,15 +13,15 @@ use super::harness::{Command, LONG, LONG_BACKOFF, Mark, OnStart};
 use super::{Bench, cases};
 
 cases! {
-    c20_one_failure_too_many_stops_all_in_reverse_under_every_strategy,
-    c20_one_failure_too_many_ends_a_dynamic_supervisor,
-    c20_an_escalation_is_one_failure_for_the_parent,
-    c20_an_escalation_does_not_restart_a_transient_supervisor,
-    c21_failures_spaced_wider_than_the_window_never_escalate,
-    c21_the_window_slides,
-    c22_every_failed_try_to_restart_counts,
-    c22_every_failed_try_to_restart_a_dynamic_child_counts,
-    c24_a_restarting_child_is_listed_and_counted_but_not_active,
+    exceeded_intensity_stops_children_in_reverse_order,
+    exceeded_intensity_stops_a_dynamic_supervisor,
+    escalation_counts_as_one_failure_of_the_parent,
+    escalation_does_not_restart_a_transient_supervisor,
+    failures_spaced_wider_than_the_window_never_escalate,
+    intensity_window_is_sliding,
+    failed_restart_attempts_count_toward_intensity,
+    failed_dynamic_restart_attempts_count_toward_intensity,
+    restarting_child_is_counted_but_not_active,
 }
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -40,7 +40,7 @@ fn escalated(event: &Event) -> bool {
     )
 }
 
-async fn c20_one_failure_too_many_stops_all_in_reverse_under_every_strategy(bench: Bench) {
+async fn exceeded_intensity_stops_children_in_reverse_order(bench: Bench) {
     let again = |strategy| match strategy {
         // No child of these depends on another.
         Strategy::OneForOne | Strategy::DependentsForOne => vec!["start a"],
@@ -97,7 +97,7 @@ async fn c20_one_failure_too_many_stops_all_in_reverse_under_every_strategy(benc
     }
 }
 
-async fn c20_one_failure_too_many_ends_a_dynamic_supervisor(bench: Bench) {
+async fn exceeded_intensity_stops_a_dynamic_supervisor(bench: Bench) {
     let spec = DynamicSupervisorSpec::new().intensity(1, SECOND);
     let top = bench.supervise_dynamic(spec).await;
     for name in ["a", "b"] {
@@ -147,7 +147,7 @@ fn incarnations(bench: &Bench, supervisor: ProcessId, name: &str) -> Vec<Process
     })
 }
 
-async fn c20_an_escalation_is_one_failure_for_the_parent(bench: Bench) {
+async fn escalation_counts_as_one_failure_of_the_parent(bench: Bench) {
     let inner = ChildSpec::supervisor("inner", two(&bench, Strategy::OneForOne));
     let outer = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(1, Duration::from_secs(60))
@@ -182,7 +182,7 @@ async fn c20_an_escalation_is_one_failure_for_the_parent(bench: Bench) {
     );
 }
 
-async fn c20_an_escalation_does_not_restart_a_transient_supervisor(bench: Bench) {
+async fn escalation_does_not_restart_a_transient_supervisor(bench: Bench) {
     // The exit reason is `shutdown`, which is not abnormal.
     let inner = ChildSpec::supervisor("inner", two(&bench, Strategy::OneForOne));
     let outer = SupervisorSpec::new(Strategy::OneForOne).child(inner.restart(Restart::Transient));
@@ -196,7 +196,7 @@ async fn c20_an_escalation_does_not_restart_a_transient_supervisor(bench: Bench)
         .await;
 }
 
-async fn c21_failures_spaced_wider_than_the_window_never_escalate(bench: Bench) {
+async fn failures_spaced_wider_than_the_window_never_escalate(bench: Bench) {
     let top = bench.supervise(two(&bench, Strategy::OneForOne)).await;
     for _failure in 0..50 {
         let mark = bench.mark();
@@ -208,7 +208,7 @@ async fn c21_failures_spaced_wider_than_the_window_never_escalate(bench: Bench) 
     }
 }
 
-async fn c21_the_window_slides(bench: Bench) {
+async fn intensity_window_is_sliding(bench: Bench) {
     // Failures at 0, 0.9, 1.1 and 1.2 s: the last three are within one second.
     // Buckets of one second, whether they begin at whole seconds or at the first
     // failure after the last bucket, would see two and two.
@@ -228,7 +228,7 @@ async fn c21_the_window_slides(bench: Bench) {
     assert_eq!(bench.count(Mark::default(), escalated), 1);
 }
 
-async fn c22_every_failed_try_to_restart_counts(bench: Bench) {
+async fn failed_restart_attempts_count_toward_intensity(bench: Bench) {
     for strategy in [
         Strategy::OneForOne,
         Strategy::OneForAll,
@@ -274,7 +274,7 @@ async fn c22_every_failed_try_to_restart_counts(bench: Bench) {
     bench.assert_log(top.id(), mark, &expected).await;
 }
 
-async fn c22_every_failed_try_to_restart_a_dynamic_child_counts(bench: Bench) {
+async fn failed_dynamic_restart_attempts_count_toward_intensity(bench: Bench) {
     let spec = DynamicSupervisorSpec::new().intensity(3, SECOND);
     let top = bench.supervise_dynamic(spec).await;
     for tries in [2, 3] {
@@ -298,7 +298,7 @@ async fn c22_every_failed_try_to_restart_a_dynamic_child_counts(bench: Bench) {
     assert!(reason.ends_with("failed to start: error: no"), "{reason}");
 }
 
-async fn c24_a_restarting_child_is_listed_and_counted_but_not_active(bench: Bench) {
+async fn restarting_child_is_counted_but_not_active(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .backoff(LONG_BACKOFF)
         .child(bench.worker("a"))

@@ -17,31 +17,31 @@ use super::harness::{Command, JournalEntry, LONG, LONG_BACKOFF, Mark, OnStart, S
 use super::{Bench, cases, cases_on_threads};
 
 cases! {
-    c44_a_child_is_described_by_its_id,
-    c44_children_are_listed_newest_first,
-    c44_dynamic_children_are_listed_newest_first,
-    c64_once_a_restart_is_seen_the_old_process_is_never_answered,
-    c64_once_a_restart_is_seen_the_new_process_is_answered_at_once,
-    c64_a_nested_supervisor_is_found_anew_after_its_restart,
-    c64_a_task_supervisor_is_meant_anew_after_its_restart,
-    c75_an_id_that_waits_for_its_restart_is_present_and_not_started,
-    c75_an_id_in_a_loop_of_failing_restarts_is_present_and_not_started,
+    which_child_reports_the_current_state,
+    children_are_listed_newest_first,
+    dynamic_children_are_listed_newest_first,
+    which_child_never_returns_the_old_process_after_a_restart,
+    which_child_returns_the_new_process_after_a_restart,
+    restarted_nested_supervisor_has_a_new_handle,
+    task_supervisor_handle_follows_restarts,
+    child_in_backoff_cannot_be_started_again,
+    child_in_a_failing_restart_loop_cannot_be_started_again,
 }
 
 cases_on_threads! {
-    c44_a_child_is_described_by_its_id,
-    c44_dynamic_children_are_listed_newest_first,
-    c64_once_a_restart_is_seen_the_old_process_is_never_answered,
-    c64_once_a_restart_is_seen_the_new_process_is_answered_at_once,
-    c64_a_nested_supervisor_is_found_anew_after_its_restart,
-    c64_a_task_supervisor_is_meant_anew_after_its_restart,
+    which_child_reports_the_current_state,
+    dynamic_children_are_listed_newest_first,
+    which_child_never_returns_the_old_process_after_a_restart,
+    which_child_returns_the_new_process_after_a_restart,
+    restarted_nested_supervisor_has_a_new_handle,
+    task_supervisor_handle_follows_restarts,
 }
 
 fn ids(children: &[ChildInfo]) -> Vec<String> {
     children.iter().map(|child| child.id.to_string()).collect()
 }
 
-async fn c44_a_child_is_described_by_its_id(bench: Bench) {
+async fn which_child_reports_the_current_state(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("a"))
         .child(bench.worker("b").restart(Restart::Transient));
@@ -75,7 +75,7 @@ async fn c44_a_child_is_described_by_its_id(bench: Bench) {
     }
 }
 
-async fn c44_children_are_listed_newest_first(bench: Bench) {
+async fn children_are_listed_newest_first(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("a"))
         .child(bench.worker("b"))
@@ -104,7 +104,7 @@ async fn c44_children_are_listed_newest_first(bench: Bench) {
     assert_eq!(listed().await, owned(&["b", "d", "c", "a"]));
 }
 
-async fn c44_dynamic_children_are_listed_newest_first(bench: Bench) {
+async fn dynamic_children_are_listed_newest_first(bench: Bench) {
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     let mut processes = Vec::new();
     for name in ["a", "b", "a"] {
@@ -159,7 +159,7 @@ async fn crash(bench: &Bench, child: &'static str) -> ProcessId {
     restart_of(bench, mark, child).await
 }
 
-async fn c64_once_a_restart_is_seen_the_old_process_is_never_answered(bench: Bench) {
+async fn which_child_never_returns_the_old_process_after_a_restart(bench: Bench) {
     const CRASHES: usize = 30;
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, LONG)
@@ -198,7 +198,7 @@ async fn c64_once_a_restart_is_seen_the_old_process_is_never_answered(bench: Ben
     assert!(results.len() > 1, "only {results:?} was ever answered");
 }
 
-async fn c64_once_a_restart_is_seen_the_new_process_is_answered_at_once(bench: Bench) {
+async fn which_child_returns_the_new_process_after_a_restart(bench: Bench) {
     for strategy in [
         Strategy::OneForOne,
         Strategy::OneForAll,
@@ -220,7 +220,7 @@ async fn c64_once_a_restart_is_seen_the_new_process_is_answered_at_once(bench: B
     }
 }
 
-async fn c64_a_nested_supervisor_is_found_anew_after_its_restart(bench: Bench) {
+async fn restarted_nested_supervisor_has_a_new_handle(bench: Bench) {
     let inner = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, LONG)
@@ -247,7 +247,7 @@ async fn find(top: &SupervisorRef) -> SupervisorRef {
     found.expect("it runs")
 }
 
-async fn c64_a_task_supervisor_is_meant_anew_after_its_restart(bench: Bench) {
+async fn task_supervisor_handle_follows_restarts(bench: Bench) {
     let options = TaskSupervisorOptions::default();
     let (child, tasks) = TaskSupervisor::child_spec("tasks", options);
     let spec = SupervisorSpec::new(Strategy::OneForOne)
@@ -264,7 +264,7 @@ async fn c64_a_task_supervisor_is_meant_anew_after_its_restart(bench: Bench) {
     }
 }
 
-async fn c75_an_id_that_waits_for_its_restart_is_present_and_not_started(bench: Bench) {
+async fn child_in_backoff_cannot_be_started_again(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .backoff(LONG_BACKOFF)
         .child(bench.worker("a"));
@@ -282,7 +282,7 @@ async fn c75_an_id_that_waits_for_its_restart_is_present_and_not_started(bench: 
         .await;
 }
 
-async fn c75_an_id_in_a_loop_of_failing_restarts_is_present_and_not_started(bench: Bench) {
+async fn child_in_a_failing_restart_loop_cannot_be_started_again(bench: Bench) {
     /// More than the loop gets through before its child is stopped.
     const FAILURES: u32 = 2000;
     let spec = SupervisorSpec::new(Strategy::OneForOne)

@@ -86,7 +86,7 @@ fn count(observations: &[Observation], word: &str, until: Duration) -> usize {
 }
 
 #[test]
-fn h02_a_suspect_that_lives_refutes_before_it_is_taken_for_dead() {
+fn live_suspect_refutes_before_it_is_declared_down() {
     let end = 8 * SECOND;
     let cluster = Cluster::membership(5)
         .fault(
@@ -121,7 +121,7 @@ fn h02_a_suspect_that_lives_refutes_before_it_is_taken_for_dead() {
 }
 
 #[test]
-fn h04_a_live_member_that_was_taken_for_dead_comes_back_by_itself() {
+fn member_falsely_declared_down_rejoins_automatically() {
     let cluster = Cluster::membership(5)
         .fault(CUT, Target::Node(NodeId(3)), 3 * SECOND, Some(5 * SECOND))
         .length(20 * SECOND)
@@ -159,7 +159,7 @@ fn h04_a_live_member_that_was_taken_for_dead_comes_back_by_itself() {
 }
 
 #[test]
-fn h05_a_restart_takes_the_place_of_the_old_and_no_old_news_marks_it() {
+fn restarted_member_replaces_its_old_incarnation() {
     let crash = Fault::Crash { wipe_disk: false };
     for outage in [50 * MILLISECOND, 1_400 * MILLISECOND, 4 * SECOND] {
         let back = 3 * SECOND + outage;
@@ -190,7 +190,7 @@ fn h05_a_restart_takes_the_place_of_the_old_and_no_old_news_marks_it() {
 }
 
 #[test]
-fn h06_who_leaves_is_marked_left_fast_and_without_suspicion() {
+fn graceful_leave_is_seen_without_suspicion() {
     let cluster = Cluster::membership(5)
         .length(12 * SECOND)
         .drive(|world| async move {
@@ -217,7 +217,7 @@ fn h06_who_leaves_is_marked_left_fast_and_without_suspicion() {
 }
 
 #[test]
-fn h06_who_has_left_can_join_again() {
+fn member_can_rejoin_after_leaving() {
     let cluster = Cluster::membership(3)
         .length(8 * SECOND)
         .drive(|world| async move {
@@ -239,7 +239,7 @@ fn h06_who_has_left_can_join_again() {
 }
 
 #[test]
-fn h09_the_changes_of_a_member_come_in_their_order() {
+fn member_changes_are_delivered_in_order() {
     let cluster = Cluster::membership(3)
         .fault(CUT, Target::Node(NodeId(3)), 3 * SECOND, Some(4 * SECOND))
         .length(12 * SECOND)
@@ -289,7 +289,7 @@ fn h09_the_changes_of_a_member_come_in_their_order() {
 }
 
 #[test]
-fn the_same_seed_gives_the_same_history() {
+fn same_seed_gives_the_same_digest() {
     let cluster = Cluster::membership(5)
         .fault(
             Fault::Drop { probability: 0.2 },

@@ -46,7 +46,7 @@ async fn kill_driver(world: &World, node: u32) -> Result<(), String> {
 }
 
 #[test]
-fn a_driver_that_crashes_loses_no_member_and_no_subscriber() {
+fn driver_crash_loses_no_member_or_subscriber() {
     let cluster = Cluster::membership(5)
         .length(20 * SECOND)
         .drive(|world| async move {
@@ -102,7 +102,7 @@ fn a_driver_that_crashes_loses_no_member_and_no_subscriber() {
 }
 
 #[test]
-fn who_has_left_stays_away_when_its_driver_crashes() {
+fn driver_crash_does_not_undo_a_leave() {
     let cluster = Cluster::membership(3)
         .length(10 * SECOND)
         .drive(|world| async move {
@@ -124,7 +124,7 @@ fn who_has_left_stays_away_when_its_driver_crashes() {
 }
 
 #[test]
-fn a_wish_to_leave_that_was_refused_is_forgotten() {
+fn failed_leave_is_not_retried_by_the_next_driver() {
     let cluster = Cluster::membership(3)
         .length(10 * SECOND)
         .drive(|world| async move {
@@ -154,7 +154,7 @@ fn a_wish_to_leave_that_was_refused_is_forgotten() {
 }
 
 #[test]
-fn a_farewell_that_nobody_answers_says_so() {
+fn unacknowledged_leave_returns_an_error() {
     let cluster = Cluster::membership(3)
         .fault(
             Fault::Cut { in_flight: true },
@@ -182,7 +182,7 @@ fn a_farewell_that_nobody_answers_says_so() {
 }
 
 #[test]
-fn a_subscriber_that_does_not_read_gets_a_fresh_snapshot() {
+fn lagging_subscriber_receives_a_new_snapshot() {
     let cluster = Cluster::membership(5)
         .fault(
             Fault::Crash { wipe_disk: false },
@@ -220,7 +220,7 @@ fn a_subscriber_that_does_not_read_gets_a_fresh_snapshot() {
 }
 
 #[test]
-fn another_cluster_is_refused_and_named_once() {
+fn foreign_cluster_is_rejected_and_reported_once() {
     let cluster = Cluster::membership(4)
         .configured(|node| {
             let name = if node == NodeId(4) { "other" } else { "test" };
@@ -252,7 +252,7 @@ fn another_cluster_is_refused_and_named_once() {
 }
 
 #[test]
-fn garbage_is_counted_and_changes_nothing() {
+fn malformed_messages_are_counted_and_ignored() {
     let cluster = Cluster::membership(3)
         .length(10 * SECOND)
         .drive(|world| async move {
@@ -293,7 +293,7 @@ fn garbage_is_counted_and_changes_nothing() {
 }
 
 #[test]
-fn an_unreachable_peer_is_named_once_until_it_is_back() {
+fn unreachable_peer_is_reported_once_per_outage() {
     let cluster = Cluster::membership(2)
         .fault(
             Fault::Crash { wipe_disk: false },
@@ -315,7 +315,7 @@ fn an_unreachable_peer_is_named_once_until_it_is_back() {
 }
 
 #[test]
-fn who_shuts_down_in_order_is_told_from_who_crashes() {
+fn graceful_shutdown_is_seen_as_a_leave() {
     let cluster = Cluster::membership(3)
         .length(8 * SECOND)
         .drive(|world| async move {

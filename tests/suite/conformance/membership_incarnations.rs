@@ -120,12 +120,12 @@ fn rejoins_with_lower_incarnation(leaves: bool) {
 }
 
 #[test]
-fn a_node_that_left_is_a_member_again_under_a_lower_start_number() {
+fn departed_node_rejoins_with_a_lower_incarnation() {
     rejoins_with_lower_incarnation(true);
 }
 
 #[test]
-fn a_node_that_crashed_is_a_member_again_under_a_lower_start_number() {
+fn crashed_node_rejoins_with_a_lower_incarnation() {
     rejoins_with_lower_incarnation(false);
 }
 
@@ -165,7 +165,7 @@ async fn start(
 }
 
 #[test]
-fn a_second_node_with_the_id_of_one_that_lives_displaces_nobody() {
+fn duplicate_node_id_does_not_displace_a_live_member() {
     over_tcp(|| async {
         let [first, second, third, fourth] =
             [bind().await, bind().await, bind().await, bind().await];

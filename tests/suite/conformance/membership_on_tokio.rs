@@ -93,7 +93,7 @@ const fn third(incarnation: u32) -> Member {
 }
 
 #[test]
-fn h05_a_restart_takes_the_place_of_the_old_and_no_old_news_marks_it() {
+fn restarted_member_replaces_its_old_incarnation() {
     run(|network| async move {
         let [one, two, three] = trio(&network).await;
         let mut changes = one.membership.subscribe();
@@ -113,7 +113,7 @@ fn h05_a_restart_takes_the_place_of_the_old_and_no_old_news_marks_it() {
 }
 
 #[test]
-fn h06_who_leaves_is_marked_left_fast_and_without_suspicion() {
+fn graceful_leave_is_seen_without_suspicion() {
     run(|network| async move {
         let [one, two, three] = trio(&network).await;
         let mut changes = one.membership.subscribe();
@@ -129,7 +129,7 @@ fn h06_who_leaves_is_marked_left_fast_and_without_suspicion() {
 }
 
 #[test]
-fn h09_the_changes_of_a_member_come_in_their_order() {
+fn member_changes_are_delivered_in_order() {
     run(|network| async move {
         let [one, _two, three] = trio(&network).await;
         let mut changes = one.membership.subscribe();

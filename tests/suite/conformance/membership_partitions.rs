@@ -30,7 +30,7 @@ fn downs(observations: &[Observation], until: Duration) -> usize {
 }
 
 #[test]
-fn h01_a_cut_between_two_is_bridged_by_the_others() {
+fn indirect_probes_bridge_a_cut_link() {
     let cut = Target::Between {
         left: nodes(1..=1),
         right: nodes(2..=2),
@@ -63,7 +63,7 @@ fn h01_a_cut_between_two_is_bridged_by_the_others() {
 }
 
 #[test]
-fn h07_the_sides_of_a_long_split_find_each_other() {
+fn members_reconnect_after_a_long_partition() {
     let splits = [
         (nodes(1..=1), nodes(2..=2)),
         (nodes(1..=2), nodes(3..=5)),
@@ -105,7 +105,7 @@ fn h07_the_sides_of_a_long_split_find_each_other() {
 }
 
 #[test]
-fn h07_a_one_way_split_heals_too() {
+fn members_reconnect_after_a_one_way_partition() {
     let deaf = Target::OneWay {
         from: nodes(1..=2),
         to: nodes(3..=5),
@@ -125,7 +125,7 @@ fn h07_a_one_way_split_heals_too() {
 }
 
 #[test]
-fn h14_stable_members_do_not_flap_on_a_faulty_network_and_the_dead_are_seen() {
+fn lossy_network_detects_a_crash_without_false_positives() {
     for (size, seeds) in [(10, 5), (40, 2), (100, 1)] {
         let dies = 30 * SECOND;
         let cluster = Cluster::membership(size)
@@ -188,7 +188,7 @@ fn errors(preset: fn() -> MembershipConfig, probability: f64, seeds: u64) -> (us
 }
 
 #[test]
-fn the_living_are_rarely_taken_for_dead_on_a_lossy_network() {
+fn false_positives_are_rare_under_message_loss() {
     let lan = || MembershipConfig::lan("test");
     let fast = || MembershipConfig::fast("test");
     let counts = [(errors(lan, 0.1, 100)), (errors(fast, 0.3, 20))];

@@ -29,7 +29,7 @@ fn sends(history: &History) -> BTreeMap<(NodeId, u64), u64> {
 }
 
 #[test]
-fn h15_an_idle_cluster_sends_the_same_number_of_messages_whatever_its_size() {
+fn idle_message_rate_is_independent_of_cluster_size() {
     let config = MembershipConfig::fast("test");
     // Per period: a probe and its ack, and a member request and its response.
     let at_rest =
@@ -73,7 +73,7 @@ fn h15_an_idle_cluster_sends_the_same_number_of_messages_whatever_its_size() {
 }
 
 #[test]
-fn h15_a_tight_ration_is_kept_and_the_cluster_still_works() {
+fn cluster_converges_within_a_tight_rate_limit() {
     let history = Cluster::membership(10)
         .configured(|_| {
             MembershipConfig::fast("test")
@@ -98,7 +98,7 @@ fn h15_a_tight_ration_is_kept_and_the_cluster_still_works() {
 }
 
 #[test]
-fn h12_no_message_is_longer_than_the_limit_and_every_member_gets_known() {
+fn cluster_converges_within_the_message_size_limit() {
     let len_max = 256;
     let history = Cluster::membership(40)
         .configured(|_| {

@@ -17,15 +17,15 @@ use super::harness::{Command, LONG, LONG_BACKOFF, Mark, OnStop, SharedLog};
 use super::{Bench, cases};
 
 cases! {
-    c51_requests_go_before_notices_and_notices_before_messages,
-    c51_a_kill_goes_before_everything,
-    c51_a_request_to_stop_does_not_interrupt_the_work_at_hand,
-    c52_a_graceful_stop_handles_what_is_queued_and_refuses_the_rest,
-    c56_messages_survive_the_crash_of_their_receiver_except_the_poisonous_one,
-    c56_messages_survive_a_kill_and_arrive_while_nobody_receives,
-    c57_undelivered_messages_are_given_up_once_with_the_supervisor,
-    c57_messages_of_a_child_given_up_alone_wait_until_its_spec_is_deleted,
-    c57_messages_of_a_temporary_child_are_given_up_with_it,
+    exit_requests_precede_signals_which_precede_messages,
+    kill_preempts_queued_messages_and_signals,
+    exit_request_does_not_interrupt_current_work,
+    graceful_stop_drains_the_queue_and_rejects_new_messages,
+    durable_mailbox_loses_only_the_message_that_caused_the_crash,
+    durable_mailbox_survives_a_kill_and_accepts_messages_in_backoff,
+    undelivered_messages_are_reported_once_when_the_supervisor_exits,
+    messages_of_an_abandoned_child_are_kept_until_its_spec_is_deleted,
+    undelivered_messages_are_reported_when_a_temporary_child_exits,
 }
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -103,7 +103,7 @@ async fn busy(bench: &Bench) -> (ProcessId, SharedLog<String>, SharedLog<Address
     (receiver, seen, addresses)
 }
 
-async fn c51_requests_go_before_notices_and_notices_before_messages(bench: Bench) {
+async fn exit_requests_precede_signals_which_precede_messages(bench: Bench) {
     let (receiver, seen, addresses) = busy(&bench).await;
     // It exits once all senders are dropped.
     drop(addresses.take_one());
@@ -123,7 +123,7 @@ async fn c51_requests_go_before_notices_and_notices_before_messages(bench: Bench
     assert_eq!(seen, expected.map(str::to_owned).to_vec());
 }
 
-async fn c51_a_kill_goes_before_everything(bench: Bench) {
+async fn kill_preempts_queued_messages_and_signals(bench: Bench) {
     let (receiver, seen, _addresses) = busy(&bench).await;
     let started_at = bench.now();
     bench.node().kill(receiver);
@@ -133,7 +133,7 @@ async fn c51_a_kill_goes_before_everything(bench: Bench) {
     assert_eq!(seen.len(), 0);
 }
 
-async fn c51_a_request_to_stop_does_not_interrupt_the_work_at_hand(bench: Bench) {
+async fn exit_request_does_not_interrupt_current_work(bench: Bench) {
     let done = SharedLog::default();
     let writer = done.clone();
     let spec = ProcessSpec::new("worker").trap_exit(true);
@@ -176,7 +176,7 @@ async fn drain(
     }
 }
 
-async fn c52_a_graceful_stop_handles_what_is_queued_and_refuses_the_rest(bench: Bench) {
+async fn graceful_stop_drains_the_queue_and_rejects_new_messages(bench: Bench) {
     let (addresses, handled) = (SharedLog::default(), SharedLog::default());
     let (handed, writer) = (addresses.clone(), handled.clone());
     let body = move |context| drain(context, handed.clone(), writer.clone());
@@ -256,7 +256,7 @@ fn handler(orders: DurableMailbox<u32>, handled: &SharedLog<(ProcessId, u32)>) -
     })
 }
 
-async fn c56_messages_survive_the_crash_of_their_receiver_except_the_poisonous_one(bench: Bench) {
+async fn durable_mailbox_loses_only_the_message_that_caused_the_crash(bench: Bench) {
     for strategy in [
         Strategy::OneForOne,
         Strategy::OneForAll,
@@ -290,7 +290,7 @@ async fn c56_messages_survive_the_crash_of_their_receiver_except_the_poisonous_o
     }
 }
 
-async fn c56_messages_survive_a_kill_and_arrive_while_nobody_receives(bench: Bench) {
+async fn durable_mailbox_survives_a_kill_and_accepts_messages_in_backoff(bench: Bench) {
     let handled = SharedLog::default();
     let orders = DurableMailbox::new(16, FullPolicy::Reject);
     let address = orders.address();
@@ -322,7 +322,7 @@ fn durable(undelivered: &SharedLog<Vec<u32>>) -> DurableMailbox<u32> {
     DurableMailbox::new(16, FullPolicy::Reject).on_undelivered(move |left| writer.write(left))
 }
 
-async fn c57_undelivered_messages_are_given_up_once_with_the_supervisor(bench: Bench) {
+async fn undelivered_messages_are_reported_once_when_the_supervisor_exits(bench: Bench) {
     let (handled, undelivered) = (SharedLog::default(), SharedLog::default());
     let orders = durable(&undelivered);
     let address = orders.address();
@@ -351,7 +351,7 @@ async fn c57_undelivered_messages_are_given_up_once_with_the_supervisor(bench: B
     assert_eq!(undelivered.len(), 0);
 }
 
-async fn c57_messages_of_a_child_given_up_alone_wait_until_its_spec_is_deleted(bench: Bench) {
+async fn messages_of_an_abandoned_child_are_kept_until_its_spec_is_deleted(bench: Bench) {
     let (handled, undelivered) = (SharedLog::default(), SharedLog::default());
     let orders = durable(&undelivered);
     let address = orders.address();
@@ -380,7 +380,7 @@ async fn c57_messages_of_a_child_given_up_alone_wait_until_its_spec_is_deleted(b
     assert_eq!(undelivered.take(), [vec![2]]);
 }
 
-async fn c57_messages_of_a_temporary_child_are_given_up_with_it(bench: Bench) {
+async fn undelivered_messages_are_reported_when_a_temporary_child_exits(bench: Bench) {
     let (handled, undelivered) = (SharedLog::default(), SharedLog::default());
     let orders = durable(&undelivered);
     let address = orders.address();

@@ -11,17 +11,17 @@ use super::harness::{Command, JournalEntry, LONG, Mark, OnStart, STOP_LIMIT, Sha
 use super::{Bench, cases};
 
 cases! {
-    c74_a_child_stopped_on_request_starts_again_with_its_group,
-    c76_an_outer_supervisor_follows_a_significant_inner_one,
-    c76_an_outer_supervisor_stays_when_an_insignificant_inner_one_shuts_down,
-    c76_a_permanent_inner_supervisor_that_shuts_down_is_restarted,
-    c79_a_supervisor_whose_init_answers_ignore_is_not_there,
-    c79_a_supervisor_with_a_wrong_spec_says_what_is_wrong,
-    c79_a_supervisor_whose_init_panics_tells_the_text,
-    c79_a_nested_supervisor_that_does_not_come_up_is_a_failed_child,
+    terminated_child_restarts_with_its_group,
+    significant_inner_supervisor_shuts_down_the_outer_one,
+    insignificant_inner_supervisor_leaves_the_outer_one_running,
+    permanent_inner_supervisor_restarts_after_auto_shutdown,
+    init_that_returns_ignore_starts_no_supervisor,
+    invalid_spec_or_failed_child_is_returned_without_a_signal,
+    init_panic_is_returned_with_its_message,
+    nested_supervisor_that_cannot_start_is_a_failed_child,
 }
 
-async fn c74_a_child_stopped_on_request_starts_again_with_its_group(bench: Bench) {
+async fn terminated_child_restarts_with_its_group(bench: Bench) {
     for restart in [Restart::Transient, Restart::Permanent] {
         let spec = || {
             [
@@ -88,7 +88,7 @@ fn auto_shutdowns(bench: &Bench, mark: Mark) -> Vec<ProcessId> {
     })
 }
 
-async fn c76_an_outer_supervisor_follows_a_significant_inner_one(bench: Bench) {
+async fn significant_inner_supervisor_shuts_down_the_outer_one(bench: Bench) {
     for restart in [Restart::Transient, Restart::Temporary] {
         for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
             let change = |inner: ChildSpec| inner.restart(restart).significant(true);
@@ -106,7 +106,7 @@ async fn c76_an_outer_supervisor_follows_a_significant_inner_one(bench: Bench) {
     }
 }
 
-async fn c76_an_outer_supervisor_stays_when_an_insignificant_inner_one_shuts_down(bench: Bench) {
+async fn insignificant_inner_supervisor_leaves_the_outer_one_running(bench: Bench) {
     for auto_shutdown in [
         AutoShutdown::Never,
         AutoShutdown::AnySignificant,
@@ -128,7 +128,7 @@ async fn c76_an_outer_supervisor_stays_when_an_insignificant_inner_one_shuts_dow
     }
 }
 
-async fn c76_a_permanent_inner_supervisor_that_shuts_down_is_restarted(bench: Bench) {
+async fn permanent_inner_supervisor_restarts_after_auto_shutdown(bench: Bench) {
     let top = two_levels(&bench, |inner| inner, AutoShutdown::AnySignificant).await;
     let mark = bench.mark();
     bench.command("a", Command::Exit(ExitReason::Normal));
@@ -161,7 +161,7 @@ async fn start_from_a_process(
     results.take_one()
 }
 
-async fn c79_a_supervisor_whose_init_answers_ignore_is_not_there(bench: Bench) {
+async fn init_that_returns_ignore_starts_no_supervisor(bench: Bench) {
     let result = start_from_a_process(&bench, || SupervisorInit::Ignore).await;
     assert_eq!(result, Some(StartError::Ignored));
     let ends = bench.exits(Mark::default());
@@ -169,7 +169,7 @@ async fn c79_a_supervisor_whose_init_answers_ignore_is_not_there(bench: Bench) {
     assert_eq!(bench.incidents(Mark::default()), []);
 }
 
-async fn c79_a_supervisor_with_a_wrong_spec_says_what_is_wrong(bench: Bench) {
+async fn invalid_spec_or_failed_child_is_returned_without_a_signal(bench: Bench) {
     let twin = bench.worker("a");
     let init = move || {
         let spec = SupervisorSpec::new(Strategy::OneForOne).child(twin.clone());
@@ -192,13 +192,13 @@ async fn c79_a_supervisor_with_a_wrong_spec_says_what_is_wrong(bench: Bench) {
     assert_eq!(result, Some(error));
 }
 
-async fn c79_a_supervisor_whose_init_panics_tells_the_text(bench: Bench) {
+async fn init_panic_is_returned_with_its_message(bench: Bench) {
     let result = start_from_a_process(&bench, || panic!("no plan")).await;
     let reason = ExitReason::Panic("no plan".into());
     assert_eq!(result, Some(StartError::Exited(reason)));
 }
 
-async fn c79_a_nested_supervisor_that_does_not_come_up_is_a_failed_child(bench: Bench) {
+async fn nested_supervisor_that_cannot_start_is_a_failed_child(bench: Bench) {
     let top = bench
         .supervise(SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a")))
         .await;

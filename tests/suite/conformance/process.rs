@@ -9,12 +9,12 @@ use super::harness::{Command, OnStop};
 use super::{Bench, cases};
 
 cases! {
-    c50_a_monitor_gives_one_down_with_the_reason,
-    c50_a_withdrawn_monitor_gives_no_down,
-    c50_a_monitor_of_a_dead_process_gives_down_at_once,
-    a_panic_before_the_first_step_is_the_end_of_the_process_alone,
-    a_repeated_request_to_exit_waits_once,
-    time_stands_still_while_anything_can_run,
+    monitor_delivers_one_down_signal_with_the_reason,
+    cancelled_monitor_delivers_no_signal,
+    monitor_of_a_dead_process_fires_immediately,
+    panic_before_first_poll_exits_only_that_process,
+    duplicate_exit_requests_are_coalesced,
+    time_advances_only_when_all_tasks_are_idle,
 }
 
 /// Starts a scripted child without a supervisor.
@@ -57,7 +57,7 @@ fn downs(received: &Received) -> Vec<ExitReason> {
     reasons.collect()
 }
 
-async fn c50_a_monitor_gives_one_down_with_the_reason(bench: Bench) {
+async fn monitor_delivers_one_down_signal_with_the_reason(bench: Bench) {
     let target = scripted(&bench, "target");
     let received = watcher(&bench, move |context| {
         context.monitor(target);
@@ -70,7 +70,7 @@ async fn c50_a_monitor_gives_one_down_with_the_reason(bench: Bench) {
     assert_eq!(downs(&received), [reason]);
 }
 
-async fn c50_a_withdrawn_monitor_gives_no_down(bench: Bench) {
+async fn cancelled_monitor_delivers_no_signal(bench: Bench) {
     let target = scripted(&bench, "target");
     let received = watcher(&bench, move |context| {
         let kept = context.monitor(target);
@@ -83,7 +83,7 @@ async fn c50_a_withdrawn_monitor_gives_no_down(bench: Bench) {
     assert_eq!(downs(&received), []);
 }
 
-async fn c50_a_monitor_of_a_dead_process_gives_down_at_once(bench: Bench) {
+async fn monitor_of_a_dead_process_fires_immediately(bench: Bench) {
     let target = scripted(&bench, "target");
     bench.command("target", Command::Exit(ExitReason::Normal));
     bench.exit_of(target).await;
@@ -94,7 +94,7 @@ async fn c50_a_monitor_of_a_dead_process_gives_down_at_once(bench: Bench) {
     assert_eq!(downs(&received), [ExitReason::NoProcess]);
 }
 
-async fn a_panic_before_the_first_step_is_the_end_of_the_process_alone(bench: Bench) {
+async fn panic_before_first_poll_exits_only_that_process(bench: Bench) {
     /// Panics when it is called rather than when it is run.
     fn body(_: Context) -> std::future::Pending<()> {
         panic!("no body")
@@ -125,7 +125,7 @@ async fn a_panic_before_the_first_step_is_the_end_of_the_process_alone(bench: Be
     assert_eq!(bench.node().process_count(), 0);
 }
 
-async fn a_repeated_request_to_exit_waits_once(bench: Bench) {
+async fn duplicate_exit_requests_are_coalesced(bench: Bench) {
     let received = Received::default();
     let collected = received.clone();
     let (gate, mut opens) = mailbox(1, FullPolicy::Reject);
@@ -159,7 +159,7 @@ async fn a_repeated_request_to_exit_waits_once(bench: Bench) {
     bench.exit_of(busy).await;
 }
 
-async fn time_stands_still_while_anything_can_run(bench: Bench) {
+async fn time_advances_only_when_all_tasks_are_idle(bench: Bench) {
     let started_at = bench.now();
     let target = scripted(&bench, "target");
     bench.settle().await;

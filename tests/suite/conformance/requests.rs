@@ -12,9 +12,9 @@ use super::harness::{LONG, Peer, SharedLog, cases_with_a_peer};
 use super::tasks::task_supervisor;
 
 cases_with_a_peer! {
-    d15_a_request_whose_peer_is_lost_ends_with_no_connection,
-    d15_a_task_that_waits_for_a_lost_peer_answers_no_connection,
-    d15_a_request_to_a_peer_that_is_gone_ends_at_once,
+    request_to_a_lost_peer_fails_with_no_connection,
+    task_awaiting_a_lost_peer_returns_no_connection,
+    request_to_a_dead_peer_fails_immediately,
 }
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -57,7 +57,7 @@ fn assert_detected(bench: &Bench, result: &Response, expected: RequestError, los
     assert!(result.1 >= lost && took <= SECOND + STEP, "{took:?}");
 }
 
-async fn d15_a_request_whose_peer_is_lost_ends_with_no_connection(bench: Bench, peer: Peer) {
+async fn request_to_a_lost_peer_fails_with_no_connection(bench: Bench, peer: Peer) {
     let (taken, results, id) = (silent(&peer), SharedLog::<Response>::default(), peer.id());
     bench.settle().await;
     let writer = results.clone();
@@ -80,7 +80,7 @@ async fn d15_a_request_whose_peer_is_lost_ends_with_no_connection(bench: Bench, 
     assert_detected(&bench, &results.take_one(), expected, lost);
 }
 
-async fn d15_a_task_that_waits_for_a_lost_peer_answers_no_connection(bench: Bench, peer: Peer) {
+async fn task_awaiting_a_lost_peer_returns_no_connection(bench: Bench, peer: Peer) {
     let (taken, results, id) = (silent(&peer), SharedLog::<Response>::default(), peer.id());
     bench.settle().await;
     let (tasks, writer) = (task_supervisor(&bench), results.clone());
@@ -108,7 +108,7 @@ async fn d15_a_task_that_waits_for_a_lost_peer_answers_no_connection(bench: Benc
     assert_eq!(counted.task_count(), 0);
 }
 
-async fn d15_a_request_to_a_peer_that_is_gone_ends_at_once(bench: Bench, peer: Peer) {
+async fn request_to_a_dead_peer_fails_immediately(bench: Bench, peer: Peer) {
     let id = peer.id();
     peer.lose().await;
     bench.settle().await;

@@ -7,17 +7,17 @@ use super::harness::{Command, LONG};
 use super::{Bench, cases, cases_on_threads};
 
 cases! {
-    c11_a_permanent_child_is_restarted_after_any_end,
-    c12_a_transient_child_is_restarted_only_after_an_abnormal_end,
-    a_temporary_child_is_never_restarted,
-    c14_a_temporary_bystander_is_stopped_and_not_brought_back,
+    permanent_child_restarts_after_any_exit,
+    transient_child_restarts_only_after_an_abnormal_exit,
+    temporary_child_never_restarts,
+    group_restart_removes_a_temporary_sibling,
 }
 
 cases_on_threads! {
-    c11_a_permanent_child_is_restarted_after_any_end,
-    c12_a_transient_child_is_restarted_only_after_an_abnormal_end,
-    a_temporary_child_is_never_restarted,
-    c14_a_temporary_bystander_is_stopped_and_not_brought_back,
+    permanent_child_restarts_after_any_exit,
+    transient_child_restarts_only_after_an_abnormal_exit,
+    temporary_child_never_restarts,
+    group_restart_removes_a_temporary_sibling,
 }
 
 /// Returns every way for a child to exit by itself, with the resulting reason.
@@ -45,7 +45,7 @@ async fn kill(bench: &Bench, top: &SupervisorRef, child: &str) {
     bench.node().kill(info.process.expect("it runs"));
 }
 
-async fn c11_a_permanent_child_is_restarted_after_any_end(bench: Bench) {
+async fn permanent_child_restarts_after_any_exit(bench: Bench) {
     let top = bench
         .supervise(supervisor_of(&bench, Restart::Permanent))
         .await;
@@ -62,7 +62,7 @@ async fn c11_a_permanent_child_is_restarted_after_any_end(bench: Bench) {
         .await;
 }
 
-async fn c12_a_transient_child_is_restarted_only_after_an_abnormal_end(bench: Bench) {
+async fn transient_child_restarts_only_after_an_abnormal_exit(bench: Bench) {
     let top = bench
         .supervise(supervisor_of(&bench, Restart::Transient))
         .await;
@@ -87,7 +87,7 @@ async fn c12_a_transient_child_is_restarted_only_after_an_abnormal_end(bench: Be
         .await;
 }
 
-async fn a_temporary_child_is_never_restarted(bench: Bench) {
+async fn temporary_child_never_restarts(bench: Bench) {
     let top = bench
         .supervise(supervisor_of(&bench, Restart::Temporary))
         .await;
@@ -106,7 +106,7 @@ async fn a_temporary_child_is_never_restarted(bench: Bench) {
     bench.assert_log(top.id(), mark, &["exit a: killed"]).await;
 }
 
-async fn c14_a_temporary_bystander_is_stopped_and_not_brought_back(bench: Bench) {
+async fn group_restart_removes_a_temporary_sibling(bench: Bench) {
     for strategy in [Strategy::OneForAll, Strategy::RestForOne] {
         let spec = SupervisorSpec::new(strategy)
             .child(bench.worker("a"))

@@ -6,7 +6,7 @@ use super::harness::{STOP_LIMIT, boxed, on_tokio_counting};
 use super::{Bench, cases};
 
 cases! {
-    c36_the_work_for_dynamic_children_grows_in_proportion,
+    work_is_linear_in_the_number_of_dynamic_children,
 }
 
 /// The work done for a number of children.
@@ -54,12 +54,12 @@ async fn assert_linear_work(bench: &Bench, few: usize) {
     );
 }
 
-async fn c36_the_work_for_dynamic_children_grows_in_proportion(bench: Bench) {
+async fn work_is_linear_in_the_number_of_dynamic_children(bench: Bench) {
     assert_linear_work(&bench, 100).await;
 }
 
 #[test]
-fn c36_the_work_for_a_hundred_thousand_dynamic_children_is_in_proportion() {
+fn work_is_linear_for_100_000_dynamic_children() {
     on_tokio_counting(&boxed(|bench| async move {
         assert_linear_work(&bench, 10_000).await;
     }));

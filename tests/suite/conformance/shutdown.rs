@@ -14,20 +14,20 @@ use super::harness::{Command, LONG, Mark, OnStop, STOP_LIMIT};
 use super::{Bench, cases, cases_on_threads};
 
 cases! {
-    c25_a_brutal_stop_kills_at_once_and_is_no_error,
-    c26_a_child_that_ignores_its_stop_is_killed_after_the_limit_and_not_before,
-    c26_a_child_that_stops_within_the_limit_is_not_killed,
-    c27_an_infinite_stop_waits_as_long_as_it_takes,
-    c29_dynamic_children_stop_side_by_side,
-    c30_a_child_that_ends_by_itself_while_being_stopped_is_seen_once,
-    c30_a_dynamic_child_that_ends_by_itself_while_being_stopped_is_seen_once,
-    c31_a_dynamic_child_that_stops_badly_is_reported_and_the_others_still_stop,
-    c32_a_child_that_unlinked_itself_is_stopped_all_the_same,
+    brutal_shutdown_kills_immediately_without_an_error,
+    child_that_ignores_its_stop_is_killed_at_the_timeout,
+    child_that_stops_within_the_timeout_is_not_killed,
+    infinite_shutdown_waits_for_the_child,
+    dynamic_children_stop_concurrently,
+    exit_racing_with_a_stop_is_observed_once,
+    dynamic_exit_racing_with_a_stop_is_observed_once,
+    unclean_dynamic_stop_is_reported_and_siblings_still_stop,
+    child_that_unlinked_itself_is_still_stopped,
 }
 
 cases_on_threads! {
-    c30_a_child_that_ends_by_itself_while_being_stopped_is_seen_once,
-    c30_a_dynamic_child_that_ends_by_itself_while_being_stopped_is_seen_once,
+    exit_racing_with_a_stop_is_observed_once,
+    dynamic_exit_racing_with_a_stop_is_observed_once,
 }
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -64,7 +64,7 @@ fn times_observed(bench: &Bench, ended: ProcessId) -> usize {
     })
 }
 
-async fn c25_a_brutal_stop_kills_at_once_and_is_no_error(bench: Bench) {
+async fn brutal_shutdown_kills_immediately_without_an_error(bench: Bench) {
     let child = bench.scripted("a", OnStop::Ignore);
     let spec = supervisor_of(child.shutdown(ShutdownPolicy::Brutal));
     let top = bench.supervise(spec).await;
@@ -79,7 +79,7 @@ async fn c25_a_brutal_stop_kills_at_once_and_is_no_error(bench: Bench) {
     assert_eq!(bench.incidents(mark), []);
 }
 
-async fn c26_a_child_that_ignores_its_stop_is_killed_after_the_limit_and_not_before(bench: Bench) {
+async fn child_that_ignores_its_stop_is_killed_at_the_timeout(bench: Bench) {
     let child = bench.scripted("a", OnStop::Ignore);
     let spec = supervisor_of(child.shutdown(ShutdownPolicy::Timeout(3 * SECOND)));
     let top = bench.supervise(spec).await;
@@ -94,7 +94,7 @@ async fn c26_a_child_that_ignores_its_stop_is_killed_after_the_limit_and_not_bef
     assert!(what.contains("did not stop within 3s"), "{what}");
 }
 
-async fn c26_a_child_that_stops_within_the_limit_is_not_killed(bench: Bench) {
+async fn child_that_stops_within_the_timeout_is_not_killed(bench: Bench) {
     let child = bench.scripted("a", OnStop::ExitAfter(3 * SECOND - STEP));
     let spec = supervisor_of(child.shutdown(ShutdownPolicy::Timeout(3 * SECOND)));
     let top = bench.supervise(spec).await;
@@ -106,7 +106,7 @@ async fn c26_a_child_that_stops_within_the_limit_is_not_killed(bench: Bench) {
     assert_eq!(errors(&bench, mark), 0);
 }
 
-async fn c27_an_infinite_stop_waits_as_long_as_it_takes(bench: Bench) {
+async fn infinite_shutdown_waits_for_the_child(bench: Bench) {
     let child = bench.scripted("a", OnStop::ExitAfter(LONG));
     let spec = supervisor_of(child.shutdown(ShutdownPolicy::Infinite));
     let top = bench.supervise(spec).await;
@@ -121,7 +121,7 @@ async fn c27_an_infinite_stop_waits_as_long_as_it_takes(bench: Bench) {
     assert_eq!(bench.incidents(mark), []);
 }
 
-async fn c29_dynamic_children_stop_side_by_side(bench: Bench) {
+async fn dynamic_children_stop_concurrently(bench: Bench) {
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     let names = ["a", "b", "c", "d", "e"];
     for (name, seconds) in names.into_iter().zip(1..) {
@@ -165,7 +165,7 @@ fn own_exits() -> [Command; 3] {
     ]
 }
 
-async fn c30_a_child_that_ends_by_itself_while_being_stopped_is_seen_once(bench: Bench) {
+async fn exit_racing_with_a_stop_is_observed_once(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(100, LONG);
     let top = bench.supervise(spec).await;
     for command in own_exits() {
@@ -191,7 +191,7 @@ async fn c30_a_child_that_ends_by_itself_while_being_stopped_is_seen_once(bench:
     }
 }
 
-async fn c30_a_dynamic_child_that_ends_by_itself_while_being_stopped_is_seen_once(bench: Bench) {
+async fn dynamic_exit_racing_with_a_stop_is_observed_once(bench: Bench) {
     for command in own_exits() {
         let spec = DynamicSupervisorSpec::new().intensity(100, LONG);
         let top = bench.supervise_dynamic(spec).await;
@@ -214,7 +214,7 @@ async fn c30_a_dynamic_child_that_ends_by_itself_while_being_stopped_is_seen_onc
     }
 }
 
-async fn c31_a_dynamic_child_that_stops_badly_is_reported_and_the_others_still_stop(bench: Bench) {
+async fn unclean_dynamic_stop_is_reported_and_siblings_still_stop(bench: Bench) {
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     let mut processes = Vec::new();
     for (name, on_stop) in [
@@ -242,7 +242,7 @@ async fn c31_a_dynamic_child_that_stops_badly_is_reported_and_the_others_still_s
     }
 }
 
-async fn c32_a_child_that_unlinked_itself_is_stopped_all_the_same(bench: Bench) {
+async fn child_that_unlinked_itself_is_still_stopped(bench: Bench) {
     // Parenthood is not a link here, so there is nothing that a child could cut;
     // an attempt must not confuse its supervisor.
     let top_of = bench.clone();

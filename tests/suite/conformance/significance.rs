@@ -10,14 +10,14 @@ use super::harness::{Command, LONG, Mark, STOP_LIMIT};
 use super::{Bench, cases};
 
 cases! {
-    c40_any_a_significant_transient_child_that_ends_normally_ends_the_supervisor,
-    c40_any_a_significant_transient_child_that_crashes_is_restarted,
-    c40_any_a_significant_temporary_child_ends_the_supervisor_however_it_ends,
-    c40_any_an_insignificant_child_ends_nothing,
-    c41_all_only_the_last_significant_end_ends_the_supervisor,
-    c41_all_the_last_one_that_runs_counts_even_if_another_was_terminated,
-    c42_a_significant_child_that_is_terminated_ends_nothing,
-    c42_a_significant_bystander_of_a_restart_ends_nothing,
+    any_significant_shuts_down_on_a_normal_transient_exit,
+    any_significant_restarts_a_crashed_transient_child,
+    any_significant_shuts_down_on_every_temporary_exit,
+    any_significant_ignores_insignificant_children,
+    all_significant_shuts_down_on_the_last_exit,
+    all_significant_does_not_wait_for_a_terminated_child,
+    terminating_a_significant_child_causes_no_shutdown,
+    group_restart_of_a_significant_child_causes_no_shutdown,
 }
 
 const STRATEGIES: [Strategy; 3] = [
@@ -93,9 +93,7 @@ fn abnormal_exits() -> [(Command, &'static str); 2] {
     ]
 }
 
-async fn c40_any_a_significant_transient_child_that_ends_normally_ends_the_supervisor(
-    bench: Bench,
-) {
+async fn any_significant_shuts_down_on_a_normal_transient_exit(bench: Bench) {
     for strategy in STRATEGIES {
         for (command, exit) in normal_exits() {
             let spec = with_significant_children(
@@ -118,7 +116,7 @@ async fn c40_any_a_significant_transient_child_that_ends_normally_ends_the_super
     }
 }
 
-async fn c40_any_a_significant_transient_child_that_crashes_is_restarted(bench: Bench) {
+async fn any_significant_restarts_a_crashed_transient_child(bench: Bench) {
     let any = AutoShutdown::AnySignificant;
     let spec = with_significant_children(&bench, Strategy::OneForOne, any, Restart::Transient);
     let top = bench.supervise(spec).await;
@@ -136,7 +134,7 @@ async fn c40_any_a_significant_transient_child_that_crashes_is_restarted(bench: 
     assert_eq!(auto_shutdowns(&bench, Mark::default()), 0);
 }
 
-async fn c40_any_a_significant_temporary_child_ends_the_supervisor_however_it_ends(bench: Bench) {
+async fn any_significant_shuts_down_on_every_temporary_exit(bench: Bench) {
     for (command, exit) in normal_exits().into_iter().chain(abnormal_exits()) {
         let any = AutoShutdown::AnySignificant;
         let spec = with_significant_children(&bench, Strategy::OneForOne, any, Restart::Temporary);
@@ -153,7 +151,7 @@ async fn c40_any_a_significant_temporary_child_ends_the_supervisor_however_it_en
     }
 }
 
-async fn c40_any_an_insignificant_child_ends_nothing(bench: Bench) {
+async fn any_significant_ignores_insignificant_children(bench: Bench) {
     let any = AutoShutdown::AnySignificant;
     let spec = with_significant_children(&bench, Strategy::OneForOne, any, Restart::Transient)
         .child(bench.worker("x").restart(Restart::Transient))
@@ -169,7 +167,7 @@ async fn c40_any_an_insignificant_child_ends_nothing(bench: Bench) {
     assert_eq!(auto_shutdowns(&bench, mark), 0);
 }
 
-async fn c41_all_only_the_last_significant_end_ends_the_supervisor(bench: Bench) {
+async fn all_significant_shuts_down_on_the_last_exit(bench: Bench) {
     for strategy in STRATEGIES {
         for restart in [Restart::Transient, Restart::Temporary] {
             let all = AutoShutdown::AllSignificant;
@@ -192,7 +190,7 @@ async fn c41_all_only_the_last_significant_end_ends_the_supervisor(bench: Bench)
     }
 }
 
-async fn c41_all_the_last_one_that_runs_counts_even_if_another_was_terminated(bench: Bench) {
+async fn all_significant_does_not_wait_for_a_terminated_child(bench: Bench) {
     for restart in [Restart::Transient, Restart::Temporary] {
         let all = AutoShutdown::AllSignificant;
         let spec = with_significant_children(&bench, Strategy::OneForOne, all, restart);
@@ -213,7 +211,7 @@ async fn c41_all_the_last_one_that_runs_counts_even_if_another_was_terminated(be
     }
 }
 
-async fn c42_a_significant_child_that_is_terminated_ends_nothing(bench: Bench) {
+async fn terminating_a_significant_child_causes_no_shutdown(bench: Bench) {
     for strategy in STRATEGIES {
         for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
             for restart in [Restart::Transient, Restart::Temporary] {
@@ -232,7 +230,7 @@ async fn c42_a_significant_child_that_is_terminated_ends_nothing(bench: Bench) {
     }
 }
 
-async fn c42_a_significant_bystander_of_a_restart_ends_nothing(bench: Bench) {
+async fn group_restart_of_a_significant_child_causes_no_shutdown(bench: Bench) {
     for strategy in [Strategy::OneForAll, Strategy::RestForOne] {
         for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
             for restart in [Restart::Transient, Restart::Temporary] {

@@ -12,13 +12,13 @@ use super::harness::{LONG_BACKOFF, Mark};
 use super::{Bench, cases};
 
 cases! {
-    c01_the_defaults_of_a_spec_are_those_of_otp,
-    c02_an_invalid_spec_is_refused_by_name_and_starts_nothing,
-    c02_an_invalid_nested_spec_is_refused_with_the_outer_one,
-    c02_an_invalid_child_is_refused_and_the_others_stay,
+    spec_defaults_match_otp,
+    invalid_spec_is_rejected_and_starts_nothing,
+    invalid_nested_spec_fails_the_outer_start,
+    invalid_child_is_rejected_and_siblings_keep_running,
 }
 
-async fn c01_the_defaults_of_a_spec_are_those_of_otp(_bench: Bench) {
+async fn spec_defaults_match_otp(_bench: Bench) {
     let worker: ChildSpec = ChildSpec::worker("a", |_context| async {});
     assert_eq!(worker.child_kind(), ChildKind::Worker);
     assert_eq!(worker.restart_policy(), Restart::Permanent);
@@ -105,7 +105,7 @@ fn invalid_specs(bench: &Bench) -> Vec<(SupervisorSpec, SpecError)> {
     ]
 }
 
-async fn c02_an_invalid_spec_is_refused_by_name_and_starts_nothing(bench: Bench) {
+async fn invalid_spec_is_rejected_and_starts_nothing(bench: Bench) {
     for (spec, error) in invalid_specs(&bench) {
         assert_eq!(spec.validate(), Err(error.clone()));
         let started = Supervisor::start(bench.node(), "top", spec).await;
@@ -116,7 +116,7 @@ async fn c02_an_invalid_spec_is_refused_by_name_and_starts_nothing(bench: Bench)
     assert_eq!(bench.count(Mark::default(), any_start), 0);
 }
 
-async fn c02_an_invalid_nested_spec_is_refused_with_the_outer_one(bench: Bench) {
+async fn invalid_nested_spec_fails_the_outer_start(bench: Bench) {
     for (inner, error) in invalid_specs(&bench) {
         let outer = SupervisorSpec::new(Strategy::OneForOne)
             .child(bench.worker("first"))
@@ -132,7 +132,7 @@ async fn c02_an_invalid_nested_spec_is_refused_with_the_outer_one(bench: Bench) 
     assert_eq!(bench.node().process_count(), 0);
 }
 
-async fn c02_an_invalid_child_is_refused_and_the_others_stay(bench: Bench) {
+async fn invalid_child_is_rejected_and_siblings_keep_running(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("good"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();

@@ -15,17 +15,17 @@ use super::harness::{Command, LONG, LONG_BACKOFF, Mark, OnStart, STOP_LIMIT, Sha
 use super::{Bench, cases};
 
 cases! {
-    c04_a_permanent_or_transient_child_that_ignores_its_start_keeps_its_spec,
-    c04_a_temporary_child_that_ignores_its_start_loses_its_spec,
-    c04_a_dynamic_child_that_ignores_its_start_is_dropped,
-    c05_what_a_child_hands_over_reaches_whoever_started_it,
-    c06_a_child_that_fails_to_start_leaves_no_spec,
-    c06_a_failed_restart_on_request_keeps_the_spec,
-    c07_an_id_in_use_is_refused,
-    c09_a_restart_on_request_names_what_is_in_its_way,
-    c10_a_child_is_stopped_once_and_again_without_complaint,
-    c10_a_dynamic_child_is_stopped_even_while_it_is_being_restarted,
-    c54_a_child_that_calls_the_supervisor_that_awaits_it_is_refused_at_once,
+    ignored_start_keeps_a_permanent_or_transient_spec,
+    ignored_start_removes_a_temporary_spec,
+    ignored_start_removes_a_dynamic_child,
+    start_info_is_returned_to_the_caller,
+    failed_start_leaves_no_spec,
+    failed_manual_restart_keeps_the_spec,
+    duplicate_child_id_is_rejected,
+    restart_and_delete_errors_reflect_the_child_state,
+    terminate_child_is_idempotent,
+    restarting_dynamic_child_can_be_terminated,
+    call_from_an_awaited_child_fails_with_would_deadlock,
 }
 
 /// Returns the status of a child.
@@ -54,7 +54,7 @@ fn empty() -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne)
 }
 
-async fn c04_a_permanent_or_transient_child_that_ignores_its_start_keeps_its_spec(bench: Bench) {
+async fn ignored_start_keeps_a_permanent_or_transient_spec(bench: Bench) {
     for name in ["a", "b", "d"] {
         bench.script_starts(name, [OnStart::Ignore]);
     }
@@ -86,7 +86,7 @@ async fn c04_a_permanent_or_transient_child_that_ignores_its_start_keeps_its_spe
     assert_eq!(bench.incidents(Mark::default()), []);
 }
 
-async fn c04_a_temporary_child_that_ignores_its_start_loses_its_spec(bench: Bench) {
+async fn ignored_start_removes_a_temporary_spec(bench: Bench) {
     bench.script_starts("a", [OnStart::Ignore]);
     bench.script_starts("b", [OnStart::Ignore]);
     let temporary = |name| bench.worker(name).restart(Restart::Temporary);
@@ -100,7 +100,7 @@ async fn c04_a_temporary_child_that_ignores_its_start_loses_its_spec(bench: Benc
     assert_eq!(started, Ok(()));
 }
 
-async fn c04_a_dynamic_child_that_ignores_its_start_is_dropped(bench: Bench) {
+async fn ignored_start_removes_a_dynamic_child(bench: Bench) {
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     for restart in [Restart::Permanent, Restart::Transient, Restart::Temporary] {
         bench.script_starts("a", [OnStart::Ignore]);
@@ -115,7 +115,7 @@ async fn c04_a_dynamic_child_that_ignores_its_start_is_dropped(bench: Bench) {
     assert_eq!(bench.incidents(Mark::default()), []);
 }
 
-async fn c05_what_a_child_hands_over_reaches_whoever_started_it(bench: Bench) {
+async fn start_info_is_returned_to_the_caller(bench: Bench) {
     let numbers = [
         OnStart::ReadyWith(1),
         OnStart::ReadyWith(2),
@@ -143,7 +143,7 @@ async fn c05_what_a_child_hands_over_reaches_whoever_started_it(bench: Bench) {
     assert_eq!(started.ok().as_ref().and_then(number), Some(4));
 }
 
-async fn c06_a_child_that_fails_to_start_leaves_no_spec(bench: Bench) {
+async fn failed_start_leaves_no_spec(bench: Bench) {
     let top = bench.supervise(empty()).await;
     let dynamic = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     let late = ExitReason::failed("the start was not acknowledged in time");
@@ -170,7 +170,7 @@ async fn c06_a_child_that_fails_to_start_leaves_no_spec(bench: Bench) {
     assert_eq!(started, Ok(()));
 }
 
-async fn c06_a_failed_restart_on_request_keeps_the_spec(bench: Bench) {
+async fn failed_manual_restart_keeps_the_spec(bench: Bench) {
     let top = bench.supervise(empty().child(bench.worker("a"))).await;
     assert_eq!(top.terminate_child("a").await, Ok(()));
     bench.script_starts("a", [OnStart::Ignore]);
@@ -190,7 +190,7 @@ async fn c06_a_failed_restart_on_request_keeps_the_spec(bench: Bench) {
     assert_eq!(top.restart_child("a").await.map(|_| ()), Ok(()));
 }
 
-async fn c07_an_id_in_use_is_refused(bench: Bench) {
+async fn duplicate_child_id_is_rejected(bench: Bench) {
     let top = bench.supervise(empty().child(bench.worker("a"))).await;
     let running = top.which_child("a").await.expect("it is there").process;
     let running = running.expect("it runs");
@@ -209,7 +209,7 @@ async fn c07_an_id_in_use_is_refused(bench: Bench) {
     assert_eq!(started, Ok(()));
 }
 
-async fn c09_a_restart_on_request_names_what_is_in_its_way(bench: Bench) {
+async fn restart_and_delete_errors_reflect_the_child_state(bench: Bench) {
     let spec = empty()
         .backoff(LONG_BACKOFF)
         .child(bench.worker("a"))
@@ -247,7 +247,7 @@ async fn c09_a_restart_on_request_names_what_is_in_its_way(bench: Bench) {
     assert_eq!(top.delete_child("a").await, Err(DeleteChildError::Running));
 }
 
-async fn c10_a_child_is_stopped_once_and_again_without_complaint(bench: Bench) {
+async fn terminate_child_is_idempotent(bench: Bench) {
     let spec = empty()
         .backoff(LONG_BACKOFF)
         .child(bench.worker("a"))
@@ -279,7 +279,7 @@ async fn c10_a_child_is_stopped_once_and_again_without_complaint(bench: Bench) {
     assert_eq!(top.terminate_child("t").await, unknown);
 }
 
-async fn c10_a_dynamic_child_is_stopped_even_while_it_is_being_restarted(bench: Bench) {
+async fn restarting_dynamic_child_can_be_terminated(bench: Bench) {
     let spec = DynamicSupervisorSpec::new().backoff(LONG_BACKOFF);
     let top = bench.supervise_dynamic(spec).await;
     let a = top.start_child(bench.worker("a")).await.expect("it starts");
@@ -303,7 +303,7 @@ async fn c10_a_dynamic_child_is_stopped_even_while_it_is_being_restarted(bench: 
     assert_eq!(count.specs, 0);
 }
 
-async fn c54_a_child_that_calls_the_supervisor_that_awaits_it_is_refused_at_once(bench: Bench) {
+async fn call_from_an_awaited_child_fails_with_would_deadlock(bench: Bench) {
     let above = Arc::new(OnceLock::<SupervisorRef>::new());
     let writer = SharedLog::default();
     let (place, results) = (above.clone(), writer.clone());

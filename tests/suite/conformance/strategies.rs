@@ -6,18 +6,18 @@ use super::harness::{Command, LONG, Mark, OnStart};
 use super::{Bench, cases, cases_on_threads};
 
 cases! {
-    c15_under_one_for_one_only_the_failed_child_is_new,
-    c16_under_one_for_all_all_are_stopped_in_reverse_and_started_in_order,
-    c17_a_failed_start_within_a_restart_of_all_starts_the_whole_set_again,
-    under_rest_for_one_the_later_ones_are_stopped_in_reverse_and_started_in_order,
-    c19_a_failed_start_within_a_restart_of_the_rest_does_not_touch_earlier_ones,
+    one_for_one_restarts_only_the_failed_child,
+    one_for_all_stops_in_reverse_and_starts_in_order,
+    one_for_all_restarts_every_child_after_a_failed_start,
+    rest_for_one_restarts_only_later_children,
+    rest_for_one_keeps_earlier_children_after_a_failed_start,
 }
 
 cases_on_threads! {
-    c15_under_one_for_one_only_the_failed_child_is_new,
-    c16_under_one_for_all_all_are_stopped_in_reverse_and_started_in_order,
-    c17_a_failed_start_within_a_restart_of_all_starts_the_whole_set_again,
-    c19_a_failed_start_within_a_restart_of_the_rest_does_not_touch_earlier_ones,
+    one_for_one_restarts_only_the_failed_child,
+    one_for_all_stops_in_reverse_and_starts_in_order,
+    one_for_all_restarts_every_child_after_a_failed_start,
+    rest_for_one_keeps_earlier_children_after_a_failed_start,
 }
 
 /// Three children under a supervisor that allows enough restarts for a case.
@@ -29,7 +29,7 @@ fn three(bench: &Bench, strategy: Strategy) -> SupervisorSpec {
         .child(bench.worker("c"))
 }
 
-async fn c15_under_one_for_one_only_the_failed_child_is_new(bench: Bench) {
+async fn one_for_one_restarts_only_the_failed_child(bench: Bench) {
     let top = bench.supervise(three(&bench, Strategy::OneForOne)).await;
     let started_at = ["start a", "start b", "start c"];
     bench
@@ -43,7 +43,7 @@ async fn c15_under_one_for_one_only_the_failed_child_is_new(bench: Bench) {
     assert_eq!(bench.summary(mark), "!b ~b +b");
 }
 
-async fn c16_under_one_for_all_all_are_stopped_in_reverse_and_started_in_order(bench: Bench) {
+async fn one_for_all_stops_in_reverse_and_starts_in_order(bench: Bench) {
     let top = bench.supervise(three(&bench, Strategy::OneForAll)).await;
     for (failed, others) in [("a", ["c", "b"]), ("b", ["c", "a"]), ("c", ["b", "a"])] {
         let mark = bench.mark();
@@ -58,7 +58,7 @@ async fn c16_under_one_for_all_all_are_stopped_in_reverse_and_started_in_order(b
     }
 }
 
-async fn c17_a_failed_start_within_a_restart_of_all_starts_the_whole_set_again(bench: Bench) {
+async fn one_for_all_restarts_every_child_after_a_failed_start(bench: Bench) {
     let top = bench.supervise(three(&bench, Strategy::OneForAll)).await;
     let mark = bench.mark();
     bench.script_starts("b", [OnStart::Fail("no"), OnStart::Panic("no!")]);
@@ -85,9 +85,7 @@ async fn c17_a_failed_start_within_a_restart_of_all_starts_the_whole_set_again(b
     );
 }
 
-async fn under_rest_for_one_the_later_ones_are_stopped_in_reverse_and_started_in_order(
-    bench: Bench,
-) {
+async fn rest_for_one_restarts_only_later_children(bench: Bench) {
     let spec = three(&bench, Strategy::RestForOne).child(bench.worker("d"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
@@ -109,7 +107,7 @@ async fn under_rest_for_one_the_later_ones_are_stopped_in_reverse_and_started_in
         .await;
 }
 
-async fn c19_a_failed_start_within_a_restart_of_the_rest_does_not_touch_earlier_ones(bench: Bench) {
+async fn rest_for_one_keeps_earlier_children_after_a_failed_start(bench: Bench) {
     let spec = three(&bench, Strategy::RestForOne).child(bench.worker("d"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();

@@ -16,17 +16,17 @@ use super::tasks::{forever, task_supervisor};
 use super::{Bench, cases};
 
 cases! {
-    d10_never_more_tasks_run_than_allowed,
-    d10_an_ordered_stream_keeps_the_order_though_the_slowest_is_first,
-    d10_an_unordered_stream_gives_what_is_done_first,
-    d10_results_that_wait_for_their_turn_are_bounded,
-    d11_a_consumer_that_stops_early_ends_the_rest_and_hears_nothing_more,
-    d11_a_consumer_that_crashes_ends_the_rest,
-    d11_a_stream_that_is_read_to_its_end_leaves_nothing,
-    d12_a_late_task_is_killed_and_its_place_says_so_with_its_input,
-    d12_a_late_task_ends_the_stream_and_its_caller_if_told_to,
-    d12_a_failure_takes_its_place_or_fails_the_caller,
-    d14_wrong_options_are_refused_and_start_nothing,
+    stream_respects_max_concurrency,
+    ordered_stream_yields_in_input_order,
+    unordered_stream_yields_in_completion_order,
+    buffered_results_are_bounded,
+    dropped_stream_stops_its_tasks_silently,
+    crashed_consumer_stops_the_remaining_tasks,
+    exhausted_stream_leaves_no_task_or_signal,
+    timed_out_task_is_killed_and_yields_its_input,
+    default_timeout_policy_exits_the_caller,
+    task_failure_is_yielded_or_fails_a_linked_caller,
+    invalid_options_are_rejected_and_start_nothing,
 }
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -60,7 +60,7 @@ fn most(bench: &Bench, mark: Mark) -> usize {
     })
 }
 
-async fn d10_never_more_tasks_run_than_allowed(bench: Bench) {
+async fn stream_respects_max_concurrency(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let mark = bench.mark();
     bench
@@ -90,7 +90,7 @@ async fn d10_never_more_tasks_run_than_allowed(bench: Bench) {
     assert_eq!(most(&bench, mark), 4);
 }
 
-async fn d10_an_ordered_stream_keeps_the_order_though_the_slowest_is_first(bench: Bench) {
+async fn ordered_stream_yields_in_input_order(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let observer = bench.clone();
     bench
@@ -112,7 +112,7 @@ async fn d10_an_ordered_stream_keeps_the_order_though_the_slowest_is_first(bench
         .await;
 }
 
-async fn d10_an_unordered_stream_gives_what_is_done_first(bench: Bench) {
+async fn unordered_stream_yields_in_completion_order(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let observer = bench.clone();
     bench
@@ -131,7 +131,7 @@ async fn d10_an_unordered_stream_gives_what_is_done_first(bench: Bench) {
         .await;
 }
 
-async fn d10_results_that_wait_for_their_turn_are_bounded(bench: Bench) {
+async fn buffered_results_are_bounded(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let started = Arc::new(AtomicUsize::new(0));
     let (counted, count) = (started.clone(), started);
@@ -158,7 +158,7 @@ async fn d10_results_that_wait_for_their_turn_are_bounded(bench: Bench) {
         .await;
 }
 
-async fn d11_a_consumer_that_stops_early_ends_the_rest_and_hears_nothing_more(bench: Bench) {
+async fn dropped_stream_stops_its_tasks_silently(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let observer = bench.clone();
     let mark = bench.mark();
@@ -183,7 +183,7 @@ async fn d11_a_consumer_that_stops_early_ends_the_rest_and_hears_nothing_more(be
     assert_eq!(bench.incidents(mark), []);
 }
 
-async fn d11_a_consumer_that_crashes_ends_the_rest(bench: Bench) {
+async fn crashed_consumer_stops_the_remaining_tasks(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let (streaming, count) = (tasks.clone(), SharedLog::default());
     let writer = count.clone();
@@ -202,7 +202,7 @@ async fn d11_a_consumer_that_crashes_ends_the_rest(bench: Bench) {
     assert_eq!(tasks.task_count(), 0);
 }
 
-async fn d11_a_stream_that_is_read_to_its_end_leaves_nothing(bench: Bench) {
+async fn exhausted_stream_leaves_no_task_or_signal(bench: Bench) {
     let tasks = task_supervisor(&bench);
     bench
         .run_process(|context| async move {
@@ -223,7 +223,7 @@ async fn d11_a_stream_that_is_read_to_its_end_leaves_nothing(bench: Bench) {
         .await;
 }
 
-async fn d12_a_late_task_is_killed_and_its_place_says_so_with_its_input(bench: Bench) {
+async fn timed_out_task_is_killed_and_yields_its_input(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let mark = bench.mark();
     bench
@@ -262,7 +262,7 @@ async fn d12_a_late_task_is_killed_and_its_place_says_so_with_its_input(bench: B
     assert_eq!(bench.incidents(mark), []);
 }
 
-async fn d12_a_late_task_ends_the_stream_and_its_caller_if_told_to(bench: Bench) {
+async fn default_timeout_policy_exits_the_caller(bench: Bench) {
     let tasks = task_supervisor(&bench);
     // The default, as in Elixir: five seconds, then the caller exits.
     let streaming = tasks.clone();
@@ -307,7 +307,7 @@ async fn d12_a_late_task_ends_the_stream_and_its_caller_if_told_to(bench: Bench)
         .await;
 }
 
-async fn d12_a_failure_takes_its_place_or_fails_the_caller(bench: Bench) {
+async fn task_failure_is_yielded_or_fails_a_linked_caller(bench: Bench) {
     /// The second of three tasks fails.
     async fn fails_on_two(own: Context, number: u32) -> (ProcessId, u32) {
         assert!(number != 2, "not two");
@@ -344,7 +344,7 @@ async fn d12_a_failure_takes_its_place_or_fails_the_caller(bench: Bench) {
     assert_eq!(bench.exit_of(caller).await, reason);
 }
 
-async fn d14_wrong_options_are_refused_and_start_nothing(bench: Bench) {
+async fn invalid_options_are_rejected_and_start_nothing(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let mark = bench.mark();
     bench

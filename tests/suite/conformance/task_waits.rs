@@ -14,18 +14,18 @@ use super::tasks::{forever, task_supervisor};
 use super::{Bench, cases};
 
 cases! {
-    d04_a_wait_that_is_over_leaves_nothing_behind,
-    d04_a_late_answer_is_discarded,
-    d04_an_answer_at_the_last_instant_is_taken,
-    d05_a_poll_that_finds_nothing_leaves_the_answer_for_later,
-    d05_an_answer_and_an_end_that_are_both_there_are_one_answer,
-    d06_a_stop_gives_the_answer_that_is_there,
-    d06_a_stop_of_a_task_without_an_answer_gives_none,
-    d06_a_stop_of_a_task_that_fails_gives_its_failure,
-    d06_a_stop_that_takes_too_long_kills,
-    d07_a_task_has_one_owner_who_can_pass_it_on,
-    d09_enough_answers_are_enough,
-    d09_late_tasks_are_kept_ignored_or_killed_as_told,
+    timed_out_wait_stops_the_task_silently,
+    late_result_is_discarded,
+    zero_timeout_returns_an_available_result,
+    empty_poll_keeps_the_result_for_later,
+    poll_of_an_exited_task_returns_its_result_or_failure,
+    shutdown_returns_an_available_result,
+    shutdown_without_a_result_returns_none,
+    shutdown_of_a_failed_task_returns_its_failure,
+    shutdown_timeout_kills_the_task,
+    task_handle_can_be_moved_but_not_cloned,
+    wait_many_returns_once_the_count_is_reached,
+    late_tasks_are_kept_ignored_or_killed_by_policy,
 }
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -41,7 +41,7 @@ fn after(tasks: &TaskSupervisorRef, caller: &Context, number: u32) -> Task<AnyRu
     task.expect("it starts")
 }
 
-async fn d04_a_wait_that_is_over_leaves_nothing_behind(bench: Bench) {
+async fn timed_out_wait_stops_the_task_silently(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let observer = bench.clone();
     bench
@@ -69,7 +69,7 @@ async fn d04_a_wait_that_is_over_leaves_nothing_behind(bench: Bench) {
     assert_eq!(bench.incidents(Mark::default()), []);
 }
 
-async fn d04_a_late_answer_is_discarded(bench: Bench) {
+async fn late_result_is_discarded(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let observer = bench.clone();
     bench
@@ -96,7 +96,7 @@ async fn d04_a_late_answer_is_discarded(bench: Bench) {
     assert_eq!(bench.incidents(Mark::default()), []);
 }
 
-async fn d04_an_answer_at_the_last_instant_is_taken(bench: Bench) {
+async fn zero_timeout_returns_an_available_result(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let observer = bench.clone();
     bench
@@ -109,7 +109,7 @@ async fn d04_an_answer_at_the_last_instant_is_taken(bench: Bench) {
         .await;
 }
 
-async fn d05_a_poll_that_finds_nothing_leaves_the_answer_for_later(bench: Bench) {
+async fn empty_poll_keeps_the_result_for_later(bench: Bench) {
     let tasks = task_supervisor(&bench);
     bench
         .run_process(|context| async move {
@@ -131,7 +131,7 @@ async fn d05_a_poll_that_finds_nothing_leaves_the_answer_for_later(bench: Bench)
         .await;
 }
 
-async fn d05_an_answer_and_an_end_that_are_both_there_are_one_answer(bench: Bench) {
+async fn poll_of_an_exited_task_returns_its_result_or_failure(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let observer = bench.clone();
     bench
@@ -160,7 +160,7 @@ async fn d05_an_answer_and_an_end_that_are_both_there_are_one_answer(bench: Benc
         .await;
 }
 
-async fn d06_a_stop_gives_the_answer_that_is_there(bench: Bench) {
+async fn shutdown_returns_an_available_result(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let observer = bench.clone();
     bench
@@ -189,7 +189,7 @@ async fn d06_a_stop_gives_the_answer_that_is_there(bench: Bench) {
         .await;
 }
 
-async fn d06_a_stop_of_a_task_without_an_answer_gives_none(bench: Bench) {
+async fn shutdown_without_a_result_returns_none(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let observer = bench.clone();
     bench
@@ -214,7 +214,7 @@ async fn d06_a_stop_of_a_task_without_an_answer_gives_none(bench: Bench) {
     assert_eq!(bench.incidents(Mark::default()), []);
 }
 
-async fn d06_a_stop_of_a_task_that_fails_gives_its_failure(bench: Bench) {
+async fn shutdown_of_a_failed_task_returns_its_failure(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let observer = bench.clone();
     bench
@@ -254,7 +254,7 @@ async fn d06_a_stop_of_a_task_that_fails_gives_its_failure(bench: Bench) {
     assert_eq!(bench.incidents(Mark::default()), []);
 }
 
-async fn d06_a_stop_that_takes_too_long_kills(bench: Bench) {
+async fn shutdown_timeout_kills_the_task(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let observer = bench.clone();
     bench
@@ -294,7 +294,7 @@ struct Cloneable;
 impl<T> Single<()> for T {}
 impl<T: Clone> Single<Cloneable> for T {}
 
-async fn d07_a_task_has_one_owner_who_can_pass_it_on(bench: Bench) {
+async fn task_handle_can_be_moved_but_not_cloned(bench: Bench) {
     // Ambiguous, and so an error, if a task could be cloned.
     let () = <Task<AnyRuntime, u32> as Single<_>>::PROVED;
     let tasks = task_supervisor(&bench);
@@ -328,7 +328,7 @@ fn words(waited: &[Waited<AnyRuntime, u32>]) -> Vec<String> {
     words.collect()
 }
 
-async fn d09_enough_answers_are_enough(bench: Bench) {
+async fn wait_many_returns_once_the_count_is_reached(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let observer = bench.clone();
     bench
@@ -358,7 +358,7 @@ async fn d09_enough_answers_are_enough(bench: Bench) {
         .await;
 }
 
-async fn d09_late_tasks_are_kept_ignored_or_killed_as_told(bench: Bench) {
+async fn late_tasks_are_kept_ignored_or_killed_by_policy(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let observer = bench.clone();
     bench

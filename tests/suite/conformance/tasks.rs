@@ -14,21 +14,21 @@ use super::harness::{LONG, Mark, STOP_LIMIT, SharedLog};
 use super::{Bench, cases, cases_on_threads};
 
 cases! {
-    d01_an_awaited_task_gives_its_value_and_is_a_child_of_the_supervisor,
-    d01_a_task_is_linked_to_its_caller,
-    d02_a_linked_task_that_panics_fails_its_caller_with_the_reason,
-    d02_a_linked_task_that_panics_is_a_signal_for_a_caller_that_traps_exits,
-    d02_an_unlinked_task_that_panics_is_an_error_for_its_caller_only,
-    d16_a_task_knows_on_whose_behalf_it_works,
-    d17_a_supervisor_that_is_killed_takes_all_its_tasks_along,
-    d17_a_supervisor_that_is_stopped_takes_all_its_tasks_along,
+    task_runs_under_its_supervisor_and_returns_its_value,
+    task_is_linked_to_its_caller_until_ignored,
+    linked_task_panic_fails_its_caller,
+    linked_task_panic_signals_a_caller_that_traps_exits,
+    unlinked_task_panic_is_returned_only_to_its_caller,
+    task_sees_its_chain_of_callers,
+    killed_supervisor_kills_all_its_tasks,
+    stopped_supervisor_stops_all_its_tasks,
 }
 
 cases_on_threads! {
-    d01_an_awaited_task_gives_its_value_and_is_a_child_of_the_supervisor,
-    d02_a_linked_task_that_panics_fails_its_caller_with_the_reason,
-    d02_an_unlinked_task_that_panics_is_an_error_for_its_caller_only,
-    d16_a_task_knows_on_whose_behalf_it_works,
+    task_runs_under_its_supervisor_and_returns_its_value,
+    linked_task_panic_fails_its_caller,
+    unlinked_task_panic_is_returned_only_to_its_caller,
+    task_sees_its_chain_of_callers,
 }
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -50,7 +50,7 @@ fn boom() -> ExitReason {
     ExitReason::Panic("boom".into())
 }
 
-async fn d01_an_awaited_task_gives_its_value_and_is_a_child_of_the_supervisor(bench: Bench) {
+async fn task_runs_under_its_supervisor_and_returns_its_value(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let journal = bench.clone();
     bench
@@ -73,7 +73,7 @@ async fn d01_an_awaited_task_gives_its_value_and_is_a_child_of_the_supervisor(be
         .await;
 }
 
-async fn d01_a_task_is_linked_to_its_caller(bench: Bench) {
+async fn task_is_linked_to_its_caller_until_ignored(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let (processes, started) = (SharedLog::default(), tasks.clone());
     let writer = processes.clone();
@@ -102,7 +102,7 @@ async fn d01_a_task_is_linked_to_its_caller(bench: Bench) {
     assert_eq!(tasks.task_count(), 1);
 }
 
-async fn d02_a_linked_task_that_panics_fails_its_caller_with_the_reason(bench: Bench) {
+async fn linked_task_panic_fails_its_caller(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let mark = bench.mark();
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
@@ -116,7 +116,7 @@ async fn d02_a_linked_task_that_panics_fails_its_caller_with_the_reason(bench: B
     assert_eq!(bench.incidents(mark), []);
 }
 
-async fn d02_a_linked_task_that_panics_is_a_signal_for_a_caller_that_traps_exits(bench: Bench) {
+async fn linked_task_panic_signals_a_caller_that_traps_exits(bench: Bench) {
     let tasks = task_supervisor(&bench);
     bench
         .run_process(|context| async move {
@@ -140,7 +140,7 @@ async fn d02_a_linked_task_that_panics_is_a_signal_for_a_caller_that_traps_exits
         .await;
 }
 
-async fn d02_an_unlinked_task_that_panics_is_an_error_for_its_caller_only(bench: Bench) {
+async fn unlinked_task_panic_is_returned_only_to_its_caller(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let mark = bench.mark();
     bench
@@ -188,7 +188,7 @@ fn ancestry(own: &Context) -> Vec<ProcessId> {
     own.callers().to_vec()
 }
 
-async fn d16_a_task_knows_on_whose_behalf_it_works(bench: Bench) {
+async fn task_sees_its_chain_of_callers(bench: Bench) {
     let tasks = task_supervisor(&bench);
     bench
         .run_process(|context| async move {
@@ -225,7 +225,7 @@ async fn d16_a_task_knows_on_whose_behalf_it_works(bench: Bench) {
         .await;
 }
 
-async fn d17_a_supervisor_that_is_killed_takes_all_its_tasks_along(bench: Bench) {
+async fn killed_supervisor_kills_all_its_tasks(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let supervisor = tasks.id().expect("it runs");
     let (started, results) = (tasks.clone(), SharedLog::default());
@@ -261,7 +261,7 @@ async fn d17_a_supervisor_that_is_killed_takes_all_its_tasks_along(bench: Bench)
     assert_eq!(tasks.task_count(), 0);
 }
 
-async fn d17_a_supervisor_that_is_stopped_takes_all_its_tasks_along(bench: Bench) {
+async fn stopped_supervisor_stops_all_its_tasks(bench: Bench) {
     let options = TaskSupervisorOptions::default();
     let (child, tasks) = TaskSupervisor::child_spec("tasks", options);
     let top = bench

@@ -20,20 +20,20 @@ use super::harness::{
 use super::{Bench, cases};
 
 cases! {
-    c45_when_a_stop_returns_every_descendant_is_gone,
-    c45_when_a_nested_supervisor_was_terminated_its_descendants_are_gone_and_no_others,
-    c45_when_a_stop_had_to_kill_every_descendant_is_gone,
-    c46_the_kill_of_a_supervisor_ends_all_below_it,
-    c46_the_kill_of_a_nested_supervisor_ends_all_below_it_before_it_is_restarted,
-    c59_a_static_supervisor_that_stops_takes_no_children,
-    c59_a_dynamic_supervisor_that_stops_takes_no_children,
-    c59_a_start_in_progress_is_cancelled_by_a_stop,
-    c59_a_task_supervisor_that_stops_takes_no_tasks,
-    c59_a_node_that_stops_takes_no_processes,
-    c61_a_supervisor_without_children_ends_by_itself_if_told_to,
-    c61_a_supervisor_ends_with_its_last_child_if_told_to,
-    c61_a_child_that_is_to_come_back_keeps_its_supervisor,
-    c61_a_receiver_learns_that_its_last_address_is_gone,
+    stop_returns_after_all_descendants_exit,
+    terminating_a_nested_supervisor_stops_only_its_subtree,
+    stop_timeout_kills_all_descendants,
+    killing_a_supervisor_kills_all_descendants,
+    killed_subtree_exits_before_it_restarts,
+    stopping_supervisor_rejects_changes,
+    stopping_dynamic_supervisor_rejects_changes,
+    stop_cancels_a_start_in_progress,
+    stopping_task_supervisor_rejects_tasks,
+    stopping_node_rejects_processes,
+    stop_when_all_ended_stops_an_empty_supervisor,
+    stop_when_all_ended_stops_after_the_last_child,
+    stop_when_all_ended_waits_for_a_restarting_child,
+    mailbox_closes_when_its_last_address_is_dropped,
 }
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -82,7 +82,7 @@ async fn start_tree(bench: &Bench) -> (SupervisorRef, TaskSupervisorRef) {
     (top, tasks)
 }
 
-async fn c45_when_a_stop_returns_every_descendant_is_gone(bench: Bench) {
+async fn stop_returns_after_all_descendants_exit(bench: Bench) {
     let (top, tasks) = start_tree(&bench).await;
     let mark = bench.mark();
     let stopped = top.stop(STOP_LIMIT).await;
@@ -99,9 +99,7 @@ async fn c45_when_a_stop_returns_every_descendant_is_gone(bench: Bench) {
     assert_eq!(tasks.task_count(), 0);
 }
 
-async fn c45_when_a_nested_supervisor_was_terminated_its_descendants_are_gone_and_no_others(
-    bench: Bench,
-) {
+async fn terminating_a_nested_supervisor_stops_only_its_subtree(bench: Bench) {
     let (top, _) = start_tree(&bench).await;
     let inner = top.child_supervisor("inner").await.expect("it runs");
     let mark = bench.mark();
@@ -114,7 +112,7 @@ async fn c45_when_a_nested_supervisor_was_terminated_its_descendants_are_gone_an
     assert_eq!(bench.live_processes().len(), 9);
 }
 
-async fn c45_when_a_stop_had_to_kill_every_descendant_is_gone(bench: Bench) {
+async fn stop_timeout_kills_all_descendants(bench: Bench) {
     let defiant = bench.scripted("b", OnStop::Ignore);
     let inner = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("a"))
@@ -132,7 +130,7 @@ async fn c45_when_a_stop_had_to_kill_every_descendant_is_gone(bench: Bench) {
     assert_eq!(top.stop(STOP_LIMIT).await, Err(StopError::Gone));
 }
 
-async fn c46_the_kill_of_a_supervisor_ends_all_below_it(bench: Bench) {
+async fn killing_a_supervisor_kills_all_descendants(bench: Bench) {
     let (top, _) = start_tree(&bench).await;
     let (mark, started_at) = (bench.mark(), bench.now());
     bench.node().kill(top.id());
@@ -150,9 +148,7 @@ async fn c46_the_kill_of_a_supervisor_ends_all_below_it(bench: Bench) {
     assert_eq!(top.count_children().await, Err(SupervisorCallError::Gone));
 }
 
-async fn c46_the_kill_of_a_nested_supervisor_ends_all_below_it_before_it_is_restarted(
-    bench: Bench,
-) {
+async fn killed_subtree_exits_before_it_restarts(bench: Bench) {
     let (top, _) = start_tree(&bench).await;
     let inner = top.child_supervisor("inner").await.expect("it runs");
     let mark = bench.mark();
@@ -207,7 +203,7 @@ fn spawns(bench: &Bench, mark: Mark) -> usize {
     })
 }
 
-async fn c59_a_static_supervisor_that_stops_takes_no_children(bench: Bench) {
+async fn stopping_supervisor_rejects_changes(bench: Bench) {
     let slow = bench.scripted("slow", OnStop::ExitAfter(2 * SECOND));
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("stopped"))
@@ -239,7 +235,7 @@ async fn c59_a_static_supervisor_that_stops_takes_no_children(bench: Bench) {
     assert_eq!(late.err(), Some(SupervisorCallError::Gone.into()));
 }
 
-async fn c59_a_dynamic_supervisor_that_stops_takes_no_children(bench: Bench) {
+async fn stopping_dynamic_supervisor_rejects_changes(bench: Bench) {
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     let slow = bench.scripted("slow", OnStop::ExitAfter(2 * SECOND));
     let slow = top.start_child(slow).await.expect("it starts").process;
@@ -254,7 +250,7 @@ async fn c59_a_dynamic_supervisor_that_stops_takes_no_children(bench: Bench) {
     assert_eq!(spawns(&bench, mark), 0);
 }
 
-async fn c59_a_start_in_progress_is_cancelled_by_a_stop(bench: Bench) {
+async fn stop_cancels_a_start_in_progress(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
     let fixed = bench.supervise(spec).await;
     let dynamic = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
@@ -285,7 +281,7 @@ async fn c59_a_start_in_progress_is_cancelled_by_a_stop(bench: Bench) {
     assert_eq!(bench.node().process_count(), 0);
 }
 
-async fn c59_a_task_supervisor_that_stops_takes_no_tasks(bench: Bench) {
+async fn stopping_task_supervisor_rejects_tasks(bench: Bench) {
     let tasks = TaskSupervisor::start(bench.node(), "tasks", TaskSupervisorOptions::default());
     let tasks = tasks.expect("it starts");
     let supervisor = tasks.id().expect("it runs");
@@ -315,7 +311,7 @@ async fn c59_a_task_supervisor_that_stops_takes_no_tasks(bench: Bench) {
         .await;
 }
 
-async fn c59_a_node_that_stops_takes_no_processes(bench: Bench) {
+async fn stopping_node_rejects_processes(bench: Bench) {
     let results = SharedLog::default();
     let writer = results.clone();
     let spec = ProcessSpec::new("last").trap_exit(true);
@@ -333,7 +329,7 @@ async fn c59_a_node_that_stops_takes_no_processes(bench: Bench) {
     assert_eq!(late.err(), Some(SpawnError::ParentEnding));
 }
 
-async fn c61_a_supervisor_without_children_ends_by_itself_if_told_to(bench: Bench) {
+async fn stop_when_all_ended_stops_an_empty_supervisor(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).stop_when_all_ended();
     let top = bench.supervise(spec).await;
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
@@ -345,7 +341,7 @@ async fn c61_a_supervisor_without_children_ends_by_itself_if_told_to(bench: Benc
     assert!(bench.node().is_alive(stays.id()));
 }
 
-async fn c61_a_supervisor_ends_with_its_last_child_if_told_to(bench: Bench) {
+async fn stop_when_all_ended_stops_after_the_last_child(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .stop_when_all_ended()
         .child(bench.worker("a").restart(Restart::Transient))
@@ -362,7 +358,7 @@ async fn c61_a_supervisor_ends_with_its_last_child_if_told_to(bench: Bench) {
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
 }
 
-async fn c61_a_child_that_is_to_come_back_keeps_its_supervisor(bench: Bench) {
+async fn stop_when_all_ended_waits_for_a_restarting_child(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .stop_when_all_ended()
         .backoff(LONG_BACKOFF)
@@ -380,7 +376,7 @@ async fn c61_a_child_that_is_to_come_back_keeps_its_supervisor(bench: Bench) {
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
 }
 
-async fn c61_a_receiver_learns_that_its_last_address_is_gone(bench: Bench) {
+async fn mailbox_closes_when_its_last_address_is_dropped(bench: Bench) {
     let addresses = SharedLog::default();
     let writer = addresses.clone();
     let receiver = bench.start(ProcessSpec::new("receiver"), |context| async move {

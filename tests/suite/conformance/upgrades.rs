@@ -14,18 +14,18 @@ use super::harness::{Command, JournalEntry, LONG, Mark, OnStop, STOP_LIMIT};
 use super::{Bench, cases};
 
 cases! {
-    c66_a_new_strategy_applies_to_later_failures,
-    c66_a_new_intensity_counts_what_was_before,
-    c66_new_child_specs_apply_to_later_ends_and_stops,
-    c66_new_children_come_without_a_process_and_others_stay,
-    c66_wrong_settings_are_refused_without_damage,
-    c66_an_upgrade_with_a_wrong_child_is_refused_without_damage,
-    c66_a_dynamic_supervisor_takes_over_new_settings,
-    c77_auto_shutdown_that_is_turned_on_applies_to_later_exits,
-    c77_auto_shutdown_that_is_turned_off_applies_to_later_exits,
-    c77_auto_shutdown_from_any_to_all_and_back,
-    c77_significance_that_is_changed_applies_to_later_exits,
-    c77_auto_shutdown_never_is_refused_while_a_child_is_significant,
+    new_strategy_applies_to_later_failures,
+    new_intensity_counts_earlier_restarts,
+    upgraded_child_specs_apply_to_later_exits_and_stops,
+    upgrade_adds_children_without_starting_them,
+    invalid_flags_are_rejected_without_effect,
+    upgrade_with_an_invalid_child_is_rejected_without_effect,
+    dynamic_supervisor_applies_new_flags,
+    enabling_auto_shutdown_applies_to_later_exits,
+    disabling_auto_shutdown_applies_to_later_exits,
+    switching_between_any_and_all_applies_to_later_exits,
+    changed_significance_applies_to_later_exits,
+    auto_shutdown_never_is_rejected_with_significant_children,
 }
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -61,7 +61,7 @@ async fn processes(top: &SupervisorRef) -> Vec<Option<ProcessId>> {
     children.iter().map(|child| child.process).collect()
 }
 
-async fn c66_a_new_strategy_applies_to_later_failures(bench: Bench) {
+async fn new_strategy_applies_to_later_failures(bench: Bench) {
     let top = bench.supervise(any(&bench)).await;
     crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
     let before = processes(&top).await;
@@ -94,7 +94,7 @@ async fn c66_a_new_strategy_applies_to_later_failures(bench: Bench) {
     crash_of_b(&bench, &top, &rest).await;
 }
 
-async fn c66_a_new_intensity_counts_what_was_before(bench: Bench) {
+async fn new_intensity_counts_earlier_restarts(bench: Bench) {
     let top = bench.supervise(any(&bench)).await;
     for _ in 0..3 {
         crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
@@ -107,7 +107,7 @@ async fn c66_a_new_intensity_counts_what_was_before(bench: Bench) {
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
 }
 
-async fn c66_new_child_specs_apply_to_later_ends_and_stops(bench: Bench) {
+async fn upgraded_child_specs_apply_to_later_exits_and_stops(bench: Bench) {
     let top = bench.supervise(any(&bench)).await;
     let before = processes(&top).await;
     let slow = bench.scripted("c", OnStop::ExitAfter(3 * SECOND));
@@ -138,7 +138,7 @@ async fn c66_new_child_specs_apply_to_later_ends_and_stops(bench: Bench) {
     assert_eq!(exits.len(), 4);
 }
 
-async fn c66_new_children_come_without_a_process_and_others_stay(bench: Bench) {
+async fn upgrade_adds_children_without_starting_them(bench: Bench) {
     let top = bench.supervise(any(&bench)).await;
     let before = processes(&top).await;
     let upgrade = SupervisorSpec::new(Strategy::OneForAll)
@@ -178,7 +178,7 @@ async fn assert_unchanged(
     assert_eq!(bench.exits(mark), []);
 }
 
-async fn c66_wrong_settings_are_refused_without_damage(bench: Bench) {
+async fn invalid_flags_are_rejected_without_effect(bench: Bench) {
     let top = bench.supervise(any(&bench)).await;
     let (mark, before) = (bench.mark(), processes(&top).await);
     let good = SupervisorFlags {
@@ -230,7 +230,7 @@ async fn c66_wrong_settings_are_refused_without_damage(bench: Bench) {
     crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
 }
 
-async fn c66_an_upgrade_with_a_wrong_child_is_refused_without_damage(bench: Bench) {
+async fn upgrade_with_an_invalid_child_is_rejected_without_effect(bench: Bench) {
     let top = bench.supervise(any(&bench)).await;
     let (mark, before) = (bench.mark(), processes(&top).await);
     let inner = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker(""));
@@ -263,7 +263,7 @@ async fn c66_an_upgrade_with_a_wrong_child_is_refused_without_damage(bench: Benc
     crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
 }
 
-async fn c66_a_dynamic_supervisor_takes_over_new_settings(bench: Bench) {
+async fn dynamic_supervisor_applies_new_flags(bench: Bench) {
     let spec = DynamicSupervisorSpec::new().intensity(10, LONG);
     let mut flags = spec.flags();
     let top = bench.supervise_dynamic(spec).await;
@@ -322,7 +322,7 @@ async fn set(top: &SupervisorRef, auto_shutdown: AutoShutdown) -> Result<(), Rec
     top.reconfigure(flags).await
 }
 
-async fn c77_auto_shutdown_that_is_turned_on_applies_to_later_exits(bench: Bench) {
+async fn enabling_auto_shutdown_applies_to_later_exits(bench: Bench) {
     for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
         let transient = |name| bench.worker(name).restart(Restart::Transient);
         let spec = SupervisorSpec::new(Strategy::OneForOne)
@@ -343,7 +343,7 @@ async fn c77_auto_shutdown_that_is_turned_on_applies_to_later_exits(bench: Bench
     }
 }
 
-async fn c77_auto_shutdown_that_is_turned_off_applies_to_later_exits(bench: Bench) {
+async fn disabling_auto_shutdown_applies_to_later_exits(bench: Bench) {
     for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
         let top = bench
             .supervise(with_significant_children(&bench, auto_shutdown))
@@ -361,7 +361,7 @@ async fn c77_auto_shutdown_that_is_turned_off_applies_to_later_exits(bench: Benc
     }
 }
 
-async fn c77_auto_shutdown_from_any_to_all_and_back(bench: Bench) {
+async fn switching_between_any_and_all_applies_to_later_exits(bench: Bench) {
     let (any, all) = (AutoShutdown::AnySignificant, AutoShutdown::AllSignificant);
     let top = bench
         .supervise(with_significant_children(&bench, any))
@@ -382,7 +382,7 @@ async fn c77_auto_shutdown_from_any_to_all_and_back(bench: Bench) {
     assert!(exit_stops_supervisor(&bench, &top, "s2").await);
 }
 
-async fn c77_significance_that_is_changed_applies_to_later_exits(bench: Bench) {
+async fn changed_significance_applies_to_later_exits(bench: Bench) {
     let any = AutoShutdown::AnySignificant;
     let top = bench
         .supervise(with_significant_children(&bench, any))
@@ -401,7 +401,7 @@ async fn c77_significance_that_is_changed_applies_to_later_exits(bench: Bench) {
     assert!(exit_stops_supervisor(&bench, &top, "last").await);
 }
 
-async fn c77_auto_shutdown_never_is_refused_while_a_child_is_significant(bench: Bench) {
+async fn auto_shutdown_never_is_rejected_with_significant_children(bench: Bench) {
     let any = AutoShutdown::AnySignificant;
     let top = bench
         .supervise(with_significant_children(&bench, any))

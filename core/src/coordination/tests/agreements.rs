@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::faulty_store::{Fault, FaultyStore};
-use super::fixture::{Fixture, LONG, story};
+use super::fixture::{Fixture, LONG, for_all_seeds};
 use crate::coordination::{Consensus, ConsensusError, Decision};
 use crate::event::{ConsensusEvent, CoordinationEvent};
 use crate::runtime::{Clock as _, timeout};
@@ -19,15 +19,15 @@ fn instance(fixture: &Fixture) -> Consensus<TestRuntime> {
 }
 
 /// Returns the same instance over a faulty store.
-fn behind(faulty: &Arc<FaultyStore>) -> Consensus<TestRuntime> {
+fn over(faulty: &Arc<FaultyStore>) -> Consensus<TestRuntime> {
     Consensus::new(&faulty.coordinator(), "plan")
 }
 
-fn facts(fixture: &Fixture) -> Vec<ConsensusEvent> {
-    let facts = fixture.facts().into_iter();
-    facts
-        .filter_map(|fact| match fact {
-            CoordinationEvent::Consensus(fact) => Some(fact),
+fn events(fixture: &Fixture) -> Vec<ConsensusEvent> {
+    let events = fixture.events().into_iter();
+    events
+        .filter_map(|event| match event {
+            CoordinationEvent::Consensus(event) => Some(event),
             CoordinationEvent::Session(_)
             | CoordinationEvent::Lock(_)
             | CoordinationEvent::Election(_)
@@ -42,8 +42,8 @@ fn facts(fixture: &Fixture) -> Vec<ConsensusEvent> {
 async fn check(fixture: &Fixture) -> Decision {
     let decision = instance(fixture).learn(LONG).await.unwrap().unwrap();
     let mut proposed = BTreeSet::new();
-    for fact in facts(fixture) {
-        match fact {
+    for event in events(fixture) {
+        match event {
             ConsensusEvent::Proposed { value, .. } => {
                 proposed.insert(value);
             }
@@ -63,15 +63,15 @@ fn value(proposer: usize) -> Value {
 }
 
 #[test]
-fn faults_delay_an_agreement_and_never_break_it() {
-    story(async |fixture| {
+fn random_faults_never_violate_agreement() {
+    for_all_seeds(async |fixture| {
         let mut stores = Vec::new();
         let learned = Arc::new(Mutex::new(Vec::new()));
         for proposer in 0..5 {
             let faulty = FaultyStore::random(&fixture, &format!("faults of {proposer}"));
-            let (instance, learned) = (behind(&faulty), learned.clone());
+            let (instance, learned) = (over(&faulty), learned.clone());
             stores.push(faulty);
-            fixture.beside(async move {
+            fixture.spawn(async move {
                 for attempt in 0..3 {
                     let proposed = value(proposer * 10 + attempt);
                     let within = Duration::from_millis(200);
@@ -83,7 +83,7 @@ fn faults_delay_an_agreement_and_never_break_it() {
                 }
             });
         }
-        fixture.pass(LONG).await;
+        fixture.sleep(LONG).await;
         let decision = check(&fixture).await;
         for faulty in &stores {
             faulty.flush().await;
@@ -98,10 +98,10 @@ fn faults_delay_an_agreement_and_never_break_it() {
 }
 
 #[test]
-fn a_proposal_whose_answer_was_lost_is_decided_once() {
-    story(async |fixture| {
+fn proposal_with_a_lost_response_is_decided_once() {
+    for_all_seeds(async |fixture| {
         let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
-        let decision = behind(&faulty).propose("a", WITHIN).await.unwrap();
+        let decision = over(&faulty).propose("a", WITHIN).await.unwrap();
         assert_eq!(decision.value, "a".into());
         assert_eq!(check(&fixture).await, decision);
         fixture.finish().await;
@@ -109,13 +109,13 @@ fn a_proposal_whose_answer_was_lost_is_decided_once() {
 }
 
 #[test]
-fn a_proposal_that_comes_late_changes_nothing() {
-    story(async |fixture| {
+fn late_proposal_does_not_change_the_decision() {
+    for_all_seeds(async |fixture| {
         let faulty = FaultyStore::scripted(&fixture, &[Fault::Late]);
-        let slow = behind(&faulty);
+        let slow = over(&faulty);
         let rival = instance(&fixture);
         let clock = fixture.node.runtime().clone();
-        fixture.beside(async move {
+        fixture.spawn(async move {
             clock.sleep(Duration::from_secs(1)).await;
             rival.propose("b", LONG).await.unwrap();
         });
@@ -128,20 +128,20 @@ fn a_proposal_that_comes_late_changes_nothing() {
 }
 
 #[test]
-fn a_proposer_whose_first_value_may_be_on_its_way_cannot_have_two_chosen() {
+fn second_proposal_after_an_indeterminate_one_decides_one_value() {
     for fault in [Fault::ResponseLost, Fault::Late] {
-        story(async |fixture| {
+        for_all_seeds(async |fixture| {
             let faulty = FaultyStore::scripted(&fixture, &[fault]);
-            let slow = behind(&faulty);
+            let slow = over(&faulty);
             let limit = Duration::from_millis(100);
             let first = timeout(fixture.node.runtime(), limit, slow.propose("a", WITHIN));
             assert!(first.await.is_err());
-            let stopped = facts(&fixture).pop();
+            let stopped = events(&fixture).pop();
             let stopped = matches!(
                 stopped,
                 Some(ConsensusEvent::TimedOut { pending: true, .. })
             );
-            assert!(stopped, "{:?}", facts(&fixture));
+            assert!(stopped, "{:?}", events(&fixture));
             let second = slow.propose("b", WITHIN).await.unwrap();
             faulty.flush().await;
             assert_eq!(check(&fixture).await, second);
@@ -151,21 +151,21 @@ fn a_proposer_whose_first_value_may_be_on_its_way_cannot_have_two_chosen() {
 }
 
 #[test]
-fn a_node_that_reaches_no_other_one_answers_what_it_knows() {
-    story(async |fixture| {
+fn isolated_node_times_out_until_it_has_the_decision() {
+    for_all_seeds(async |fixture| {
         let faulty = FaultyStore::scripted(&fixture, &[]);
-        let alone = behind(&faulty);
+        let alone = over(&faulty);
         faulty.isolate();
-        let began = fixture.node.runtime().now();
-        let answer = alone.propose("a", WITHIN).await;
+        let started_at = fixture.node.runtime().now();
+        let result = alone.propose("a", WITHIN).await;
         let Err(ConsensusError::TimedOut {
             waited, pending, ..
-        }) = answer
+        }) = result
         else {
-            panic!("{answer:?}");
+            panic!("{result:?}");
         };
         assert_eq!((waited, pending), (WITHIN, true));
-        assert_eq!(fixture.node.runtime().now().since(began), WITHIN);
+        assert_eq!(fixture.node.runtime().now().since(started_at), WITHIN);
         let unread = alone.learn(WITHIN).await;
         let unread = matches!(unread, Err(ConsensusError::Unreadable { .. }));
         assert!(unread);
@@ -176,25 +176,25 @@ fn a_node_that_reaches_no_other_one_answers_what_it_knows() {
 }
 
 #[test]
-fn a_proposal_that_was_never_taken_is_said_to_be_none() {
-    story(async |fixture| {
+fn rejected_proposal_is_not_reported_as_pending() {
+    for_all_seeds(async |fixture| {
         let faulty = FaultyStore::always(&fixture, Fault::Rejected);
-        let answer = behind(&faulty).propose("a", WITHIN).await;
-        let Err(ConsensusError::TimedOut { pending, .. }) = answer else {
-            panic!("{answer:?}");
+        let result = over(&faulty).propose("a", WITHIN).await;
+        let Err(ConsensusError::TimedOut { pending, .. }) = result else {
+            panic!("{result:?}");
         };
         assert!(!pending);
         let len_max = fixture.store.limits().value_len_max;
         let long = vec![0; len_max + 1];
-        let answer = instance(&fixture).propose(long, WITHIN).await;
+        let result = instance(&fixture).propose(long, WITHIN).await;
         let Err(ConsensusError::Aborted {
             source: TransactError::Invalid(Invalid::ValueTooLong { .. }),
             ..
-        }) = answer
+        }) = result
         else {
-            panic!("{answer:?}");
+            panic!("{result:?}");
         };
-        let last = facts(&fixture).pop();
+        let last = events(&fixture).pop();
         let aborted = matches!(last, Some(ConsensusEvent::Aborted { .. }));
         assert!(aborted, "{last:?}");
         assert_eq!(instance(&fixture).learn(LONG).await, Ok(None));

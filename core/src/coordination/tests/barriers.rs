@@ -4,29 +4,29 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use super::fixture::{Fixture, LONG, TTL, far_story, story};
+use super::fixture::{Fixture, LONG, TTL, for_all_seeds, for_all_seeds_remote};
 use crate::coordination::{Barrier, BarrierError, SessionEnd};
 use crate::event::{BarrierEvent, CoordinationEvent};
 use crate::runtime::{Clock as _, timeout};
 use crate::store::{KeyRange, Operation, Read, Transaction};
 
-fn facts(fixture: &Fixture) -> Vec<BarrierEvent> {
-    let facts = fixture.facts().into_iter();
-    let facts = facts.filter_map(|fact| match fact {
-        CoordinationEvent::Barrier(fact) => Some(fact),
+fn events(fixture: &Fixture) -> Vec<BarrierEvent> {
+    let events = fixture.events().into_iter();
+    let events = events.filter_map(|event| match event {
+        CoordinationEvent::Barrier(event) => Some(event),
         CoordinationEvent::Session(_)
         | CoordinationEvent::Lock(_)
         | CoordinationEvent::Election(_)
         | CoordinationEvent::Counter(_)
         | CoordinationEvent::Consensus(_) => None,
     });
-    facts.collect()
+    events.collect()
 }
 
 /// Spawns a waiter that increments `passed` once it passes the barrier.
-async fn waits(fixture: &Fixture, name: &'static str, passed: &Arc<AtomicUsize>) {
+async fn spawn_waiter(fixture: &Fixture, name: &'static str, passed: &Arc<AtomicUsize>) {
     let (session, passed) = (fixture.session().await, passed.clone());
-    fixture.beside(async move {
+    fixture.spawn(async move {
         let waited = Barrier::new(&session, name).wait(LONG).await;
         assert_eq!(waited, Ok(()));
         passed.fetch_add(1, Ordering::SeqCst);
@@ -34,35 +34,38 @@ async fn waits(fixture: &Fixture, name: &'static str, passed: &Arc<AtomicUsize>)
 }
 
 #[test]
-fn g01_those_who_wait_are_blocked_until_the_release_and_then_all_pass() {
-    story(async |fixture| {
+fn passed_events_follow_the_lifted_event() {
+    for_all_seeds(async |fixture| {
         let holder = fixture.session().await;
         let held = Barrier::new(&holder, "x").hold().await.unwrap();
         let passed = Arc::new(AtomicUsize::new(0));
         for _ in 0..3 {
-            waits(&fixture, "x", &passed).await;
+            spawn_waiter(&fixture, "x", &passed).await;
         }
         Barrier::new(&holder, "y").wait(LONG).await.unwrap();
-        fixture.pass(TTL * 3).await;
+        fixture.sleep(TTL * 3).await;
         assert_eq!(passed.load(Ordering::SeqCst), 0);
         held.release().await.unwrap();
         // The barrier is held again before the waiters can observe the release.
         let again = Barrier::new(&holder, "x").hold().await.unwrap();
         assert!(again.generation() > held.generation());
-        fixture.quiet().await;
+        fixture.settle().await;
         assert_eq!(passed.load(Ordering::SeqCst), 3);
         again.release().await.unwrap();
-        assert_eq!(fixture.places().await, Vec::<String>::new());
-        let facts = facts(&fixture);
+        assert_eq!(fixture.keys().await, Vec::<String>::new());
+        let events = events(&fixture);
         let generation = held.generation();
-        let lifted = facts.iter().position(|fact| {
-            matches!(fact, BarrierEvent::Lifted { generation: ended, .. } if *ended == generation)
+        let lifted = events.iter().position(|event| {
+            matches!(event, BarrierEvent::Lifted { generation: ended, .. } if *ended == generation)
         });
         let lifted = lifted.expect("nobody lifted it");
-        let passed = |fact: &BarrierEvent| matches!(fact, BarrierEvent::Passed { barrier, .. } if *barrier == *"x");
-        assert!(!facts[..lifted].iter().any(passed));
+        let passed = |event: &BarrierEvent| matches!(event, BarrierEvent::Passed { barrier, .. } if *barrier == *"x");
+        assert!(!events[..lifted].iter().any(passed));
         assert_eq!(
-            facts[lifted..].iter().filter(|fact| passed(fact)).count(),
+            events[lifted..]
+                .iter()
+                .filter(|event| passed(event))
+                .count(),
             3
         );
         fixture.finish().await;
@@ -70,8 +73,8 @@ fn g01_those_who_wait_are_blocked_until_the_release_and_then_all_pass() {
 }
 
 #[test]
-fn one_who_waits_is_answered_at_his_limit_or_with_his_session() {
-    story(async |fixture| {
+fn wait_fails_on_timeout_or_session_end() {
+    for_all_seeds(async |fixture| {
         let (a, b) = (fixture.session().await, fixture.session().await);
         let held = Barrier::new(&a, "x").hold().await.unwrap();
         let within = Duration::from_secs(2);
@@ -83,7 +86,7 @@ fn one_who_waits_is_answered_at_his_limit_or_with_his_session() {
         };
         assert_eq!(waited, Err(timed_out));
         let closing = b.clone();
-        fixture.beside(async move { closing.close().await.unwrap() });
+        fixture.spawn(async move { closing.close().await.unwrap() });
         let waited = Barrier::new(&b, "x").wait(LONG).await;
         let end = SessionEnd::Closed;
         let ended = BarrierError::SessionEnded {
@@ -97,16 +100,16 @@ fn one_who_waits_is_answered_at_his_limit_or_with_his_session() {
 }
 
 #[test]
-fn from_afar_one_holds_at_a_time_and_whoever_is_dropped_holds_nothing() {
+fn holds_are_exclusive_and_cancellable_over_a_lossy_network() {
     for lost in [0, 20] {
-        far_story(lost, async |fixture| {
+        for_all_seeds_remote(lost, async |fixture| {
             let settled = Duration::from_secs(5);
             let clock = fixture.node.runtime().clone();
             let holding = Arc::new(AtomicUsize::new(0));
             for number in 0..4 {
                 let barrier = Barrier::new(&fixture.session().await, "x");
                 let (clock, holding) = (clock.clone(), holding.clone());
-                fixture.beside(async move {
+                fixture.spawn(async move {
                     for round in 0..10 {
                         let moment = Duration::from_millis((number * 5 + round * 3) % 11);
                         clock.sleep(moment).await;
@@ -121,13 +124,13 @@ fn from_afar_one_holds_at_a_time_and_whoever_is_dropped_holds_nothing() {
                     }
                 });
             }
-            fixture.pass(settled * 4).await;
-            let held = facts(&fixture);
+            fixture.sleep(settled * 4).await;
+            let held = events(&fixture);
             let held = held
                 .iter()
-                .filter(|fact| matches!(fact, BarrierEvent::Held { .. }));
+                .filter(|event| matches!(event, BarrierEvent::Held { .. }));
             assert!(held.count() > 3);
-            assert_eq!(fixture.places().await, Vec::<String>::new());
+            assert_eq!(fixture.keys().await, Vec::<String>::new());
             fixture.finish().await;
         });
     }

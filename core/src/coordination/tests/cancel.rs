@@ -3,7 +3,7 @@
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 
-use super::fixture::{LONG, story};
+use super::fixture::{LONG, for_all_seeds};
 use crate::coordination::{MultiLock, Mutex};
 use crate::runtime::{Clock as _, timeout};
 
@@ -30,8 +30,8 @@ pub(super) async fn poll_and_drop<F: Future>(work: F, polls: usize) -> bool {
 }
 
 #[test]
-fn a_request_that_is_dropped_at_any_point_leaves_no_place() {
-    story(async |fixture| {
+fn request_dropped_at_any_poll_leaves_no_key() {
+    for_all_seeds(async |fixture| {
         let (a, b, c) = (
             fixture.session().await,
             fixture.session().await,
@@ -41,7 +41,7 @@ fn a_request_that_is_dropped_at_any_point_leaves_no_place() {
             for held in [false, true] {
                 let before = Mutex::new(&a, "x").lock(LONG).await.unwrap();
                 let before = held.then_some(before);
-                fixture.quiet().await;
+                fixture.settle().await;
                 let one = Mutex::new(&b, "x");
                 poll_and_drop(one.lock(LONG), polls).await;
                 let several = MultiLock::new(&b, ["w", "x", "y"]);
@@ -54,9 +54,9 @@ fn a_request_that_is_dropped_at_any_point_leaves_no_place() {
                 let next = timeout(fixture.node.runtime(), limit, next.lock(LONG)).await;
                 let next = next.expect("somebody is in the way").unwrap();
                 next.release().await.unwrap();
-                fixture.quiet().await;
+                fixture.settle().await;
                 assert_eq!(
-                    fixture.places().await,
+                    fixture.keys().await,
                     Vec::<String>::new(),
                     "after {polls} polls"
                 );
@@ -67,8 +67,8 @@ fn a_request_that_is_dropped_at_any_point_leaves_no_place() {
 }
 
 #[test]
-fn a_release_that_is_dropped_at_any_point_lets_go() {
-    story(async |fixture| {
+fn release_dropped_at_any_poll_frees_the_lock() {
+    for_all_seeds(async |fixture| {
         let (a, b) = (fixture.session().await, fixture.session().await);
         for polls in 0..4 {
             let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
@@ -83,11 +83,11 @@ fn a_release_that_is_dropped_at_any_point_lets_go() {
 }
 
 #[test]
-fn a_session_whose_beginning_is_dropped_at_any_point_ends() {
-    story(async |fixture| {
+fn session_start_dropped_at_any_poll_leaves_no_lease() {
+    for_all_seeds(async |fixture| {
         for polls in 0..8 {
             poll_and_drop(fixture.session(), polls).await;
-            fixture.pass(std::time::Duration::from_millis(10)).await;
+            fixture.sleep(std::time::Duration::from_millis(10)).await;
             assert_eq!(
                 fixture.store.leases().await.unwrap(),
                 [],

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::faulty_store::FaultyStore;
 use super::fixture::{Fixture, LONG};
-use super::ledger::Ledger;
+use super::holders::Holders;
 use crate::coordination::{
     CoordinatorOptions, Election, LockError, MultiLock, Mutex, ReadWriteLock, Semaphore, Session,
     SessionOptions,
@@ -19,19 +19,23 @@ const CONTENDERS: u64 = 4;
 const ROUNDS: u64 = 6;
 
 /// Sleeps for a random time.
-async fn pass(runtime: &TestRuntime, random: &mut EntropyStream, millis_max: u64) {
+async fn sleep(runtime: &TestRuntime, random: &mut EntropyStream, millis_max: u64) {
     let time = Duration::from_millis(random.below(millis_max));
     runtime.sleep(time).await;
 }
 
 /// Makes a random request, then cancels, releases or drops it.
-async fn play(session: &Session<TestRuntime>, runtime: &TestRuntime, random: &mut EntropyStream) {
-    let patience = match random.below(3) {
+async fn random_request(
+    session: &Session<TestRuntime>,
+    runtime: &TestRuntime,
+    random: &mut EntropyStream,
+) {
+    let wait_limit = match random.below(3) {
         0 => Duration::from_millis(random.below(40)),
         _ => LONG,
     };
     let what = random.below(6);
-    let guard = timeout(runtime, patience, async {
+    let guard = timeout(runtime, wait_limit, async {
         let guard = match what {
             0 => Mutex::new(session, "m").try_lock().await?,
             1 => {
@@ -57,7 +61,7 @@ async fn play(session: &Session<TestRuntime>, runtime: &TestRuntime, random: &mu
         Err(_) => return,
     };
     let Ok(Some(guard)) = guard else { return };
-    pass(runtime, random, 20).await;
+    sleep(runtime, random, 20).await;
     match random.below(3) {
         0 => {
             let limit = Duration::from_millis(random.below(5));
@@ -74,22 +78,22 @@ async fn campaign(
     random: &mut EntropyStream,
 ) {
     let election = Election::new(session, "e");
-    let patience = Duration::from_millis(random.below(200));
-    let elected = timeout(runtime, patience, election.campaign("me", LONG)).await;
+    let wait_limit = Duration::from_millis(random.below(200));
+    let elected = timeout(runtime, wait_limit, election.campaign("me", LONG)).await;
     let Ok(Ok(leadership)) = elected else { return };
-    pass(runtime, random, 20).await;
+    sleep(runtime, random, 20).await;
     drop(leadership.proclaim("still me").await);
     if random.chance(0.5) {
         drop(leadership.resign().await);
     }
 }
 
-async fn contend(fixture: Fixture, faults: &FaultyStore, ttl: Duration) -> Ledger {
+async fn contend(fixture: Fixture, faults: &FaultyStore, ttl: Duration) -> Holders {
     let runtime = fixture.node.runtime().clone();
     let mut contenders = Vec::new();
     for number in 0..CONTENDERS {
         let (coordinator, runtime) = (fixture.coordinator.clone(), runtime.clone());
-        contenders.push(fixture.beside(async move {
+        contenders.push(fixture.spawn(async move {
             let mut random = runtime.stream(&format!("contender {number}"));
             let mut session = None;
             for _ in 0..ROUNDS {
@@ -104,7 +108,7 @@ async fn contend(fixture: Fixture, faults: &FaultyStore, ttl: Duration) -> Ledge
                 if random.below(4) == 0 {
                     campaign(&current, &runtime, &mut random).await;
                 } else {
-                    play(&current, &runtime, &mut random).await;
+                    random_request(&current, &runtime, &mut random).await;
                 }
                 session = Some(current);
             }
@@ -116,9 +120,9 @@ async fn contend(fixture: Fixture, faults: &FaultyStore, ttl: Duration) -> Ledge
     runtime.sleep(Duration::from_secs(60)).await;
     faults.heal();
     runtime.sleep(Duration::from_secs(30)).await;
-    let ledger = Ledger::read(&fixture.facts());
+    let ledger = Holders::read(&fixture.events());
     assert_eq!(ledger.held(), 0);
-    let left = fixture.places().await.into_iter();
+    let left = fixture.keys().await.into_iter();
     let left: Vec<_> = left.filter(|key| !key.contains("-capacity/")).collect();
     assert_eq!(left, Vec::<String>::new(), "places that nobody has");
     for contender in contenders {
@@ -128,7 +132,7 @@ async fn contend(fixture: Fixture, faults: &FaultyStore, ttl: Duration) -> Ledge
     ledger
 }
 
-fn storm(seeds: std::ops::Range<u64>, ttl: Duration) -> (usize, usize) {
+fn run_contenders(seeds: std::ops::Range<u64>, ttl: Duration) -> (usize, usize) {
     let (mut granted, mut withdrawn) = (0, 0);
     for seed in seeds {
         let ledger = run(seed, async |node: Node<TestRuntime>| {
@@ -145,13 +149,13 @@ fn storm(seeds: std::ops::Range<u64>, ttl: Duration) -> (usize, usize) {
 }
 
 #[test]
-fn requests_whose_outcome_is_unknown_neither_double_a_grant_nor_stay() {
-    let (granted, withdrawn) = storm(0..60, Duration::from_secs(40));
+fn indeterminate_requests_cause_no_double_grant_or_leak() {
+    let (granted, withdrawn) = run_contenders(0..60, Duration::from_secs(40));
     assert!(granted > 500 && withdrawn > 100, "{granted}, {withdrawn}");
 }
 
 #[test]
-fn sessions_that_lapse_again_and_again_let_nobody_in_too_early() {
-    let (granted, _) = storm(100..140, Duration::from_millis(300));
+fn repeatedly_expiring_sessions_preserve_mutual_exclusion() {
+    let (granted, _) = run_contenders(100..140, Duration::from_millis(300));
     assert!(granted > 200, "{granted}");
 }

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::faulty_store::{Fault, FaultyStore};
-use super::fixture::{Fixture, LONG, story};
+use super::fixture::{Fixture, LONG, for_all_seeds};
 use crate::coordination::{Counter, CounterError};
 use crate::event::{CoordinationEvent, CounterEvent, Event, FailureEvent};
 use crate::failure::Severity;
@@ -16,11 +16,11 @@ fn counter(fixture: &Fixture) -> Counter<TestRuntime> {
     Counter::new(&fixture.coordinator, "hits")
 }
 
-fn facts(fixture: &Fixture) -> Vec<CounterEvent> {
-    let facts = fixture.facts().into_iter();
-    facts
-        .filter_map(|fact| match fact {
-            CoordinationEvent::Counter(fact) => Some(fact),
+fn events(fixture: &Fixture) -> Vec<CounterEvent> {
+    let events = fixture.events().into_iter();
+    events
+        .filter_map(|event| match event {
+            CoordinationEvent::Counter(event) => Some(event),
             CoordinationEvent::Session(_)
             | CoordinationEvent::Lock(_)
             | CoordinationEvent::Election(_)
@@ -33,8 +33,8 @@ fn facts(fixture: &Fixture) -> Vec<CounterEvent> {
 /// Returns the sums of the confirmed and of the indeterminate additions.
 fn added(fixture: &Fixture) -> (i64, i64) {
     let mut sums = (0, 0);
-    for fact in facts(fixture) {
-        match fact {
+    for event in events(fixture) {
+        match event {
             CounterEvent::Added { by, .. } => sums.0 += by,
             CounterEvent::Unknown { by, .. } => sums.1 += by,
             CounterEvent::Stored { .. }
@@ -48,7 +48,7 @@ fn added(fixture: &Fixture) -> (i64, i64) {
 const WITHIN: Duration = Duration::from_secs(4);
 
 /// Returns the same counter over a faulty store.
-fn behind(faulty: &Arc<FaultyStore>) -> Counter<TestRuntime> {
+fn over(faulty: &Arc<FaultyStore>) -> Counter<TestRuntime> {
     Counter::new(&faulty.coordinator(), "hits")
 }
 
@@ -65,19 +65,19 @@ fn warnings(fixture: &Fixture) -> usize {
 }
 
 #[test]
-fn g15_under_faults_the_total_is_what_is_certain_and_some_of_what_is_not() {
-    story(async |fixture| {
+fn total_under_faults_is_bounded_by_confirmed_and_indeterminate_additions() {
+    for_all_seeds(async |fixture| {
         let mut stores = Vec::new();
         let answered = Arc::new(Mutex::new((0, 0)));
         for client in 0..4 {
             let faulty = FaultyStore::random(&fixture, &format!("faults of {client}"));
-            let (counter, answered) = (behind(&faulty), answered.clone());
+            let (counter, answered) = (over(&faulty), answered.clone());
             stores.push(faulty);
-            fixture.beside(async move {
+            fixture.spawn(async move {
                 for _ in 0..8 {
-                    let answer = counter.add(1, Duration::from_millis(400)).await;
+                    let result = counter.add(1, Duration::from_millis(400)).await;
                     let mut answered = answered.lock().unwrap();
-                    match answer {
+                    match result {
                         Ok(_) => answered.0 += 1,
                         Err(CounterError::Unknown { .. }) => answered.1 += 1,
                         Err(CounterError::TimedOut { .. } | CounterError::Refused { .. }) => {}
@@ -86,7 +86,7 @@ fn g15_under_faults_the_total_is_what_is_certain_and_some_of_what_is_not() {
                 }
             });
         }
-        fixture.pass(LONG).await;
+        fixture.sleep(LONG).await;
         for faulty in &stores {
             faulty.flush().await;
             assert!(faulty.injected() > 0);
@@ -104,14 +104,14 @@ fn g15_under_faults_the_total_is_what_is_certain_and_some_of_what_is_not() {
 }
 
 #[test]
-fn g15_an_addition_whose_answer_was_lost_is_recognized() {
+fn addition_with_a_lost_response_is_applied_once() {
     for rivals in [0, 2] {
-        story(async |fixture| {
+        for_all_seeds(async |fixture| {
             let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
-            let (slow, rival) = (behind(&faulty), counter(&fixture));
+            let (slow, rival) = (over(&faulty), counter(&fixture));
             rival.add(10, LONG).await.unwrap();
             let clock = fixture.node.runtime().clone();
-            fixture.beside(async move {
+            fixture.spawn(async move {
                 clock.sleep(Duration::from_secs(1)).await;
                 for _ in 0..rivals {
                     rival.add(100, LONG).await.unwrap();
@@ -128,12 +128,12 @@ fn g15_an_addition_whose_answer_was_lost_is_recognized() {
 }
 
 #[test]
-fn g15_an_addition_that_was_lost_is_made_again_though_others_were_quicker() {
-    story(async |fixture| {
+fn lost_addition_is_retried_after_a_concurrent_one() {
+    for_all_seeds(async |fixture| {
         let faulty = FaultyStore::scripted(&fixture, &[Fault::Late]);
-        let (slow, rival) = (behind(&faulty), counter(&fixture));
+        let (slow, rival) = (over(&faulty), counter(&fixture));
         let clock = fixture.node.runtime().clone();
-        fixture.beside(async move {
+        fixture.spawn(async move {
             clock.sleep(Duration::from_secs(1)).await;
             rival.add(100, LONG).await.unwrap();
         });
@@ -144,10 +144,10 @@ fn g15_an_addition_that_was_lost_is_made_again_though_others_were_quicker() {
 }
 
 #[test]
-fn g15_a_request_that_comes_late_does_not_count_twice() {
-    story(async |fixture| {
+fn late_request_does_not_count_twice() {
+    for_all_seeds(async |fixture| {
         let faulty = FaultyStore::scripted(&fixture, &[Fault::Late]);
-        let slow = behind(&faulty);
+        let slow = over(&faulty);
         assert_eq!(slow.add(1, WITHIN).await, Ok(1));
         faulty.flush().await;
         assert_eq!(counter(&fixture).load(LONG).await, Ok(1));
@@ -156,37 +156,37 @@ fn g15_a_request_that_comes_late_does_not_count_twice() {
 }
 
 #[test]
-fn g15_what_nobody_can_say_is_said_to_be_unknown_in_time() {
-    story(async |fixture| {
+fn lost_requests_return_unknown_at_the_timeout() {
+    for_all_seeds(async |fixture| {
         let faulty = FaultyStore::always(&fixture, Fault::RequestLost);
-        let slow = behind(&faulty);
-        let began = fixture.node.runtime().now();
-        let answer = slow.add(7, WITHIN).await;
-        let unknown = matches!(answer, Err(CounterError::Unknown { .. }));
-        assert!(unknown, "{answer:?}");
-        assert_eq!(fixture.node.runtime().now().since(began), WITHIN);
+        let slow = over(&faulty);
+        let started_at = fixture.node.runtime().now();
+        let result = slow.add(7, WITHIN).await;
+        let unknown = matches!(result, Err(CounterError::Unknown { .. }));
+        assert!(unknown, "{result:?}");
+        assert_eq!(fixture.node.runtime().now().since(started_at), WITHIN);
         let counter = "hits".into();
         let by = 7;
-        assert_eq!(facts(&fixture), [CounterEvent::Unknown { counter, by }]);
+        assert_eq!(events(&fixture), [CounterEvent::Unknown { counter, by }]);
         fixture.finish().await;
     });
 }
 
 #[test]
-fn g15_history_that_is_gone_says_nothing() {
-    story(async |fixture| {
+fn compacted_history_makes_the_outcome_unknown() {
+    for_all_seeds(async |fixture| {
         let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
-        let (slow, rival) = (behind(&faulty), counter(&fixture));
+        let (slow, rival) = (over(&faulty), counter(&fixture));
         let (store, clock) = (fixture.store.clone(), fixture.node.runtime().clone());
-        fixture.beside(async move {
+        fixture.spawn(async move {
             clock.sleep(Duration::from_secs(1)).await;
             rival.add(100, LONG).await.unwrap();
             let last = store.put("another", "").await.unwrap();
             store.compact(last).await.unwrap();
         });
-        let answer = slow.add(1, WITHIN).await;
-        let unknown = matches!(answer, Err(CounterError::Unknown { .. }));
-        assert!(unknown, "{answer:?}");
+        let result = slow.add(1, WITHIN).await;
+        let unknown = matches!(result, Err(CounterError::Unknown { .. }));
+        assert!(unknown, "{result:?}");
         assert_eq!(added(&fixture), (100, 1));
         assert_eq!(counter(&fixture).load(LONG).await, Ok(101));
         fixture.finish().await;
@@ -194,10 +194,10 @@ fn g15_history_that_is_gone_says_nothing() {
 }
 
 #[test]
-fn g15_an_addition_that_is_dropped_on_its_way_is_unknown() {
-    story(async |fixture| {
+fn addition_dropped_in_flight_is_reported_as_unknown() {
+    for_all_seeds(async |fixture| {
         let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
-        let slow = behind(&faulty);
+        let slow = over(&faulty);
         let limit = Duration::from_millis(100);
         let adding = timeout(fixture.node.runtime(), limit, slow.add(1, WITHIN));
         assert!(adding.await.is_err());
@@ -208,21 +208,24 @@ fn g15_an_addition_that_is_dropped_on_its_way_is_unknown() {
 }
 
 #[test]
-fn a_store_that_refuses_changes_nothing_and_is_reported() {
-    story(async |fixture| {
+fn rejected_addition_has_no_effect_and_is_reported() {
+    for_all_seeds(async |fixture| {
         let faulty = FaultyStore::always(&fixture, Fault::Rejected);
-        let began = fixture.node.runtime().now();
-        let answer = behind(&faulty).add(1, WITHIN).await;
-        let refused = matches!(answer, Err(CounterError::Refused { .. }));
-        assert!(refused, "{answer:?}");
+        let started_at = fixture.node.runtime().now();
+        let result = over(&faulty).add(1, WITHIN).await;
+        let rejected = matches!(result, Err(CounterError::Refused { .. }));
+        assert!(rejected, "{result:?}");
         faulty.isolate();
-        let answer = behind(&faulty).load(WITHIN).await;
-        let unreadable = matches!(answer, Err(CounterError::Unreadable { .. }));
-        assert!(unreadable, "{answer:?}");
-        assert_eq!(fixture.node.runtime().now().since(began), WITHIN * 2);
-        let facts = facts(&fixture);
-        let refused = |fact: &CounterEvent| matches!(fact, CounterEvent::Refused { .. });
-        assert!(facts.len() == 2 && facts.iter().all(refused), "{facts:?}");
+        let result = over(&faulty).load(WITHIN).await;
+        let unreadable = matches!(result, Err(CounterError::Unreadable { .. }));
+        assert!(unreadable, "{result:?}");
+        assert_eq!(fixture.node.runtime().now().since(started_at), WITHIN * 2);
+        let events = events(&fixture);
+        let rejected = |event: &CounterEvent| matches!(event, CounterEvent::Refused { .. });
+        assert!(
+            events.len() == 2 && events.iter().all(rejected),
+            "{events:?}"
+        );
         assert_eq!(warnings(&fixture), 2);
         assert_eq!(counter(&fixture).load(LONG).await, Ok(0));
         fixture.finish().await;
@@ -230,28 +233,28 @@ fn a_store_that_refuses_changes_nothing_and_is_reported() {
 }
 
 #[test]
-fn whoever_is_always_slower_gives_up_in_time() {
-    story(async |fixture| {
+fn starved_client_times_out_without_effect() {
+    for_all_seeds(async |fixture| {
         let slow = Fault::Slow(Duration::from_millis(50));
         let faulty = FaultyStore::always(&fixture, slow);
-        let (slow, quick) = (behind(&faulty), counter(&fixture));
+        let (slow, quick) = (over(&faulty), counter(&fixture));
         let clock = fixture.node.runtime().clone();
-        fixture.beside(async move {
+        fixture.spawn(async move {
             for _ in 0..1_000 {
                 quick.add(1, LONG).await.unwrap();
                 clock.sleep(Duration::from_millis(10)).await;
             }
         });
-        let began = fixture.node.runtime().now();
-        let answer = slow.add(1_000_000, WITHIN).await;
+        let started_at = fixture.node.runtime().now();
+        let result = slow.add(1_000_000, WITHIN).await;
         let (name, within) = ("hits".into(), WITHIN);
         let error = CounterError::TimedOut {
             counter: name,
             within,
         };
-        assert_eq!(answer, Err(error));
-        assert_eq!(fixture.node.runtime().now().since(began), WITHIN);
-        fixture.pass(LONG).await;
+        assert_eq!(result, Err(error));
+        assert_eq!(fixture.node.runtime().now().since(started_at), WITHIN);
+        fixture.sleep(LONG).await;
         assert_eq!(counter(&fixture).load(LONG).await, Ok(1_000));
         fixture.finish().await;
     });

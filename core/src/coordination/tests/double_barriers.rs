@@ -1,9 +1,10 @@
 //! Tests of double barriers: capacity, resets, timeouts and cancellation.
 
 use super::cancel::poll_and_drop;
-use super::fixture::{Fixture, LONG, TTL, story};
+use super::fixture::{Fixture, LONG, TTL, for_all_seeds};
 use super::participants::{
-    Known, Later, QUIET, all_inside, check_facts, comes, enters, leaves, others, plays,
+    JoinHandle, Known, SETTLE, all_inside, check_events, participant_keys, participate,
+    spawn_enter, spawn_enter_with, spawn_leave,
 };
 use crate::coordination::{BarrierError, DoubleBarrier, DoubleBarrierGuard};
 use crate::runtime::Clock as _;
@@ -13,46 +14,49 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 #[test]
-fn g05_of_many_who_come_at_once_only_so_many_enter() {
-    story(async |fixture| {
+fn concurrent_arrivals_admit_only_the_expected_count() {
+    for_all_seeds(async |fixture| {
         let mut all = Vec::new();
         for _ in 0..5 {
-            all.push(comes(&fixture, 2).await);
+            all.push(spawn_enter(&fixture, 2).await);
         }
-        fixture.quiet().await;
+        fixture.settle().await;
         let outcomes: Vec<_> = all.iter().map(|one| one.take().unwrap()).collect();
-        let refused = outcomes.iter().filter(|one| one.is_err()).count();
-        assert_eq!((outcomes.len(), refused, others(&fixture).await), (5, 3, 2));
+        let rejected = outcomes.iter().filter(|one| one.is_err()).count();
+        assert_eq!(
+            (outcomes.len(), rejected, participant_keys(&fixture).await),
+            (5, 3, 2)
+        );
         drop(outcomes);
         fixture.finish().await;
     });
 }
 
 #[test]
-fn g04_as_many_as_there_can_be_enter_together() {
+fn maximum_number_of_participants_enter_together() {
     crate::testing::run(0, async |node| {
         let fixture = Fixture::new(node).await;
         let session = fixture.session().await;
         let most = DoubleBarrier::new(&session, "x", 1).expected_max();
         let waiting: Vec<_> = (1..most)
-            .map(|_| enters(&fixture, &session, most))
+            .map(|_| spawn_enter_with(&fixture, &session, most))
             .collect();
-        fixture.quiet().await;
-        assert!(!waiting.iter().any(Later::is_done));
+        fixture.settle().await;
+        assert!(!waiting.iter().any(JoinHandle::is_done));
         let last = DoubleBarrier::new(&session, "x", most).enter(LONG).await;
         assert!(last.is_ok(), "{last:?}");
-        fixture.quiet().await;
+        fixture.settle().await;
         assert!(waiting.iter().all(|one| one.take().unwrap().is_ok()));
         fixture.finish().await;
     });
 }
 
 #[test]
-fn g07_a_change_that_completes_nothing_lets_nobody_pass() {
-    story(async |fixture| {
-        let waiting = comes(&fixture, 3).await;
-        fixture.quiet().await;
-        let keys = fixture.places().await.into_iter();
+fn unrelated_writes_do_not_release_waiters() {
+    for_all_seeds(async |fixture| {
+        let waiting = spawn_enter(&fixture, 3).await;
+        fixture.settle().await;
+        let keys = fixture.keys().await.into_iter();
         let generation = keys
             .filter(|key| key.ends_with("/generation"))
             .collect::<String>();
@@ -75,16 +79,19 @@ fn g07_a_change_that_completes_nothing_lets_nobody_pass() {
             assert!(passing.is_err());
         }
         assert!(!waiting.is_done());
-        let rest = [comes(&fixture, 3).await, comes(&fixture, 3).await];
-        fixture.quiet().await;
-        assert!(waiting.is_done() && rest.iter().all(Later::is_done));
+        let rest = [
+            spawn_enter(&fixture, 3).await,
+            spawn_enter(&fixture, 3).await,
+        ];
+        fixture.settle().await;
+        assert!(waiting.is_done() && rest.iter().all(JoinHandle::is_done));
         fixture.finish().await;
     });
 }
 
 #[test]
-fn g10_a_reset_answers_those_who_wait_and_the_next_count_from_nothing() {
-    story(async |fixture| {
+fn reset_fails_entering_and_leaving_participants() {
+    for_all_seeds(async |fixture| {
         let operator = DoubleBarrier::new(&fixture.session().await, "x", 3);
         assert_eq!(operator.reset().await, Ok(None));
         let reset = || {
@@ -92,44 +99,50 @@ fn g10_a_reset_answers_those_who_wait_and_the_next_count_from_nothing() {
                 barrier: "x".into(),
             })
         };
-        let waiting = [comes(&fixture, 3).await, comes(&fixture, 3).await];
-        fixture.quiet().await;
+        let waiting = [
+            spawn_enter(&fixture, 3).await,
+            spawn_enter(&fixture, 3).await,
+        ];
+        fixture.settle().await;
         let first = operator.reset().await.unwrap();
         assert!(first.is_some());
-        let third = comes(&fixture, 3).await;
-        fixture.quiet().await;
+        let third = spawn_enter(&fixture, 3).await;
+        fixture.settle().await;
         assert!(
             waiting
                 .iter()
                 .all(|one| one.take().unwrap().err() == reset())
         );
         assert!(!third.is_done());
-        assert_eq!(others(&fixture).await, 1);
+        assert_eq!(participant_keys(&fixture).await, 1);
         assert!(operator.reset().await.unwrap() > first);
-        fixture.quiet().await;
+        fixture.settle().await;
         assert_eq!(third.take().unwrap().err(), reset());
         // The participants inside wait for each other until they time out.
-        let mut all = all_inside(&fixture, 3, QUIET).await;
+        let mut all = all_inside(&fixture, 3, SETTLE).await;
         let stays = all.pop().unwrap();
-        let waiting: Vec<_> = all.into_iter().map(|one| leaves(&fixture, one)).collect();
-        fixture.quiet().await;
+        let waiting: Vec<_> = all
+            .into_iter()
+            .map(|one| spawn_leave(&fixture, one))
+            .collect();
+        fixture.settle().await;
         assert_eq!(operator.reset().await, Ok(Some(stays.generation())));
-        fixture.quiet().await;
+        fixture.settle().await;
         assert!(
             waiting
                 .iter()
                 .all(|one| one.take().unwrap().err() == reset())
         );
         drop(stays);
-        fixture.quiet().await;
-        assert_eq!(fixture.places().await, Vec::<String>::new());
+        fixture.settle().await;
+        assert_eq!(fixture.keys().await, Vec::<String>::new());
         fixture.finish().await;
     });
 }
 
 #[test]
-fn g12_one_whose_time_has_run_out_is_not_counted_afterwards() {
-    story(async |fixture| {
+fn timed_out_participant_is_removed_before_enter_returns() {
+    for_all_seeds(async |fixture| {
         let late = fixture.session().await;
         let within = Duration::from_secs(1);
         let incomplete = |arrived| {
@@ -142,38 +155,38 @@ fn g12_one_whose_time_has_run_out_is_not_counted_afterwards() {
         };
         let barrier = DoubleBarrier::new(&late, "x", 3);
         assert_eq!(barrier.enter(within).await.err(), incomplete(0));
-        assert_eq!(fixture.places().await, Vec::<String>::new());
-        let waiting = comes(&fixture, 3).await;
+        assert_eq!(fixture.keys().await, Vec::<String>::new());
+        let waiting = spawn_enter(&fixture, 3).await;
         assert_eq!(barrier.enter(within).await.err(), incomplete(1));
         // Check immediately, before any background task can run.
-        assert_eq!(others(&fixture).await, 1);
-        let third = comes(&fixture, 3).await;
-        fixture.pass(TTL).await;
+        assert_eq!(participant_keys(&fixture).await, 1);
+        let third = spawn_enter(&fixture, 3).await;
+        fixture.sleep(TTL).await;
         assert!(!waiting.is_done() && !third.is_done());
         assert!(barrier.enter(LONG).await.is_ok());
-        fixture.quiet().await;
+        fixture.settle().await;
         assert!(waiting.is_done() && third.is_done());
         fixture.finish().await;
     });
 }
 
 #[test]
-fn g12_all_who_come_by_the_limit_of_one_enter_with_it_or_all_without_it() {
-    story(async |fixture| {
+fn arrival_at_the_deadline_admits_both_participants_or_neither() {
+    for_all_seeds(async |fixture| {
         let within = Duration::from_secs(1);
         let first = DoubleBarrier::new(&fixture.session().await, "x", 2);
         let second = DoubleBarrier::new(&fixture.session().await, "x", 2);
-        let first = Later::of(&fixture, async move { first.enter(within).await });
-        fixture.quiet().await;
+        let first = JoinHandle::of(&fixture, async move { first.enter(within).await });
+        fixture.settle().await;
         let rest = within - Duration::from_millis(1);
-        fixture.pass(rest - Duration::from_millis(1)).await;
+        fixture.sleep(rest - Duration::from_millis(1)).await;
         // Exactly at the deadline.
         let clock = fixture.node.runtime().clone();
-        let second = Later::of(&fixture, async move {
+        let second = JoinHandle::of(&fixture, async move {
             clock.sleep(Duration::from_millis(1)).await;
             second.enter(Duration::from_secs(1)).await
         });
-        fixture.pass(TTL).await;
+        fixture.sleep(TTL).await;
         let (first, second) = (first.take().unwrap(), second.take().unwrap());
         assert_eq!(first.is_ok(), second.is_ok(), "{first:?} {second:?}");
         fixture.finish().await;
@@ -181,45 +194,45 @@ fn g12_all_who_come_by_the_limit_of_one_enter_with_it_or_all_without_it() {
 }
 
 #[test]
-fn one_that_is_dropped_at_any_point_leaves_no_place() {
-    story(async |fixture| {
+fn participant_dropped_at_any_poll_leaves_no_key() {
+    for_all_seeds(async |fixture| {
         let (a, b) = (fixture.session().await, fixture.session().await);
         for polls in 0..8 {
             let dropped = DoubleBarrier::new(&a, "x", 2);
             let alone = DoubleBarrier::new(&a, "y", 1);
             poll_and_drop(dropped.enter(LONG), polls).await;
             poll_and_drop(alone.enter(LONG), polls).await;
-            fixture.quiet().await;
-            assert_eq!(others(&fixture).await, 0, "after {polls} polls");
-            let waiting = enters(&fixture, &b, 2);
-            fixture.quiet().await;
+            fixture.settle().await;
+            assert_eq!(participant_keys(&fixture).await, 0, "after {polls} polls");
+            let waiting = spawn_enter_with(&fixture, &b, 2);
+            fixture.settle().await;
             assert!(!waiting.is_done(), "after {polls} polls");
             assert!(alone.enter(LONG).await.is_ok(), "after {polls} polls");
             let inside = dropped.enter(LONG).await.unwrap();
-            fixture.quiet().await;
+            fixture.settle().await;
             poll_and_drop(inside.leave(LONG), polls).await;
-            fixture.quiet().await;
+            fixture.settle().await;
             let other = waiting.take().unwrap().unwrap();
             assert_eq!(other.leave(LONG).await, Ok(()), "after {polls} polls");
-            fixture.quiet().await;
-            assert_eq!(others(&fixture).await, 0, "after {polls} polls");
+            fixture.settle().await;
+            assert_eq!(participant_keys(&fixture).await, 0, "after {polls} polls");
         }
         fixture.finish().await;
     });
 }
 
 #[test]
-fn players_with_little_patience_never_see_too_many_or_one_who_left_early() {
-    story(async |fixture| {
+fn short_timeouts_preserve_the_barrier_invariants() {
+    for_all_seeds(async |fixture| {
         let all = Arc::new(Mutex::new(BTreeMap::<_, Known>::new()));
-        let mut players = Vec::new();
+        let mut clients = Vec::new();
         for number in 0..5 {
             let (session, clock) = (fixture.session().await, fixture.node.runtime().clone());
-            let play = plays(session, clock, number, 1, all.clone());
-            players.push(Later::of(&fixture, play));
+            let work = participate(session, clock, number, 1, all.clone());
+            clients.push(JoinHandle::of(&fixture, work));
         }
-        fixture.pass(TTL).await;
-        assert!(players.iter().all(Later::is_done));
+        fixture.sleep(TTL).await;
+        assert!(clients.iter().all(JoinHandle::is_done));
         let left = all
             .lock()
             .unwrap()
@@ -231,9 +244,9 @@ fn players_with_little_patience_never_see_too_many_or_one_who_left_early() {
             "{left} of {} were left",
             all.lock().unwrap().len()
         );
-        check_facts(&fixture, 3);
-        assert_eq!(others(&fixture).await, 0);
-        let again = all_inside(&fixture, 3, QUIET).await;
+        check_events(&fixture, 3);
+        assert_eq!(participant_keys(&fixture).await, 0);
+        let again = all_inside(&fixture, 3, SETTLE).await;
         drop(again);
         fixture.finish().await;
     });

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::fixture::{LONG, TTL, story};
+use super::fixture::{LONG, TTL, for_all_seeds};
 use crate::coordination::{
     Election, ElectionError, FencingToken, LossCause, ReleaseError, SessionEnd,
 };
@@ -10,8 +10,8 @@ use crate::event::{CoordinationEvent, ElectionEvent};
 use crate::runtime::timeout;
 
 #[test]
-fn a_leader_whose_leadership_another_session_resumes_is_told() {
-    story(async |fixture| {
+fn leader_is_notified_when_another_session_resumes_its_term() {
+    for_all_seeds(async |fixture| {
         let (a, b) = (fixture.session().await, fixture.session().await);
         let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
         let record = first.record().unwrap();
@@ -24,33 +24,33 @@ fn a_leader_whose_leadership_another_session_resumes_is_told() {
 }
 
 #[test]
-fn a_session_is_a_candidate_once() {
-    story(async |fixture| {
+fn session_cannot_campaign_twice() {
+    for_all_seeds(async |fixture| {
         let (a, b) = (fixture.session().await, fixture.session().await);
         let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
         let waiting = b.clone();
-        fixture.beside(async move {
+        fixture.spawn(async move {
             let waited = Election::new(&waiting, "x").campaign("b", LONG).await;
             assert!(waited.is_ok(), "{waited:?}");
         });
-        fixture.quiet().await;
+        fixture.settle().await;
         let again = Election::new(&b, "x").campaign("b", LONG).await;
-        let refused = matches!(again, Err(ElectionError::AlreadyCampaigning { .. }));
-        assert!(refused, "{again:?}");
+        let rejected = matches!(again, Err(ElectionError::AlreadyCampaigning { .. }));
+        assert!(rejected, "{again:?}");
         first.resign().await.unwrap();
         fixture.finish().await;
     });
 }
 
 #[test]
-fn what_only_a_leader_may_do_is_done_by_nobody_else() {
-    story(async |fixture| {
+fn deposed_leader_cannot_transact() {
+    for_all_seeds(async |fixture| {
         let (a, b) = (fixture.session().await, fixture.session().await);
         let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
         let put = |value: &str| [crate::store::Operation::put("led", value)];
         first.transact(put("1")).await.unwrap();
         // Delete the leader's key without notifying the leader.
-        let place = fixture.places().await.remove(0);
+        let place = fixture.keys().await.remove(0);
         let removed = fixture
             .store
             .delete(crate::store::KeyRange::key(place))

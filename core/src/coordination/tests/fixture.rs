@@ -61,17 +61,17 @@ impl Fixture {
         session.unwrap()
     }
 
-    pub(super) async fn pass(&self, time: Duration) {
+    pub(super) async fn sleep(&self, time: Duration) {
         self.node.runtime().sleep(time).await;
     }
 
     /// Runs all work that is ready.
-    pub(super) async fn quiet(&self) {
-        self.pass(Duration::from_millis(1)).await;
+    pub(super) async fn settle(&self) {
+        self.sleep(Duration::from_millis(1)).await;
     }
 
     /// Returns the keys below the root, excluding session keys.
-    pub(super) async fn places(&self) -> Vec<String> {
+    pub(super) async fn keys(&self) -> Vec<String> {
         let all = self.store.read(Read::new(KeyRange::prefix("steadfast/")));
         let all = all.await.unwrap().entries.into_iter();
         let all = all.map(|entry| entry.key.to_string());
@@ -79,10 +79,10 @@ impl Fixture {
             .collect()
     }
 
-    pub(super) fn facts(&self) -> Vec<CoordinationEvent> {
+    pub(super) fn events(&self) -> Vec<CoordinationEvent> {
         let events = self.node.runtime().events().into_iter();
-        let facts = events.filter_map(|event| match event {
-            Event::Coordination(fact) => Some(fact),
+        let events = events.filter_map(|event| match event {
+            Event::Coordination(event) => Some(event),
             Event::Process(_)
             | Event::Supervision(_)
             | Event::Boot(_)
@@ -91,11 +91,11 @@ impl Fixture {
             | Event::Registry(_)
             | Event::Failure(_) => None,
         });
-        facts.collect()
+        events.collect()
     }
 
     /// Runs `work` in a separate process.
-    pub(super) fn beside<F>(&self, work: F) -> ProcessId
+    pub(super) fn spawn<F>(&self, work: F) -> ProcessId
     where
         F: Future<Output = ()> + Send + 'static,
     {
@@ -112,20 +112,20 @@ impl Fixture {
 }
 
 /// Runs a test under several schedules.
-pub(super) fn story<F: Future<Output = ()>>(story: impl Fn(Fixture) -> F) {
+pub(super) fn for_all_seeds<F: Future<Output = ()>>(body: impl Fn(Fixture) -> F) {
     for seed in 0..10 {
-        crate::testing::run(seed, async |node| story(Fixture::new(node).await).await);
+        crate::testing::run(seed, async |node| body(Fixture::new(node).await).await);
     }
 }
 
-/// As [`story`], with the store behind a network that loses, delays or drops the response
+/// As [`for_all_seeds`], with the store behind a network that loses, delays or drops the response
 /// of `lost` percent of writes.
-pub(super) fn far_story<F: Future<Output = ()>>(lost: u64, story: impl Fn(Fixture) -> F) {
+pub(super) fn for_all_seeds_remote<F: Future<Output = ()>>(lost: u64, body: impl Fn(Fixture) -> F) {
     for seed in 0..10 {
         crate::testing::run(seed, async |node| {
             let far = |store: &Store| Store::new(FaultyStore::remote(&node, store, lost));
             let fixture = Fixture::over(node.clone(), CoordinatorOptions::default(), far);
-            story(fixture.await).await;
+            body(fixture.await).await;
         });
     }
 }

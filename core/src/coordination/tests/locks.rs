@@ -2,20 +2,20 @@
 
 use std::time::Duration;
 
-use super::fixture::{LONG, TTL, story};
+use super::fixture::{LONG, TTL, for_all_seeds};
 use crate::coordination::{
     LockError, LossCause, MultiLock, Mutex, ReadWriteLock, ReleaseError, Semaphore, SessionEnd,
 };
 use crate::runtime::timeout;
 
 #[test]
-fn whoever_removes_a_place_takes_the_lock_from_its_holder() {
-    story(async |fixture| {
+fn deleting_the_key_takes_the_lock_from_its_holder() {
+    for_all_seeds(async |fixture| {
         let session = fixture.session().await;
         let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
-        let place = fixture.places().await.remove(0);
+        let place = fixture.keys().await.remove(0);
         let store = fixture.store.clone();
-        fixture.beside(async move {
+        fixture.spawn(async move {
             store
                 .delete(crate::store::KeyRange::key(place))
                 .await

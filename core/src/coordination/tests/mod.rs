@@ -2,17 +2,17 @@
 
 mod agreements;
 mod barriers;
-mod broken;
 mod cancel;
 mod contention;
 mod counters;
 mod double_barriers;
-mod double_barriers_far;
+mod double_barriers_remote;
 mod elections;
 mod faulty_store;
 mod fixture;
-mod ledger;
+mod holders;
 mod locks;
 mod participants;
 mod revoked;
 mod sessions;
+mod store_errors;

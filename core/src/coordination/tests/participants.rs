@@ -12,20 +12,20 @@ use crate::store::Revision;
 use crate::testing::TestRuntime;
 
 /// Long enough for all non-blocking work to finish.
-pub(super) const QUIET: Duration = Duration::from_millis(1);
+pub(super) const SETTLE: Duration = Duration::from_millis(1);
 
 /// The result of a call that runs concurrently.
-pub(super) struct Later<T>(Arc<Mutex<Option<T>>>);
+pub(super) struct JoinHandle<T>(Arc<Mutex<Option<T>>>);
 
-impl<T: Send + 'static> Later<T> {
+impl<T: Send + 'static> JoinHandle<T> {
     pub(super) fn of(fixture: &Fixture, work: impl Future<Output = T> + Send + 'static) -> Self {
-        let later = Arc::new(Mutex::new(None));
-        let left = later.clone();
-        fixture.beside(async move {
+        let slot = Arc::new(Mutex::new(None));
+        let left = slot.clone();
+        fixture.spawn(async move {
             let outcome = work.await;
             *left.lock().unwrap() = Some(outcome);
         });
-        Self(later)
+        Self(slot)
     }
 
     pub(super) fn take(&self) -> Option<T> {
@@ -39,24 +39,24 @@ impl<T: Send + 'static> Later<T> {
 
 pub(super) type Entered = Result<DoubleBarrierGuard<TestRuntime>, BarrierError>;
 
-pub(super) fn enters(
+pub(super) fn spawn_enter_with(
     fixture: &Fixture,
     session: &Session<TestRuntime>,
     expected: u64,
-) -> Later<Entered> {
+) -> JoinHandle<Entered> {
     let barrier = DoubleBarrier::new(session, "x", expected);
-    Later::of(fixture, async move { barrier.enter(LONG).await })
+    JoinHandle::of(fixture, async move { barrier.enter(LONG).await })
 }
 
-pub(super) async fn comes(fixture: &Fixture, expected: u64) -> Later<Entered> {
-    enters(fixture, &fixture.session().await, expected)
+pub(super) async fn spawn_enter(fixture: &Fixture, expected: u64) -> JoinHandle<Entered> {
+    spawn_enter_with(fixture, &fixture.session().await, expected)
 }
 
-pub(super) fn leaves(
+pub(super) fn spawn_leave(
     fixture: &Fixture,
     inside: DoubleBarrierGuard<TestRuntime>,
-) -> Later<Result<(), BarrierError>> {
-    Later::of(fixture, async move { inside.leave(LONG).await })
+) -> JoinHandle<Result<(), BarrierError>> {
+    JoinHandle::of(fixture, async move { inside.leave(LONG).await })
 }
 
 /// Enters the barrier with `expected` participants and returns their guards.
@@ -67,32 +67,32 @@ pub(super) async fn all_inside(
 ) -> Vec<DoubleBarrierGuard<TestRuntime>> {
     let mut all = Vec::new();
     for _ in 0..expected {
-        all.push(comes(fixture, expected).await);
+        all.push(spawn_enter(fixture, expected).await);
     }
-    fixture.pass(settled).await;
+    fixture.sleep(settled).await;
     let all = all.iter().map(|one| one.take().expect("one still waits"));
     all.map(Result::unwrap).collect()
 }
 
-pub(super) async fn others(fixture: &Fixture) -> usize {
-    let keys = fixture.places().await.into_iter();
+pub(super) async fn participant_keys(fixture: &Fixture) -> usize {
+    let keys = fixture.keys().await.into_iter();
     keys.filter(|key| !key.ends_with("/generation")).count()
 }
 
 /// Checks that no generation has too many participants, and that no participant enters a
 /// generation that another has left.
-pub(super) fn check_facts(fixture: &Fixture, expected: usize) {
+pub(super) fn check_events(fixture: &Fixture, expected: usize) {
     let mut passed = BTreeMap::<Revision, usize>::new();
     let mut left = BTreeMap::<Revision, usize>::new();
-    for fact in fixture.facts() {
-        let CoordinationEvent::Barrier(fact) = fact else {
+    for event in fixture.events() {
+        let CoordinationEvent::Barrier(event) = event else {
             continue;
         };
-        if let BarrierEvent::Passed { generation, .. } = fact {
+        if let BarrierEvent::Passed { generation, .. } = event {
             *passed.entry(generation).or_default() += 1;
             assert_eq!(left.get(&generation), None, "{generation}");
         }
-        if let BarrierEvent::Left { generation, .. } = fact {
+        if let BarrierEvent::Left { generation, .. } = event {
             *left.entry(generation).or_default() += 1;
             assert!(passed[&generation] <= expected, "{generation}");
         }
@@ -109,17 +109,17 @@ pub(super) struct Known {
 }
 
 /// Enters and leaves repeatedly with random timeouts, and checks the results.
-pub(super) async fn plays(
+pub(super) async fn participate(
     session: Session<TestRuntime>,
     clock: TestRuntime,
     number: u64,
-    patience: u32,
+    wait_limit: u32,
     all: Arc<Mutex<BTreeMap<Revision, Known>>>,
 ) {
     let barrier = DoubleBarrier::new(&session, "x", 3);
     for round in 0..20 {
         let chance = (number + 3) * 7_919 + round * 104_729;
-        let limit = Duration::from_millis(chance % 5) * patience;
+        let limit = Duration::from_millis(chance % 5) * wait_limit;
         clock.sleep(Duration::from_millis(chance / 5 % 3)).await;
         let entering = timeout(
             &clock,

@@ -1,7 +1,7 @@
 //! Tests of sessions whose lease is revoked directly in the store.
 
-use super::fixture::{Fixture, LONG, TTL, story};
-use super::participants::{QUIET, all_inside};
+use super::fixture::{Fixture, LONG, TTL, for_all_seeds};
+use super::participants::{SETTLE, all_inside};
 use crate::coordination::{
     Barrier, Coordinator, CoordinatorOptions, Election, Mutex, ReadWriteLock, Semaphore, Session,
     SessionEnd, SessionOptions,
@@ -15,14 +15,14 @@ async fn two(fixture: &Fixture) -> (Session<TestRuntime>, Session<TestRuntime>) 
 }
 
 #[test]
-fn e13_a_lock_that_another_one_on_this_node_was_let_in_to_is_not_held() {
-    story(async |fixture| {
+fn revoked_lock_is_lost_before_a_local_successor_holds_it() {
+    for_all_seeds(async |fixture| {
         let (a, b) = two(&fixture).await;
         let mutex = Mutex::new(&a, "x").lock(LONG).await.unwrap();
         let writes = ReadWriteLock::new(&a, "x").write(LONG).await.unwrap();
         let two_of_three = Semaphore::new(&a, "x", 3).acquire(2, LONG).await.unwrap();
         let one_of_three = Semaphore::new(&b, "x", 3).acquire(1, LONG).await.unwrap();
-        let waits = Mutex::new(&a, "y").lock(LONG).await.unwrap();
+        let spawn_waiter = Mutex::new(&a, "y").lock(LONG).await.unwrap();
         fixture.store.revoke(a.id()).await.unwrap();
         let taken = Mutex::new(&b, "x").lock(LONG).await.unwrap();
         assert!(taken.is_held() && !mutex.is_held());
@@ -31,14 +31,14 @@ fn e13_a_lock_that_another_one_on_this_node_was_let_in_to_is_not_held() {
         let others = Semaphore::new(&b, "x", 3).acquire(2, LONG).await.unwrap();
         assert!(others.is_held() && one_of_three.is_held() && !two_of_three.is_held());
         let taken = Mutex::new(&b, "y").try_lock().await.unwrap();
-        assert!(taken.is_held() && !waits.is_held());
+        assert!(taken.is_held() && !spawn_waiter.is_held());
         fixture.finish().await;
     });
 }
 
 #[test]
-fn e13_a_leader_that_was_succeeded_on_this_node_does_not_lead() {
-    story(async |fixture| {
+fn revoked_leadership_is_lost_before_a_local_successor_leads() {
+    for_all_seeds(async |fixture| {
         let (a, b) = two(&fixture).await;
         let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
         fixture.store.revoke(a.id()).await.unwrap();
@@ -54,8 +54,8 @@ fn e13_a_leader_that_was_succeeded_on_this_node_does_not_lead() {
 }
 
 #[test]
-fn e13_a_barrier_that_somebody_on_this_node_has_passed_is_not_held() {
-    story(async |fixture| {
+fn revoked_barrier_is_lost_before_a_local_waiter_passes() {
+    for_all_seeds(async |fixture| {
         let (a, b) = two(&fixture).await;
         let held = Barrier::new(&a, "x").hold().await.unwrap();
         let (id, store, clock) = (
@@ -63,26 +63,26 @@ fn e13_a_barrier_that_somebody_on_this_node_has_passed_is_not_held() {
             fixture.store.clone(),
             fixture.node.runtime().clone(),
         );
-        fixture.beside(async move {
+        fixture.spawn(async move {
             clock.sleep(TTL / 9).await;
             store.revoke(id).await.unwrap();
         });
         Barrier::new(&b, "x").wait(LONG).await.unwrap();
         assert!(!held.is_held());
         // A participant that the others have left behind is not inside either.
-        let mut all = all_inside(&fixture, 2, QUIET).await;
-        let leaves = all.pop().unwrap();
+        let mut all = all_inside(&fixture, 2, SETTLE).await;
+        let spawn_leave = all.pop().unwrap();
         let stays = all[0].session().id();
         fixture.store.revoke(stays).await.unwrap();
-        leaves.leave(LONG).await.unwrap();
+        spawn_leave.leave(LONG).await.unwrap();
         assert!(!all[0].is_inside());
         fixture.finish().await;
     });
 }
 
 #[test]
-fn e13_a_holder_on_another_node_is_told_by_the_store_and_not_only_by_its_next_renewal() {
-    story(async |fixture| {
+fn remote_holder_detects_revocation_before_its_next_renewal() {
+    for_all_seeds(async |fixture| {
         // A separate coordinator, as on another node, that shares no sessions with the
         // first.
         let (store, options) = (fixture.store.clone(), CoordinatorOptions::default());
@@ -93,7 +93,7 @@ fn e13_a_holder_on_another_node_is_told_by_the_store_and_not_only_by_its_next_re
         let first = Mutex::new(&a, "x").lock(LONG).await.unwrap();
         fixture.store.revoke(a.id()).await.unwrap();
         let second = Mutex::new(&b, "x").lock(LONG).await.unwrap();
-        fixture.quiet().await;
+        fixture.settle().await;
         assert!(second.is_held() && !first.is_held());
         assert_eq!(a.end(), Some(SessionEnd::Gone));
         fixture.finish().await;

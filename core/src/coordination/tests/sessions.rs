@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::fixture::{Fixture, LONG, TTL, story};
+use super::fixture::{Fixture, LONG, TTL, for_all_seeds};
 use crate::coordination::{
     Barrier, Consensus, CoordinatorOptions, Counter, DoubleBarrier, Election, LockError, Mutex,
     Semaphore, SessionEnd, SessionError, SessionOptions,
@@ -14,24 +14,24 @@ use crate::store::{Invalid, LeaseError};
 use crate::testing::{TestRuntime, run};
 
 #[test]
-fn when_the_coordinator_stops_sessions_end_and_those_who_wait_are_told() {
-    story(async |fixture| {
+fn stopping_the_coordinator_ends_sessions_and_wakes_waiters() {
+    for_all_seeds(async |fixture| {
         let (a, b) = (fixture.session().await, fixture.session().await);
         let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
         let (node, supervisor) = (fixture.node.clone(), fixture.supervisor.clone());
-        fixture.beside(async move {
+        fixture.spawn(async move {
             node.runtime().sleep(Duration::from_secs(1)).await;
             supervisor.terminate_child("coordination").await.unwrap();
         });
         let waited = Mutex::new(&b, "x").lock(LONG).await;
-        fixture.quiet().await;
+        fixture.settle().await;
         // Sessions stop concurrently: it may have had the lock in between.
         match &waited {
             Ok(next) => assert!(!next.is_held()),
             Err(error) => assert!(matches!(error, LockError::SessionEnded { .. }), "{error}"),
         }
         assert!(!held.is_held());
-        assert_eq!(fixture.places().await.len(), 0);
+        assert_eq!(fixture.keys().await.len(), 0);
         let next = fixture.coordinator.session(SessionOptions::default()).await;
         assert!(matches!(next, Err(SessionError::NotRunning)), "{next:?}");
         fixture.finish().await;
@@ -39,22 +39,22 @@ fn when_the_coordinator_stops_sessions_end_and_those_who_wait_are_told() {
 }
 
 #[test]
-fn options_that_make_no_sense_are_refused() {
-    story(async |fixture| {
+fn invalid_session_options_are_rejected() {
+    for_all_seeds(async |fixture| {
         for options in [
             SessionOptions::ttl(Duration::ZERO),
             SessionOptions::ttl(TTL).delay(TTL * 2),
         ] {
-            let refused = fixture.coordinator.session(options).await;
-            let refused = matches!(refused, Err(SessionError::Options { .. }));
-            assert!(refused, "{options:?}");
+            let rejected = fixture.coordinator.session(options).await;
+            let rejected = matches!(rejected, Err(SessionError::Options { .. }));
+            assert!(rejected, "{options:?}");
         }
         fixture.finish().await;
     });
 }
 
 #[test]
-fn requests_above_the_limit_are_refused_and_each_that_ends_makes_room() {
+fn requests_above_the_limit_are_rejected_until_one_finishes() {
     run(1, async |node: Node<TestRuntime>| {
         let options = CoordinatorOptions::default().requests_max(2);
         let fixture = Fixture::with(node, options).await;
@@ -67,15 +67,15 @@ fn requests_above_the_limit_are_refused_and_each_that_ends_makes_room() {
             assert_eq!(third.err(), Some(LockError::TooManyRequests { limit }));
             drop(first);
             second.release().await.unwrap();
-            fixture.quiet().await;
+            fixture.settle().await;
         }
         fixture.finish().await;
     });
 }
 
 #[test]
-fn a_session_lasts_for_as_long_as_a_lease_and_a_longer_one_is_refused_with_the_limit() {
-    story(async |fixture| {
+fn ttl_above_the_lease_maximum_is_rejected() {
+    for_all_seeds(async |fixture| {
         let longest = fixture.store.limits().lease_ttl_max;
         let session = fixture.coordinator.session(SessionOptions::ttl(longest));
         let session = session.await.unwrap();
@@ -90,10 +90,10 @@ fn a_session_lasts_for_as_long_as_a_lease_and_a_longer_one_is_refused_with_the_l
                 SessionOptions::ttl(ttl),
                 SessionOptions::ttl(ttl).delay(ttl),
             ] {
-                let refused = fixture.coordinator.session(options).await.map(drop);
+                let rejected = fixture.coordinator.session(options).await.map(drop);
                 let ttl_max = longest;
                 let invalid = LeaseError::Invalid(Invalid::Ttl { ttl, ttl_max });
-                assert_eq!(refused, Err(SessionError::Lease(invalid)));
+                assert_eq!(rejected, Err(SessionError::Lease(invalid)));
             }
         }
         fixture.finish().await;
@@ -101,7 +101,7 @@ fn a_session_lasts_for_as_long_as_a_lease_and_a_longer_one_is_refused_with_the_l
 }
 
 #[test]
-fn time_limits_may_be_longer_than_time() {
+fn maximum_timeouts_do_not_overflow() {
     const ENDLESS: Duration = Duration::MAX;
     run(1, async |node: Node<TestRuntime>| {
         let options = CoordinatorOptions::default();

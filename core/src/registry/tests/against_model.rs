@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 
-use super::every_backend::{Kind, Terms, terms};
+use super::every_backend::{Kind, Settings, settings};
 use super::fixture::LIMIT;
-use super::model::{Model, Row, Wish};
+use super::model::{Filter, Model, Row};
 use super::random_steps::{NAMES, PROCESSES, SCOPES, Step, step};
 use crate::label::Label;
 use crate::process::Node;
@@ -19,21 +19,21 @@ use crate::registry::{
 };
 use crate::testing::{TestRuntime, run};
 
-fn query(wish: &Wish) -> Query {
+fn query(filter: &Filter) -> Query {
     let mut query = Query::all();
-    if let Some(name) = wish.name {
+    if let Some(name) = filter.name {
         query = query.name(name);
     }
-    if let Some(prefix) = wish.prefix {
+    if let Some(prefix) = filter.prefix {
         query = query.prefix(prefix);
     }
-    if let Some(holder) = wish.holder {
+    if let Some(holder) = filter.holder {
         query = query.held_by(holder);
     }
-    if let Some(limit) = wish.limit {
+    if let Some(limit) = filter.limit {
         query = query.limit(limit);
     }
-    let fields = wish.fields.iter().cloned();
+    let fields = filter.fields.iter().cloned();
     fields.fold(query, |query, (field, value)| query.is(field, value))
 }
 
@@ -70,23 +70,23 @@ struct Pair {
     backend: Arc<dyn Backend>,
     model: Model,
     /// The view of a subscriber that applies every change and never reads.
-    heard: Vec<Entry>,
+    replica: Vec<Entry>,
     revision: u64,
 }
 
 impl Pair {
-    async fn new(node: &Node<TestRuntime>, kind: Kind, terms: &Terms) -> Self {
+    async fn new(node: &Node<TestRuntime>, kind: Kind, settings: &Settings) -> Self {
         let (fixture, shared) = host();
         let model = Model {
-            owner_only: terms.owner_only,
-            entries_max: terms.entries_max,
+            owner_only: settings.owner_only,
+            entries_max: settings.entries_max,
             ..Model::default()
         };
         let mut pair = Self {
             fixture,
-            backend: kind.make(node, shared, terms).await,
+            backend: kind.make(node, shared, settings).await,
             model,
-            heard: Vec::new(),
+            replica: Vec::new(),
             revision: 0,
         };
         for scope in 0..SCOPES.len() {
@@ -98,38 +98,38 @@ impl Pair {
     async fn step(&mut self, step: &Step) {
         let (backend, model) = (&self.backend, &mut self.model);
         match step {
-            Step::Register(wanted) => {
-                let did = backend.register(wanted.clone()).await;
-                let did = did.map(|registered| registered.fresh).map_err(plain);
-                assert_eq!(did, model.register(wanted));
+            Step::Register(registration) => {
+                let actual = backend.register(registration.clone()).await;
+                let actual = actual.map(|registered| registered.fresh).map_err(plain);
+                assert_eq!(actual, model.register(registration));
             }
-            Step::Batch(wanted) => {
-                let did = backend.register_all(wanted.clone()).await;
-                let did = did.map(|_| ()).map_err(|(_, error)| plain(error));
-                assert_eq!(did, model.register_all(wanted));
+            Step::Batch(registration) => {
+                let actual = backend.register_all(registration.clone()).await;
+                let actual = actual.map(|_| ()).map_err(|(_, error)| plain(error));
+                assert_eq!(actual, model.register_all(registration));
             }
             Step::Unregister(removal) => {
-                let did = backend.unregister(removal.clone()).await;
+                let actual = backend.unregister(removal.clone()).await;
                 let expected = model.unregister(&removal.key, removal.process, removal.by);
-                assert_eq!(did.map(|it| row(&it)).map_err(plain), expected);
+                assert_eq!(actual.map(|it| row(&it)).map_err(plain), expected);
             }
-            Step::UnregisterMatching(scope, wish, owner) => {
+            Step::UnregisterMatching(scope, filter, owner) => {
                 let (label, owner) = (Label::from(*scope), process(*owner));
-                let did = backend
-                    .unregister_matching(&label, &query(wish), owner)
+                let actual = backend
+                    .unregister_matching(&label, &query(filter), owner)
                     .await;
                 let mine = |holder: Option<_>| holder.is_none_or(|holder| holder == owner);
-                let expected = match mine(wish.holder) {
+                let expected = match mine(filter.holder) {
                     true => model.select(
                         &label,
-                        &Wish {
+                        &Filter {
                             holder: Some(owner),
-                            ..wish.clone()
+                            ..filter.clone()
                         },
                     ),
                     false => model.keys(&label).map(|_| Vec::new()),
                 };
-                assert_eq!(did.map(|it| rows(&it)), expected.clone());
+                assert_eq!(actual.map(|it| rows(&it)), expected.clone());
                 model.remove(&expected.unwrap_or_default());
             }
             Step::Replace(whose, new) => self.update(whose, None, new).await,
@@ -153,12 +153,12 @@ impl Pair {
                 let scope = SCOPES[*index].0.into();
                 assert_eq!(backend.close_scope(&scope).await, model.close(&scope));
             }
-            Step::Select(scope, wish) => {
-                let expected = model.select(&Label::from(*scope), wish);
+            Step::Select(scope, filter) => {
+                let expected = model.select(&Label::from(*scope), filter);
                 let count = expected.clone().map(|rows| rows.len());
-                assert_eq!(backend.count(scope, &query(wish)), count);
+                assert_eq!(backend.count(scope, &query(filter)), count);
                 assert_eq!(
-                    backend.select(scope, &query(wish)).map(|it| rows(&it)),
+                    backend.select(scope, &query(filter)).map(|it| rows(&it)),
                     expected
                 );
             }
@@ -176,12 +176,12 @@ impl Pair {
             by: whose.by,
             revision,
         };
-        let did = self.backend.update(update).await;
-        let did = did.map(|updated| updated.before).map_err(plain);
+        let actual = self.backend.update(update).await;
+        let actual = actual.map(|updated| updated.before).map_err(plain);
         let expected = self
             .model
             .update(&whose.key, whose.process, whose.by, old, new);
-        assert_eq!(did, expected);
+        assert_eq!(actual, expected);
     }
 
     /// Checks that every read method agrees with the model.
@@ -190,8 +190,8 @@ impl Pair {
         let scopes: Vec<_> = self.model.scopes.clone().into_iter().collect();
         assert_eq!(self.backend.scopes(), scopes);
         for (scope, keys) in SCOPES {
-            let (label, wish) = (Label::from(scope), Wish::default());
-            let expected = self.model.select(&label, &wish);
+            let (label, filter) = (Label::from(scope), Filter::default());
+            let expected = self.model.select(&label, &filter);
             assert_eq!(
                 self.backend
                     .select(scope, &Query::all())
@@ -199,11 +199,11 @@ impl Pair {
                 expected
             );
             for name in NAMES {
-                let wish = Wish {
+                let filter = Filter {
                     name: Some(name),
-                    ..Wish::default()
+                    ..Filter::default()
                 };
-                let members = self.model.select(&label, &wish);
+                let members = self.model.select(&label, &filter);
                 assert_eq!(
                     self.backend.members(scope, name).map(|it| rows(&it)),
                     members
@@ -230,45 +230,45 @@ impl Pair {
             assert_eq!(self.backend.held_by(process(holder)), keys);
         }
         assert_eq!(self.backend.stats().entries(), self.model.rows.len());
-        self.listen();
+        self.check_changes();
     }
 
     /// Checks that the changes reported since the last call produce the current state.
-    fn listen(&mut self) {
+    fn check_changes(&mut self) {
         for change in self.fixture.changes() {
             let same = |old: &Entry, new: &Entry| old.key == new.key && old.process == new.process;
             match change {
                 Change::Registered(entry) => {
                     assert!(entry.revision > self.revision, "{entry:?}");
                     self.revision = entry.revision;
-                    self.heard.push(entry);
+                    self.replica.push(entry);
                 }
                 Change::Updated { entry, before } => {
                     assert!(entry.revision > self.revision, "{entry:?}");
                     self.revision = entry.revision;
-                    let old = self.heard.iter_mut().find(|old| same(old, &entry));
+                    let old = self.replica.iter_mut().find(|old| same(old, &entry));
                     let old = old.expect("only what was heard of is updated");
                     assert_eq!(old.metadata, before);
                     *old = entry;
                 }
                 Change::Unregistered { entry, .. } => {
-                    let index = self.heard.iter().position(|old| *old == entry);
-                    self.heard
+                    let index = self.replica.iter().position(|old| *old == entry);
+                    self.replica
                         .remove(index.expect("only what was heard of goes"));
                 }
             }
         }
-        let mut heard = rows(&self.heard);
+        let mut replica = rows(&self.replica);
         let mut model = self.model.rows.clone();
-        for rows in [&mut heard, &mut model] {
+        for rows in [&mut replica, &mut model] {
             rows.sort_by_key(|row| (row.key.clone(), row.process, row.metadata.clone()));
         }
-        assert_eq!(heard, model);
+        assert_eq!(replica, model);
     }
 
     /// Switches to another local backend, transparently to readers and subscribers.
-    async fn switch(&mut self, node: &Node<TestRuntime>, kind: Kind, terms: &Terms) {
-        let successor = kind.make(node, self.fixture.clone(), terms).await;
+    async fn switch(&mut self, node: &Node<TestRuntime>, kind: Kind, settings: &Settings) {
+        let successor = kind.make(node, self.fixture.clone(), settings).await;
         let transfer = self.backend.export().unwrap();
         assert_eq!(successor.import(transfer.clone()), Ok(()));
         assert_eq!(successor.export(), Ok(transfer));
@@ -277,7 +277,7 @@ impl Pair {
         self.check();
     }
 
-    async fn go(&mut self, steps: &[Step]) {
+    async fn run(&mut self, steps: &[Step]) {
         for step in steps {
             self.step(step).await;
             self.check();
@@ -289,23 +289,23 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_backend_does_what_the_model_does(
+    fn every_backend_matches_the_model(
         steps in proptest::collection::vec(step(), 1..60),
-        terms in terms(),
+        settings in settings(),
         seed in any::<u64>(),
     ) {
         for kind in [Kind::Memory, Kind::Partitioned, Kind::Replicated, Kind::Consistent] {
             run(seed, async |node| {
-                Pair::new(&node, kind, &terms).await.go(&steps).await;
+                Pair::new(&node, kind, &settings).await.run(&steps).await;
                 node.stop(LIMIT).await;
             });
         }
     }
 
     #[test]
-    fn local_backends_take_each_others_place_unnoticed(
+    fn switch_between_local_backends_matches_the_model(
         steps in proptest::collection::vec(step(), 1..60),
-        terms in terms(),
+        settings in settings(),
     ) {
         let (before, after) = steps.split_at(steps.len() / 2);
         for (first, second) in [
@@ -313,10 +313,10 @@ proptest! {
             (Kind::Partitioned, Kind::Memory),
         ] {
             run(1, async |node| {
-                let mut pair = Pair::new(&node, first, &terms).await;
-                pair.go(before).await;
-                pair.switch(&node, second, &terms).await;
-                pair.go(after).await;
+                let mut pair = Pair::new(&node, first, &settings).await;
+                pair.run(before).await;
+                pair.switch(&node, second, &settings).await;
+                pair.run(after).await;
             });
         }
     }

@@ -2,23 +2,23 @@
 
 use std::time::Duration;
 
-use super::fixture::{LIMIT, play};
+use super::fixture::{LIMIT, for_all_backends};
 use crate::registry::RegistryError;
 use crate::runtime::Clock;
 
 #[test]
-fn a52_a_name_that_is_there_is_answered_at_once_and_one_that_comes_when_it_comes() {
-    play(|fixture| async move {
-        let process = fixture.idler();
+fn await_registered_returns_without_delay_and_removes_its_filter() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
         fixture.register("names", "a", process).await;
         let runtime = fixture.node.runtime().clone();
-        let begun = runtime.now();
+        let started_at = runtime.now();
         let found = fixture.registry.await_registered("names", "a", LIMIT).await;
         assert_eq!(found.unwrap().process, process);
-        assert_eq!(runtime.now(), begun);
+        assert_eq!(runtime.now(), started_at);
 
         let registry = fixture.registry.clone();
-        let waiting = fixture.beside(async move {
+        let waiting = fixture.spawn(async move {
             let found = registry.await_registered("names", "b", LIMIT).await;
             (found.unwrap().process, registry.node().runtime().now())
         });
@@ -31,20 +31,20 @@ fn a52_a_name_that_is_there_is_answered_at_once_and_one_that_comes_when_it_comes
 }
 
 #[test]
-fn a52_a_name_that_never_comes_ends_at_the_limit_and_a_dropped_wait_leaves_nothing() {
-    play(|fixture| async move {
+fn timed_out_or_dropped_wait_removes_its_filter() {
+    for_all_backends(|fixture| async move {
         let runtime = fixture.node.runtime().clone();
-        let begun = runtime.now();
+        let started_at = runtime.now();
         let missing = fixture.registry.await_registered("names", "a", LIMIT).await;
         assert_eq!(
             missing,
             Err(RegistryError::DeadlineExceeded { limit: LIMIT })
         );
-        assert_eq!(runtime.now().since(begun), LIMIT);
+        assert_eq!(runtime.now().since(started_at), LIMIT);
 
         let registry = fixture.registry.clone();
         let waiting = fixture
-            .beside(async move { registry.await_registered("names", "a", LIMIT).await.is_ok() });
+            .spawn(async move { registry.await_registered("names", "a", LIMIT).await.is_ok() });
         runtime.sleep(Duration::from_millis(1)).await;
         assert_eq!(fixture.registry.filter_count(), 1);
         fixture.node.kill(waiting.process);

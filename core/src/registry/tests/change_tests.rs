@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use super::faulty_backend::FaultyBackend;
-use super::fixture::{LIMIT, play, play_faulty};
+use super::fixture::{LIMIT, for_all_backends, on_faulty_backend};
 use crate::registry::facade::Operation;
 use crate::registry::metadata::Value;
 use crate::registry::{
@@ -15,18 +15,18 @@ use crate::registry::{
 use crate::runtime::Clock;
 
 #[test]
-fn a41_a_late_answer_reaches_nobody_and_the_outcome_can_be_looked_up() {
-    play_faulty(|fixture| async move {
-        let process = fixture.idler();
+fn timed_out_registration_may_still_take_effect() {
+    on_faulty_backend(|fixture| async move {
+        let process = fixture.idle_process();
         let limit = Duration::from_millis(300);
         let registry = fixture.registry.clone().with_limit(limit);
         fixture.faults.late(true);
         let runtime = fixture.node.runtime().clone();
-        let begun = runtime.now();
-        let wanted = Registration::new("names", "a", process);
-        let timed_out = registry.register(wanted).await;
+        let started_at = runtime.now();
+        let registration = Registration::new("names", "a", process);
+        let timed_out = registry.register(registration).await;
         assert_eq!(timed_out, Err(RegistryError::DeadlineExceeded { limit }));
-        assert_eq!(runtime.now().since(begun), limit);
+        assert_eq!(runtime.now().since(started_at), limit);
         fixture.faults.late(false);
         runtime.sleep(LIMIT).await;
         assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
@@ -41,12 +41,12 @@ fn a41_a_late_answer_reaches_nobody_and_the_outcome_can_be_looked_up() {
 }
 
 #[test]
-fn a_backend_of_one_node_cannot_be_drained() {
-    play(|fixture| async move {
-        let process = fixture.idler();
+fn local_backend_cannot_be_drained() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
         fixture.register("names", "a", process).await;
-        let refused = fixture.registry.drain().await;
-        assert!(matches!(refused, Err(RegistryError::Unsupported { .. })));
+        let rejected = fixture.registry.drain().await;
+        assert!(matches!(rejected, Err(RegistryError::Unsupported { .. })));
         assert_eq!(fixture.registry.whereis("names", "a"), Ok(Some(process)));
     });
 }

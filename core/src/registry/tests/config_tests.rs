@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::fixture::{LIMIT, play};
+use super::fixture::{LIMIT, for_all_backends};
 use crate::membership::{self, MembershipConfig};
 use crate::registry::consistent::ConsistentConfig;
 use crate::registry::replicated::{OnConflict, ReplicatedConfig};
@@ -27,7 +27,7 @@ fail_over = { to = { kind = "memory" } }
 "#;
 
 #[test]
-fn a_configuration_can_be_written_by_hand_and_built_step_by_step() {
+fn toml_and_builder_configs_are_equal() {
     let read: RegistryConfig = toml::from_str(TEXT).unwrap();
     let built = RegistryConfig::new()
         .backend(BackendConfig::partitioned(4))
@@ -77,7 +77,7 @@ on_conflict = "tell"
 "#;
 
 #[test]
-fn a_shared_registry_can_be_configured_by_hand() {
+fn replicated_toml_and_builder_configs_are_equal() {
     let read: RegistryConfig = toml::from_str(SHARED).unwrap();
     let membership = MembershipConfig::lan("shop")
         .port(Port(1))
@@ -106,7 +106,7 @@ fn a_shared_registry_can_be_configured_by_hand() {
 }
 
 #[test]
-fn a_shared_registry_that_makes_no_sense_is_refused_by_name() {
+fn invalid_replicated_config_names_the_field() {
     let validate = |membership: MembershipConfig, replication| {
         let backend = BackendConfig::replicated(membership, replication);
         RegistryConfig::new().backend(backend).validate()
@@ -136,18 +136,18 @@ fn a_shared_registry_that_makes_no_sense_is_refused_by_name() {
 }
 
 #[test]
-fn a_shared_registry_is_as_it_was_configured() {
-    play(|fixture| async move {
+fn replicated_registry_follows_its_config() {
+    for_all_backends(|fixture| async move {
         let config: RegistryConfig = toml::from_str(SHARED).unwrap();
         let registry = Registry::start(&fixture.node, "shared", config)
             .await
             .unwrap();
         assert_eq!(registry.backend_kind(), "replicated");
-        let (process, other) = (fixture.idler(), fixture.idler());
+        let (process, other) = (fixture.idle_process(), fixture.idle_process());
         for name in ["a", "b", "a"] {
-            let wanted = Registration::new("agents", name, process);
-            let wanted = wanted.metadata(Metadata::new().with("role", name));
-            registry.register(wanted).await.unwrap();
+            let registration = Registration::new("agents", name, process);
+            let registration = registration.metadata(Metadata::new().with("role", name));
+            registry.register(registration).await.unwrap();
         }
         let found = registry.select("agents", &Query::all().is("role", "b"));
         let found = found
@@ -160,8 +160,8 @@ fn a_shared_registry_is_as_it_was_configured() {
             .await;
         assert!(matches!(full, Err(RegistryError::LimitReached { .. })));
         let removal = Removal::new("agents", "a").by(Some(other));
-        let refused = registry.unregister(removal).await;
-        assert!(matches!(refused, Err(RegistryError::NotOwner { .. })));
+        let rejected = registry.unregister(removal).await;
+        assert!(matches!(rejected, Err(RegistryError::NotOwner { .. })));
         assert!(registry.audit().is_empty());
         assert_eq!(registry.health().entries, 2);
         assert!(fixture.node.stop(LIMIT).await);
@@ -169,7 +169,7 @@ fn a_shared_registry_is_as_it_was_configured() {
 }
 
 #[test]
-fn a_consistent_registry_is_as_it_was_configured() {
+fn consistent_registry_follows_its_config() {
     let text = r#"
 owner_only = true
 scopes = { agents = "unique" }
@@ -180,7 +180,7 @@ kind = "consistent"
 store = { engine = "local" }
 session = { ttl_ms = 3000, on_loss = "tell" }
 "#;
-    play(|fixture| async move {
+    for_all_backends(|fixture| async move {
         let config: RegistryConfig = toml::from_str(text).unwrap();
         let wrong = RegistryConfig::new().backend(BackendConfig::consistent(
             ConsistentConfig::default().ttl(Duration::ZERO),
@@ -191,21 +191,21 @@ session = { ttl_ms = 3000, on_loss = "tell" }
             .await
             .unwrap();
         assert_eq!(registry.backend_kind(), "consistent");
-        let (process, other) = (fixture.idler(), fixture.idler());
-        let wanted = |name| Registration::new("agents", name, process);
-        registry.register(wanted("a")).await.unwrap();
-        let full = registry.register(wanted("b")).await;
+        let (process, other) = (fixture.idle_process(), fixture.idle_process());
+        let registration = |name| Registration::new("agents", name, process);
+        registry.register(registration("a")).await.unwrap();
+        let full = registry.register(registration("b")).await;
         assert!(matches!(full, Err(RegistryError::LimitReached { .. })));
         let removal = Removal::new("agents", "a").by(Some(other));
-        let refused = registry.unregister(removal).await;
-        assert!(matches!(refused, Err(RegistryError::NotOwner { .. })));
+        let rejected = registry.unregister(removal).await;
+        assert!(matches!(rejected, Err(RegistryError::NotOwner { .. })));
         assert!(registry.audit().is_empty());
         assert!(fixture.node.stop(LIMIT).await);
     });
 }
 
 #[test]
-fn what_the_configuration_does_not_know_is_refused_by_name() {
+fn unknown_config_field_is_rejected_by_name() {
     for (text, unknown) in [
         ("owner_onyl = true", "owner_onyl"),
         (
@@ -234,7 +234,7 @@ fn what_the_configuration_does_not_know_is_refused_by_name() {
 }
 
 #[test]
-fn what_makes_no_sense_is_refused_by_name() {
+fn invalid_config_names_the_field() {
     let config = RegistryConfig::new;
     let zero = |field: &str| ConfigError::Zero {
         field: field.into(),
@@ -278,8 +278,8 @@ fn what_makes_no_sense_is_refused_by_name() {
 }
 
 #[test]
-fn a_registry_is_as_it_was_configured() {
-    play(|fixture| async move {
+fn local_registry_follows_its_config() {
+    for_all_backends(|fixture| async move {
         let config: RegistryConfig = toml::from_str(TEXT).unwrap();
         let registry = Registry::start(&fixture.node, "configured", config)
             .await
@@ -290,11 +290,11 @@ fn a_registry_is_as_it_was_configured() {
             ("workers".into(), Keys::Duplicate),
         ];
         assert_eq!(registry.scopes(), scopes);
-        let (process, other) = (fixture.idler(), fixture.idler());
+        let (process, other) = (fixture.idle_process(), fixture.idle_process());
         for name in ["a", "b"] {
-            let wanted = Registration::new("agents", name, process);
-            let wanted = wanted.metadata(Metadata::new().with("role", name));
-            registry.register(wanted).await.unwrap();
+            let registration = Registration::new("agents", name, process);
+            let registration = registration.metadata(Metadata::new().with("role", name));
+            registry.register(registration).await.unwrap();
         }
         assert_eq!(
             registry.count("agents", &Query::all().is("role", "b")),
@@ -305,30 +305,30 @@ fn a_registry_is_as_it_was_configured() {
             .await;
         assert!(matches!(full, Err(RegistryError::LimitReached { .. })));
         let removal = Removal::new("agents", "a").by(Some(other));
-        let refused = registry.unregister(removal).await;
-        assert!(matches!(refused, Err(RegistryError::NotOwner { .. })));
+        let rejected = registry.unregister(removal).await;
+        assert!(matches!(rejected, Err(RegistryError::NotOwner { .. })));
         let wrong = RegistryConfig::new().deadline_ms(0);
-        let refused = Registry::start(&fixture.node, "wrong", wrong)
+        let rejected = Registry::start(&fixture.node, "wrong", wrong)
             .await
             .map(drop);
-        assert!(matches!(refused, Err(StartRegistryError::Config(_))));
+        assert!(matches!(rejected, Err(StartRegistryError::Config(_))));
         assert!(fixture.node.stop(LIMIT).await);
     });
 }
 
 #[test]
-fn a49_joins_and_leaves_of_one_member_at_the_same_time_leave_no_row_twice() {
-    play(|fixture| async move {
-        let process = fixture.idler();
+fn interleaved_joins_and_leaves_duplicate_no_entry() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
         let tasks: Vec<_> = (0..4)
             .map(|number| {
                 let registry = fixture.registry.clone();
-                fixture.beside(async move {
+                fixture.spawn(async move {
                     let mut joined = 0_i32;
                     for step in 0..5 {
                         if (step + number) % 2 == 0 {
-                            let wanted = Registration::new("groups", "g", process);
-                            joined += i32::from(registry.register(wanted).await.is_ok());
+                            let registration = Registration::new("groups", "g", process);
+                            joined += i32::from(registry.register(registration).await.is_ok());
                         } else {
                             let removal = Removal::new("groups", "g").of(process);
                             joined -= i32::from(registry.unregister(removal).await.is_ok());

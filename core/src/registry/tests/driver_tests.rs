@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::faulty_backend::FaultyBackend;
-use super::fixture::{Fixture, Kind, LIMIT, play_faulty, told};
+use super::fixture::{Fixture, Kind, LIMIT, drain, on_faulty_backend};
 use crate::process::ProcessId;
 use crate::registry::change::Change;
 use crate::registry::key::Key;
@@ -74,14 +74,14 @@ async fn settle(fixture: &Fixture) {
 }
 
 #[test]
-fn a46_a_driver_that_crashes_is_restarted_and_no_entry_is_lost() {
-    play_faulty(|fixture| async move {
+fn crashed_driver_restarts_without_losing_entries() {
+    on_faulty_backend(|fixture| async move {
         let (driver, registry) = supervised(&fixture).await;
-        let process = fixture.idler();
-        let wanted = Registration::new("names", "a", process);
-        registry.register(wanted).await.unwrap();
+        let process = fixture.idle_process();
+        let registration = Registration::new("names", "a", process);
+        registry.register(registration).await.unwrap();
         assert_eq!(driver.starts(), 1);
-        fixture.end(driver.process()).await;
+        fixture.kill(driver.process()).await;
         settle(&fixture).await;
         assert_eq!(driver.starts(), 2);
         assert!(fixture.node.is_alive(driver.process()));
@@ -90,8 +90,8 @@ fn a46_a_driver_that_crashes_is_restarted_and_no_entry_is_lost() {
 }
 
 #[test]
-fn a_switch_stops_the_driver_of_the_one_and_starts_that_of_the_other() {
-    play_faulty(|fixture| async move {
+fn switch_stops_the_old_driver_and_starts_the_new_one() {
+    on_faulty_backend(|fixture| async move {
         let (old, registry) = supervised(&fixture).await;
         let faults = fixture.faults.clone();
         registry
@@ -105,19 +105,19 @@ fn a_switch_stops_the_driver_of_the_one_and_starts_that_of_the_other() {
         assert_eq!((old.starts(), new.starts()), (1, 1));
         assert!(fixture.node.is_alive(new.process()));
         // The parent supervisor now runs the new driver.
-        fixture.end(new.process()).await;
+        fixture.kill(new.process()).await;
         settle(&fixture).await;
         assert_eq!((old.starts(), new.starts()), (1, 2));
     });
 }
 
 #[test]
-fn a_switch_that_is_cancelled_after_it_happened_changes_the_driver_all_the_same() {
-    play_faulty(|fixture| async move {
+fn switch_cancelled_after_commit_still_replaces_the_driver() {
+    on_faulty_backend(|fixture| async move {
         let (old, registry) = supervised(&fixture).await;
         let new = Arc::new(Driver::default());
         let (own, spec) = (registry.clone(), driven(&new));
-        let switch = fixture.beside(async move {
+        let switch = fixture.spawn(async move {
             let switch = own.switch_to(spec, WITHIN);
             let mut switch = std::pin::pin!(switch);
             let mut context = std::task::Context::from_waker(std::task::Waker::noop());
@@ -132,23 +132,23 @@ fn a_switch_that_is_cancelled_after_it_happened_changes_the_driver_all_the_same(
 }
 
 #[test]
-fn without_a_supervisor_there_is_no_switch_to_a_backend_that_needs_a_driver() {
-    play_faulty(|fixture| async move {
+fn switch_to_a_driven_backend_requires_a_supervisor() {
+    on_faulty_backend(|fixture| async move {
         let driver = Arc::new(Driver::default());
-        let refused = fixture.registry.switch_to(driven(&driver), WITHIN).await;
-        assert_eq!(refused, Err(SwitchError::NoSupervisor));
+        let rejected = fixture.registry.switch_to(driven(&driver), WITHIN).await;
+        assert_eq!(rejected, Err(SwitchError::NoSupervisor));
         assert_eq!(fixture.registry.backend_kind(), "faulty");
         assert_eq!(driver.starts(), 0);
     });
 }
 
 #[test]
-fn entries_of_other_nodes_are_given_up_only_if_the_caller_says_so() {
-    play_faulty(|fixture| async move {
+fn switch_drops_remote_entries_only_if_allowed() {
+    on_faulty_backend(|fixture| async move {
         let (driver, registry) = supervised(&fixture).await;
-        let process = fixture.idler();
-        let wanted = Registration::new("names", "own", process);
-        registry.register(wanted).await.unwrap();
+        let process = fixture.idle_process();
+        let registration = Registration::new("names", "own", process);
+        registry.register(registration).await.unwrap();
         let foreign = ProcessId {
             node: NodeId(2),
             incarnation: Incarnation(1),
@@ -158,14 +158,14 @@ fn entries_of_other_nodes_are_given_up_only_if_the_caller_says_so() {
         backend.insert_remote(Key::new("names", "foreign"), foreign);
         let mut subscription = registry.watch("names", Query::all()).unwrap();
         let memory = || Kind::Memory.spec(fixture.faults.clone());
-        let refused = registry.switch_to(memory(), WITHIN).await;
-        assert_eq!(refused, Err(SwitchError::RemoteEntries { entries: 1 }));
+        let rejected = registry.switch_to(memory(), WITHIN).await;
+        assert_eq!(rejected, Err(SwitchError::RemoteEntries { entries: 1 }));
         assert_eq!(registry.whereis("names", "foreign"), Ok(Some(foreign)));
         let options = WITHIN.giving_up_remote_entries();
         let switched = registry.switch_to(memory(), options).await.unwrap();
         assert_eq!((switched.entries, switched.given_up), (1, 1));
         assert_eq!(registry.names("names").unwrap(), ["own"]);
-        let notices = told(&mut subscription);
+        let notices = drain(&mut subscription);
         let Some(Notice::Changes(changes)) = notices.last() else {
             panic!("{notices:?}");
         };

@@ -17,14 +17,14 @@ use crate::testing::TestRuntime;
 
 /// The settings of a backend under test.
 #[derive(Debug, Clone)]
-pub(super) struct Terms {
+pub(super) struct Settings {
     pub(super) owner_only: bool,
     indexed: bool,
     pub(super) entries_max: usize,
     partitions: usize,
 }
 
-impl Terms {
+impl Settings {
     const FIELDS: [&str; 2] = ["tier", "roles"];
 
     fn local(&self) -> LocalOptions {
@@ -55,29 +55,29 @@ impl Kind {
         self,
         node: &Node<TestRuntime>,
         shared: SharedHost,
-        terms: &Terms,
+        settings: &Settings,
     ) -> Arc<dyn Backend> {
         match self {
-            Self::Memory => Arc::new(Local::memory(shared, &Seeded(1), terms.local())),
+            Self::Memory => Arc::new(Local::memory(shared, &Seeded(1), settings.local())),
             Self::Partitioned => {
-                let options = terms.local();
-                let partitions = terms.partitions;
+                let options = settings.local();
+                let partitions = settings.partitions;
                 Arc::new(Local::partitioned(shared, &Seeded(2), options, partitions))
             }
             Self::Replicated => {
                 let config = ReplicatedConfig {
-                    owner_only: terms.owner_only,
-                    indexes: terms.indexes(),
-                    entries_max: terms.entries_max,
+                    owner_only: settings.owner_only,
+                    indexes: settings.indexes(),
+                    entries_max: settings.entries_max,
                     ..ReplicatedConfig::default()
                 };
                 Arc::new(Replicated::new(shared, node.runtime(), config).unwrap())
             }
             Self::Consistent => {
                 let config = ConsistentConfig {
-                    owner_only: terms.owner_only,
-                    indexes: terms.indexes(),
-                    entries_max: terms.entries_max,
+                    owner_only: settings.owner_only,
+                    indexes: settings.indexes(),
+                    entries_max: settings.entries_max,
                     ..ConsistentConfig::default()
                 };
                 let backend = Consistent::new(shared, node.runtime(), config).unwrap();
@@ -93,10 +93,10 @@ impl Kind {
     }
 }
 
-pub(super) fn terms() -> impl Strategy<Value = Terms> {
+pub(super) fn settings() -> impl Strategy<Value = Settings> {
     let entries_max = prop_oneof![1..6_usize, 6..20_usize];
     (any::<bool>(), any::<bool>(), entries_max, 1..9_usize).prop_map(
-        |(owner_only, indexed, entries_max, partitions)| Terms {
+        |(owner_only, indexed, entries_max, partitions)| Settings {
             owner_only,
             indexed,
             entries_max,

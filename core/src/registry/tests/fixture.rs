@@ -26,22 +26,22 @@ pub(super) struct Fixture {
 
 /// Runs a test under many seeds, rotating through the local backends, and checks error
 /// accounting afterwards.
-pub(super) fn play<F: Future<Output = ()>>(story: impl Fn(Fixture) -> F) {
-    play_some(SEEDS, story);
+pub(super) fn for_all_backends<F: Future<Output = ()>>(body: impl Fn(Fixture) -> F) {
+    for_seeds(SEEDS, body);
 }
 
-/// As [`play`], with the given number of seeds.
-pub(super) fn play_some<F: Future<Output = ()>>(seeds: u64, story: impl Fn(Fixture) -> F) {
-    play_on(seeds, story, |seed| match seed % 3 {
+/// As [`for_all_backends`], with the given number of seeds.
+pub(super) fn for_seeds<F: Future<Output = ()>>(seeds: u64, body: impl Fn(Fixture) -> F) {
+    run_on(seeds, body, |seed| match seed % 3 {
         0 => Kind::Faulty,
         1 => Kind::Memory,
         _ => Kind::Partitioned,
     });
 }
 
-/// As [`play`], on the fault-injecting backend.
-pub(super) fn play_faulty<F: Future<Output = ()>>(story: impl Fn(Fixture) -> F) {
-    play_on(SEEDS, story, |_| Kind::Faulty);
+/// As [`for_all_backends`], on the fault-injecting backend.
+pub(super) fn on_faulty_backend<F: Future<Output = ()>>(body: impl Fn(Fixture) -> F) {
+    run_on(SEEDS, body, |_| Kind::Faulty);
 }
 
 /// The backend that a test runs on.
@@ -67,16 +67,16 @@ impl Kind {
     }
 }
 
-fn play_on<F: Future<Output = ()>>(
+fn run_on<F: Future<Output = ()>>(
     seeds: u64,
-    story: impl Fn(Fixture) -> F,
+    body: impl Fn(Fixture) -> F,
     kind: impl Fn(u64) -> Kind,
 ) {
     for seed in 0..seeds {
         let events = testing::run(seed, |node| async {
             let fixture = Fixture::new(node, kind(seed)).await;
             let node = fixture.node.clone();
-            story(fixture).await;
+            body(fixture).await;
             node.stop(LIMIT).await;
             node.runtime().events()
         });
@@ -100,34 +100,34 @@ impl Fixture {
     }
 
     /// A process that waits for ever.
-    pub(super) fn idler(&self) -> ProcessId {
+    pub(super) fn idle_process(&self) -> ProcessId {
         let spec = ProcessSpec::new("idler");
         let body = |_context| std::future::pending::<()>();
         self.node.start(spec, body).unwrap()
     }
 
     /// Kills a process and waits for it to exit.
-    pub(super) async fn end(&self, process: ProcessId) {
+    pub(super) async fn kill(&self, process: ProcessId) {
         self.node.kill(process);
         self.node.exited(process).await;
     }
 
     pub(super) async fn register(&self, scope: &str, name: &str, process: ProcessId) {
-        let wanted = Registration::new(scope, name, process);
-        self.registry.register(wanted).await.unwrap();
+        let registration = Registration::new(scope, name, process);
+        self.registry.register(registration).await.unwrap();
     }
 
     /// Runs `work` concurrently with the test.
-    pub(super) fn beside<F>(&self, work: F) -> Beside<F::Output>
+    pub(super) fn spawn<F>(&self, work: F) -> JoinHandle<F::Output>
     where
         F: Future + Send + 'static,
         F::Output: Send + 'static,
     {
-        self.beside_as(|_own| work)
+        self.spawn_with_id(|_own| work)
     }
 
-    /// As [`beside`](Self::beside), for work that needs its own process.
-    pub(super) fn beside_as<W, F>(&self, work: W) -> Beside<F::Output>
+    /// As [`spawn`](Self::spawn), for work that needs its own process.
+    pub(super) fn spawn_with_id<W, F>(&self, work: W) -> JoinHandle<F::Output>
     where
         W: FnOnce(ProcessId) -> F,
         F: Future + Send + 'static,
@@ -144,17 +144,17 @@ impl Fixture {
         };
         let process = self.node.start(ProcessSpec::new("beside"), body).unwrap();
         let node = self.node.clone();
-        Beside {
+        JoinHandle {
             node,
             process,
             result,
         }
     }
 
-    pub(super) fn facts(&self) -> Vec<RegistryEvent> {
+    pub(super) fn events(&self) -> Vec<RegistryEvent> {
         let events = self.node.runtime().events().into_iter();
-        let facts = events.filter_map(|event| match event {
-            Event::Registry(fact) => Some(fact),
+        let events = events.filter_map(|event| match event {
+            Event::Registry(event) => Some(event),
             Event::Process(_)
             | Event::Supervision(_)
             | Event::Boot(_)
@@ -163,18 +163,18 @@ impl Fixture {
             | Event::Coordination(_)
             | Event::Failure(_) => None,
         });
-        facts.collect()
+        events.collect()
     }
 }
 
 /// A handle to concurrent work.
-pub(super) struct Beside<T> {
+pub(super) struct JoinHandle<T> {
     node: Node<TestRuntime>,
     pub(super) process: ProcessId,
     result: Arc<Mutex<Option<T>>>,
 }
 
-impl<T> Beside<T> {
+impl<T> JoinHandle<T> {
     /// Waits for the result; returns `None` if the process was killed.
     pub(super) async fn result(self) -> Option<T> {
         self.node.exited(self.process).await;
@@ -184,7 +184,7 @@ impl<T> Beside<T> {
 }
 
 /// Drains the pending notices of a subscription.
-pub(super) fn told(subscription: &mut Subscription) -> Vec<Notice> {
+pub(super) fn drain(subscription: &mut Subscription) -> Vec<Notice> {
     std::iter::from_fn(|| subscription.try_next()).collect()
 }
 

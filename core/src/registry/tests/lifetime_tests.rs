@@ -1,13 +1,13 @@
 //! Tests of a registry's lifetime.
 
-use super::fixture::{Fixture, LIMIT, play};
+use super::fixture::{Fixture, LIMIT, for_all_backends};
 use crate::event::RegistryEvent;
 use crate::registry::{Cause, Keys, Registration, Registry, RegistryConfig};
 
 /// Returns the removed names with their causes, in order.
 fn gone(fixture: &Fixture) -> Vec<(String, Cause)> {
-    let facts = fixture.facts().into_iter();
-    let gone = facts.filter_map(|fact| match fact {
+    let events = fixture.events().into_iter();
+    let gone = events.filter_map(|event| match event {
         RegistryEvent::NameUnregistered { key, cause, .. } => Some((key.to_string(), cause)),
         RegistryEvent::RegistryStarted { .. }
         | RegistryEvent::ScopeOpened { .. }
@@ -28,9 +28,9 @@ fn gone(fixture: &Fixture) -> Vec<(String, Cause)> {
 }
 
 #[test]
-fn a_registry_that_nobody_keeps_lets_go_of_every_name_and_says_so() {
-    play(|fixture| async move {
-        let process = fixture.idler();
+fn dropped_registry_unregisters_every_name() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
         fixture.register("names", "a", process).await;
         fixture.register("groups", "b", process).await;
         let (node, faults) = (fixture.node.clone(), fixture.faults.clone());
@@ -50,17 +50,17 @@ fn a_registry_that_nobody_keeps_lets_go_of_every_name_and_says_so() {
 }
 
 #[test]
-fn a_registry_lives_as_long_as_its_supervisor() {
-    play(|fixture| async move {
+fn supervised_registry_outlives_its_handles() {
+    for_all_backends(|fixture| async move {
         let config = RegistryConfig::new().scope("names", Keys::Unique);
         let kept = Registry::start(&fixture.node, "kept", config)
             .await
             .unwrap();
-        let process = fixture.idler();
-        let wanted = Registration::new("names", "a", process);
-        kept.register(wanted).await.unwrap();
+        let process = fixture.idle_process();
+        let registration = Registration::new("names", "a", process);
+        kept.register(registration).await.unwrap();
         drop(kept);
-        fixture.end(process).await;
+        fixture.kill(process).await;
         assert_eq!(gone(&fixture), [("names:a".to_owned(), Cause::Exited)]);
         assert!(fixture.node.stop(LIMIT).await);
     });

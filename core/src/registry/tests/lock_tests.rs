@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::fixture::{LIMIT, play};
+use super::fixture::{LIMIT, for_all_backends};
 use crate::registry::RegistryError;
 use crate::registry::key_lock::KeyLocks;
 use crate::runtime::Clock;
@@ -11,15 +11,15 @@ use crate::runtime::Clock;
 const MILLISECOND: Duration = Duration::from_millis(1);
 
 #[test]
-fn a42_one_name_is_locked_by_one_in_the_order_of_asking_and_others_side_by_side() {
-    play(|fixture| async move {
+fn name_locks_are_fifo_and_independent() {
+    for_all_backends(|fixture| async move {
         let order = Arc::new(Mutex::new(Vec::new()));
         let runtime = fixture.node.runtime().clone();
-        let begun = runtime.now();
+        let started_at = runtime.now();
         let mut tasks = Vec::new();
         for number in 0..6_u32 {
             let (registry, order) = (fixture.registry.clone(), order.clone());
-            tasks.push(fixture.beside(async move {
+            tasks.push(fixture.spawn(async move {
                 let runtime = registry.node().runtime();
                 runtime.sleep(MILLISECOND * number).await;
                 let name = if number % 2 == 0 { "even" } else { "odd" };
@@ -34,17 +34,17 @@ fn a42_one_name_is_locked_by_one_in_the_order_of_asking_and_others_side_by_side(
         }
         let order = order.lock().unwrap().clone();
         assert_eq!(order, [0, 1, 2, 3, 4, 5]);
-        assert_eq!(runtime.now().since(begun), MILLISECOND * 301);
+        assert_eq!(runtime.now().since(started_at), MILLISECOND * 301);
         assert_eq!(fixture.registry.shared().locks().len(), 0);
     });
 }
 
 #[test]
-fn a44_neither_a_dead_waiter_nor_a_dead_holder_keeps_the_next_one_out() {
-    play(|fixture| async move {
+fn dead_waiter_or_holder_does_not_block_the_next_waiter() {
+    for_all_backends(|fixture| async move {
         let hold = |time: Duration| {
             let registry = fixture.registry.clone();
-            fixture.beside(async move {
+            fixture.spawn(async move {
                 let guard = registry.lock("names", "a", LIMIT).await.unwrap();
                 registry.node().runtime().sleep(time).await;
                 drop(guard);
@@ -70,7 +70,7 @@ fn a44_neither_a_dead_waiter_nor_a_dead_holder_keeps_the_next_one_out() {
 }
 
 #[test]
-fn a_claim_that_is_granted_and_dropped_unpolled_passes_the_lock_on() {
+fn granted_claim_dropped_unpolled_passes_the_lock_on() {
     let locks = Arc::new(KeyLocks::default());
     let key = crate::registry::RegistryKey::new("s", "a");
     let claims: Vec<_> = (0..3).map(|_| locks.claim(key.clone()).ok()).collect();
@@ -93,13 +93,13 @@ fn a_claim_that_is_granted_and_dropped_unpolled_passes_the_lock_on() {
 }
 
 #[test]
-fn a_lock_is_waited_for_within_the_limit_and_by_so_many() {
-    play(|fixture| async move {
+fn lock_wait_is_bounded_in_time_and_waiters() {
+    for_all_backends(|fixture| async move {
         let registry = &fixture.registry;
         let guard = registry.lock("names", "a", LIMIT).await.unwrap();
         let limit = MILLISECOND;
-        let refused = registry.lock("names", "a", limit).await.map(drop);
-        assert_eq!(refused, Err(RegistryError::DeadlineExceeded { limit }));
+        let rejected = registry.lock("names", "a", limit).await.map(drop);
+        assert_eq!(rejected, Err(RegistryError::DeadlineExceeded { limit }));
         let unknown = registry.lock("none", "a", limit).await.map(drop);
         assert!(matches!(unknown, Err(RegistryError::UnknownScope { .. })));
         let locks = registry.shared().locks();

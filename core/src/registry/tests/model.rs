@@ -19,7 +19,7 @@ pub(super) struct Row {
 
 /// The components of a query.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Wish {
+pub(super) struct Filter {
     pub(super) name: Option<&'static str>,
     pub(super) prefix: Option<&'static str>,
     pub(super) holder: Option<ProcessId>,
@@ -38,17 +38,17 @@ pub(super) struct Model {
 }
 
 impl Model {
-    pub(super) fn register(&mut self, wanted: &Registration) -> Result<bool, RegistryError> {
-        let keys = self.keys(&wanted.key.scope)?;
-        let process = wanted.process;
-        self.owner(&wanted.key, process, wanted.by)?;
+    pub(super) fn register(&mut self, registration: &Registration) -> Result<bool, RegistryError> {
+        let keys = self.keys(&registration.key.scope)?;
+        let process = registration.process;
+        self.owner(&registration.key, process, registration.by)?;
         if self.ending.contains(&process) {
             return Err(RegistryError::NoProcess { process });
         }
         let row = Row {
-            key: wanted.key.clone(),
+            key: registration.key.clone(),
             process,
-            metadata: wanted.metadata.clone(),
+            metadata: registration.metadata.clone(),
         };
         if keys == Keys::Unique
             && let Some(held) = self.rows.iter_mut().find(|held| held.key == row.key)
@@ -71,10 +71,13 @@ impl Model {
     }
 
     /// Registers all rows, or returns the error of the first that fails.
-    pub(super) fn register_all(&mut self, wanted: &[Registration]) -> Result<(), RegistryError> {
+    pub(super) fn register_all(
+        &mut self,
+        registration: &[Registration],
+    ) -> Result<(), RegistryError> {
         let before = self.rows.clone();
-        for wanted in wanted {
-            if let Err(error) = self.register(wanted) {
+        for registration in registration {
+            if let Err(error) = self.register(registration) {
                 self.rows = before;
                 return Err(error);
             }
@@ -135,16 +138,16 @@ impl Model {
         self.rows.retain(|row| row.process != process);
     }
 
-    pub(super) fn select(&self, scope: &Label, wish: &Wish) -> Result<Vec<Row>, RegistryError> {
+    pub(super) fn select(&self, scope: &Label, filter: &Filter) -> Result<Vec<Row>, RegistryError> {
         self.keys(scope)?;
         let rows = self.rows.iter();
         let mut found: Vec<Row> = rows
-            .filter(|row| meant(row, scope, wish))
+            .filter(|row| matches(row, scope, filter))
             .cloned()
             .collect();
         // Stable: joins of one process stay in their order.
         found.sort_by(|one, other| (&one.key, one.process).cmp(&(&other.key, other.process)));
-        found.truncate(wish.limit.unwrap_or(usize::MAX));
+        found.truncate(filter.limit.unwrap_or(usize::MAX));
         Ok(found)
     }
 
@@ -195,17 +198,17 @@ impl Model {
     }
 }
 
-fn meant(row: &Row, scope: &Label, wish: &Wish) -> bool {
+fn matches(row: &Row, scope: &Label, filter: &Filter) -> bool {
     let name = &*row.key.name;
-    let has = |(field, wanted): &(&str, Value)| match row.metadata.get(field) {
-        Some(Value::List(list)) if list.contains(wanted) => true,
-        value => value == Some(wanted),
+    let has = |(field, registration): &(&str, Value)| match row.metadata.get(field) {
+        Some(Value::List(list)) if list.contains(registration) => true,
+        value => value == Some(registration),
     };
     row.key.scope == *scope
-        && wish.name.is_none_or(|wanted| wanted == name)
-        && wish.prefix.is_none_or(|prefix| name.starts_with(prefix))
-        && wish.holder.is_none_or(|holder| holder == row.process)
-        && wish.fields.iter().all(has)
+        && filter.name.is_none_or(|registration| registration == name)
+        && filter.prefix.is_none_or(|prefix| name.starts_with(prefix))
+        && filter.holder.is_none_or(|holder| holder == row.process)
+        && filter.fields.iter().all(has)
 }
 
 fn changed(row: &Row) -> RegistryError {

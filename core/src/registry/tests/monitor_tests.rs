@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::faulty_backend::{Faults, FaultyBackend};
-use super::fixture::{Fixture, play_faulty};
+use super::fixture::{Fixture, on_faulty_backend};
 use crate::event::{Event, FailureEvent, HealthStatus, RegistryEvent};
 use crate::registry::{
     BackendConfig, BackendSpec, FailOver, Keys, MonitorConfig, Registration, Registry,
@@ -34,16 +34,16 @@ async fn monitored(
     (faults, registry)
 }
 
-fn turns(fixture: &Fixture) -> Vec<(HealthStatus, HealthStatus)> {
-    let facts = fixture.facts().into_iter();
-    let turns = facts.filter_map(|fact| {
-        if let RegistryEvent::BackendHealthChanged { from, to, .. } = fact {
+fn transitions(fixture: &Fixture) -> Vec<(HealthStatus, HealthStatus)> {
+    let events = fixture.events().into_iter();
+    let transitions = events.filter_map(|event| {
+        if let RegistryEvent::BackendHealthChanged { from, to, .. } = event {
             Some((from, to))
         } else {
             None
         }
     });
-    turns.collect()
+    transitions.collect()
 }
 
 fn incidents(fixture: &Fixture) -> Vec<String> {
@@ -61,20 +61,20 @@ fn incidents(fixture: &Fixture) -> Vec<String> {
 }
 
 #[test]
-fn a_change_of_health_is_announced_once_and_only_after_so_many_looks() {
-    play_faulty(|fixture| async move {
+fn health_change_is_emitted_once_after_the_threshold() {
+    on_faulty_backend(|fixture| async move {
         let (faults, registry) = monitored(&fixture, MonitorConfig::new()).await;
         let runtime = fixture.node.runtime().clone();
         use HealthStatus::{Healthy, Unhealthy};
         faults.report(Unhealthy);
         runtime.sleep(SECOND * 5 / 2).await;
-        assert_eq!(turns(&fixture), []);
+        assert_eq!(transitions(&fixture), []);
         runtime.sleep(SECOND * 3).await;
-        assert_eq!(turns(&fixture), [(Healthy, Unhealthy)]);
+        assert_eq!(transitions(&fixture), [(Healthy, Unhealthy)]);
         faults.report(Healthy);
         runtime.sleep(SECOND * 5).await;
         assert_eq!(
-            turns(&fixture),
+            transitions(&fixture),
             [(Healthy, Unhealthy), (Unhealthy, Healthy)]
         );
         assert_eq!(registry.backend_kind(), "faulty");
@@ -82,49 +82,49 @@ fn a_change_of_health_is_announced_once_and_only_after_so_many_looks() {
 }
 
 #[test]
-fn a_backend_that_says_it_is_well_and_does_nothing_is_found_out() {
-    play_faulty(|fixture| async move {
+fn failing_writes_mark_a_backend_unhealthy() {
+    on_faulty_backend(|fixture| async move {
         let (faults, registry) = monitored(&fixture, MonitorConfig::new()).await;
         faults.no_change.store(true, Ordering::SeqCst);
-        let process = fixture.idler();
+        let process = fixture.idle_process();
         for _ in 0..10 {
-            let wanted = Registration::new("names", "a", process);
-            registry.register(wanted).await.unwrap_err();
+            let registration = Registration::new("names", "a", process);
+            registry.register(registration).await.unwrap_err();
             fixture.node.runtime().sleep(SECOND / 2).await;
         }
         use HealthStatus::{Healthy, Unhealthy};
-        assert_eq!(turns(&fixture).first(), Some(&(Healthy, Unhealthy)));
+        assert_eq!(transitions(&fixture).first(), Some(&(Healthy, Unhealthy)));
     });
 }
 
 #[test]
-fn fail_over_goes_to_a_backend_that_holds_everything() {
-    play_faulty(|fixture| async move {
+fn failover_keeps_all_entries() {
+    on_faulty_backend(|fixture| async move {
         let fail_over = FailOver::to(BackendConfig::partitioned(2));
         let monitor = MonitorConfig::new().fail_over(fail_over);
         let (faults, registry) = monitored(&fixture, monitor).await;
-        let process = fixture.idler();
-        let wanted = Registration::new("names", "a", process);
-        registry.register(wanted).await.unwrap();
+        let process = fixture.idle_process();
+        let registration = Registration::new("names", "a", process);
+        registry.register(registration).await.unwrap();
         faults.report(HealthStatus::Unhealthy);
         fixture.node.runtime().sleep(SECOND * 4).await;
         assert_eq!(registry.backend_kind(), "partitioned");
         assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
-        fixture.end(process).await;
+        fixture.kill(process).await;
         assert_eq!(registry.whereis("names", "a"), Ok(None));
         assert_eq!(incidents(&fixture), Vec::<String>::new());
     });
 }
 
 #[test]
-fn a_fail_over_that_would_lose_something_is_refused_and_an_incident_says_so() {
-    play_faulty(|fixture| async move {
+fn lossy_failover_is_rejected_with_an_incident() {
+    on_faulty_backend(|fixture| async move {
         let fail_over = FailOver::to(BackendConfig::memory());
         let monitor = MonitorConfig::new().fail_over(fail_over);
         let (faults, registry) = monitored(&fixture, monitor).await;
-        let process = fixture.idler();
-        let wanted = Registration::new("names", "a", process);
-        registry.register(wanted).await.unwrap();
+        let process = fixture.idle_process();
+        let registration = Registration::new("names", "a", process);
+        registry.register(registration).await.unwrap();
         faults.no_export.store(true, Ordering::SeqCst);
         faults.report(HealthStatus::Unhealthy);
         fixture.node.runtime().sleep(SECOND * 7 / 2).await;

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::model::Wish;
+use super::model::Filter;
 use crate::registry::local::tests::fixture::process;
 use crate::registry::metadata::Value;
 use crate::registry::{Keys, Metadata, Registration, Removal};
@@ -22,14 +22,14 @@ pub(super) enum Step {
     Register(Registration),
     Batch(Vec<Registration>),
     Unregister(Removal),
-    UnregisterMatching(&'static str, Wish, u64),
+    UnregisterMatching(&'static str, Filter, u64),
     Replace(Removal, Metadata),
     CompareAndSet(Removal, Metadata, Metadata),
     BeginExit(u64),
     Exit(u64),
     Open(usize),
     Close(usize),
-    Select(&'static str, Wish),
+    Select(&'static str, Filter),
 }
 
 pub(super) fn scope() -> impl Strategy<Value = &'static str> {
@@ -90,7 +90,7 @@ pub(super) fn removal() -> impl Strategy<Value = Removal> {
     })
 }
 
-pub(super) fn wish() -> impl Strategy<Value = Wish> {
+pub(super) fn filter() -> impl Strategy<Value = Filter> {
     let values = vec![
         ("tier", Value::from(1)),
         ("tier", Value::from(2)),
@@ -104,7 +104,7 @@ pub(super) fn wish() -> impl Strategy<Value = Wish> {
         proptest::collection::vec(select(values), 0..3),
         proptest::option::weighted(0.5, 1..4_usize),
     )
-        .prop_map(|(name, prefix, holder, fields, limit)| Wish {
+        .prop_map(|(name, prefix, holder, fields, limit)| Filter {
             name,
             prefix,
             holder: holder.map(process),
@@ -118,8 +118,8 @@ pub(super) fn step() -> impl Strategy<Value = Step> {
         8 => registration().prop_map(Step::Register),
         4 => batch().prop_map(Step::Batch),
         3 => removal().prop_map(Step::Unregister),
-        1 => (scope(), wish(), holder())
-            .prop_map(|(scope, wish, owner)| Step::UnregisterMatching(scope, wish, owner)),
+        1 => (scope(), filter(), holder())
+            .prop_map(|(scope, filter, owner)| Step::UnregisterMatching(scope, filter, owner)),
         3 => (removal(), metadata()).prop_map(|(whose, new)| Step::Replace(whose, new)),
         2 => (removal(), metadata(), metadata())
             .prop_map(|(whose, old, new)| Step::CompareAndSet(whose, old, new)),
@@ -127,6 +127,6 @@ pub(super) fn step() -> impl Strategy<Value = Step> {
         1 => holder().prop_map(Step::Exit),
         1 => (0..SCOPES.len()).prop_map(Step::Open),
         1 => (0..SCOPES.len()).prop_map(Step::Close),
-        6 => (scope(), wish()).prop_map(|(scope, wish)| Step::Select(scope, wish)),
+        6 => (scope(), filter()).prop_map(|(scope, filter)| Step::Select(scope, filter)),
     ]
 }

@@ -2,19 +2,19 @@
 
 use std::time::Duration;
 
-use super::fixture::{Fixture, LIMIT, play};
+use super::fixture::{Fixture, LIMIT, for_all_backends};
 use crate::process::{Address, FullPolicy, Mailbox, ProcessId, Reply, mailbox};
 use crate::registry::{Outcome, Registration, RegistryError, Removal, ViaCallError, ViaError};
 
-type Question = (u32, Reply<u32>);
+type Request = (u32, Reply<u32>);
 
 /// A process with a mailbox, registered under a name.
-async fn answerer(fixture: &Fixture, name: &'static str) -> ProcessId {
+async fn responder(fixture: &Fixture, name: &'static str) -> ProcessId {
     let registry = fixture.registry.clone();
-    let worker = fixture.beside_as(|own| async move {
-        let (address, mut mailbox) = mailbox::<Question>(4, FullPolicy::Reject);
-        let wanted = Registration::new("names", name, own).address(&address);
-        registry.register(wanted).await.unwrap();
+    let worker = fixture.spawn_with_id(|own| async move {
+        let (address, mut mailbox) = mailbox::<Request>(4, FullPolicy::Reject);
+        let registration = Registration::new("names", name, own).address(&address);
+        registry.register(registration).await.unwrap();
         while let Some((number, reply)) = mailbox.receive().await {
             reply.answer(number + 1);
         }
@@ -28,37 +28,37 @@ async fn answerer(fixture: &Fixture, name: &'static str) -> ProcessId {
 }
 
 #[test]
-fn a37_a_call_by_name_reaches_whoever_holds_it_and_nobody_is_an_error() {
-    play(|fixture| async move {
-        let via = fixture.registry.via::<Question>("names", "oracle");
+fn call_by_name_reaches_the_current_holder_or_fails() {
+    for_all_backends(|fixture| async move {
+        let via = fixture.registry.via::<Request>("names", "oracle");
         let nobody = via.call(LIMIT, |reply| (1, reply)).await;
         assert!(matches!(
             nobody,
             Err(ViaCallError::Registry(RegistryError::NotRegistered { .. }))
         ));
-        let first = answerer(&fixture, "oracle").await;
+        let first = responder(&fixture, "oracle").await;
         assert_eq!(via.call(LIMIT, |reply| (1, reply)).await.unwrap(), 2);
-        fixture.end(first).await;
+        fixture.kill(first).await;
         let nobody = via.call(LIMIT, |reply| (1, reply)).await;
         assert!(matches!(nobody, Err(ViaCallError::Registry(_))));
-        let second = answerer(&fixture, "oracle").await;
+        let second = responder(&fixture, "oracle").await;
         assert_ne!(first, second);
         assert_eq!(via.call(LIMIT, |reply| (2, reply)).await.unwrap(), 3);
     });
 }
 
 #[test]
-fn a37_what_could_not_be_sent_comes_back() {
-    play(|fixture| async move {
+fn failed_send_returns_the_message() {
+    for_all_backends(|fixture| async move {
         let via = fixture.registry.via::<u32>("names", "sink");
-        let refused = via.try_send(7).map_err(ViaError::into_message);
-        assert_eq!(refused, Err(7));
-        let refused = via.send_within(LIMIT, 8).await;
-        assert_eq!(refused.map_err(ViaError::into_message), Err(8));
-        let process = fixture.idler();
+        let rejected = via.try_send(7).map_err(ViaError::into_message);
+        assert_eq!(rejected, Err(7));
+        let rejected = via.send_within(LIMIT, 8).await;
+        assert_eq!(rejected.map_err(ViaError::into_message), Err(8));
+        let process = fixture.idle_process();
         let (address, mut mailbox) = mailbox::<u32>(1, FullPolicy::Wait);
-        let wanted = Registration::new("names", "sink", process).address(&address);
-        fixture.registry.register(wanted).await.unwrap();
+        let registration = Registration::new("names", "sink", process).address(&address);
+        fixture.registry.register(registration).await.unwrap();
         via.try_send(1).unwrap();
         assert!(matches!(via.try_send(2), Err(ViaError::Delivery(_))));
         let full = via.send_within(Duration::from_millis(5), 3).await;
@@ -70,13 +70,13 @@ fn a37_what_could_not_be_sent_comes_back() {
 }
 
 #[test]
-fn a_handle_comes_back_as_what_it_was_and_as_nothing_else() {
-    play(|fixture| async move {
-        let process = fixture.idler();
+fn address_is_returned_only_for_its_message_type() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
         let registry = &fixture.registry;
         let (address, mut mailbox) = mailbox::<u32>(1, FullPolicy::Reject);
-        let wanted = Registration::new("names", "a", process).address(&address);
-        registry.register(wanted).await.unwrap();
+        let registration = Registration::new("names", "a", process).address(&address);
+        registry.register(registration).await.unwrap();
         fixture.register("names", "bare", process).await;
         registry
             .address::<u32>("names", "a")

@@ -2,22 +2,22 @@
 
 use std::time::Duration;
 
-use super::fixture::{LIMIT, play};
+use super::fixture::{LIMIT, for_all_backends};
 use crate::event::{Event, SupervisionEvent};
 use crate::process::{ExitReason, ProcessId};
 use crate::registry::{Registration, RegistryError};
 use crate::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 
 #[test]
-fn c64_once_a_restart_is_seen_the_name_is_that_of_the_new_process() {
-    play(|fixture| async move {
+fn name_resolves_to_the_new_process_after_a_restart() {
+    for_all_backends(|fixture| async move {
         let registry = fixture.registry.clone();
         let child = ChildSpec::worker("server", move |context| {
             let registry = registry.clone();
             async move {
-                let wanted = Registration::new("names", "server", context.id());
+                let registration = Registration::new("names", "server", context.id());
                 registry
-                    .register(wanted)
+                    .register(registration)
                     .await
                     .map_err(|error| ExitReason::error(&error))?;
                 context.ready();
@@ -64,8 +64,8 @@ fn c64_once_a_restart_is_seen_the_name_is_that_of_the_new_process() {
         supervisor.stop(Duration::from_secs(60)).await.unwrap();
         assert_eq!(fixture.registry.whereis("names", "server"), Ok(None));
         let late = Registration::new("names", "server", held_by);
-        let refused = fixture.registry.register(late).await;
-        assert_eq!(refused, Err(RegistryError::NoProcess { process: held_by }));
+        let rejected = fixture.registry.register(late).await;
+        assert_eq!(rejected, Err(RegistryError::NoProcess { process: held_by }));
     });
 }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::faulty_backend::{Faults, FaultyBackend};
-use super::fixture::{Fixture, Kind, LIMIT, follow, play, play_faulty, told};
+use super::fixture::{Fixture, Kind, LIMIT, drain, follow, for_all_backends, on_faulty_backend};
 use crate::Label;
 use crate::event::RegistryEvent;
 use crate::process::{FullPolicy, mailbox};
@@ -30,15 +30,15 @@ fn failing() -> (Arc<Faults>, BackendSpec<TestRuntime>) {
 }
 
 #[test]
-fn a_switch_moves_names_groups_metadata_handles_and_values() {
-    play(|fixture| async move {
+fn switch_moves_names_groups_metadata_handles_and_values() {
+    for_all_backends(|fixture| async move {
         let registry = &fixture.registry;
-        let process = fixture.idler();
+        let process = fixture.idle_process();
         let (address, _mailbox) = mailbox::<u32>(1, FullPolicy::Wait);
         let metadata = Metadata::new().with("role", "leader");
-        let wanted = Registration::new("names", "a", process);
-        let wanted = wanted.metadata(metadata).address(&address);
-        registry.register(wanted).await.unwrap();
+        let registration = Registration::new("names", "a", process);
+        let registration = registration.metadata(metadata).address(&address);
+        registry.register(registration).await.unwrap();
         for _ in 0..2 {
             fixture.register("groups", "g", process).await;
         }
@@ -65,23 +65,23 @@ fn a_switch_moves_names_groups_metadata_handles_and_values() {
             assert_eq!(registry.held_by(process).len(), 2);
             assert_eq!(registry.audit(), Vec::<Label>::new());
         }
-        fixture.end(process).await;
+        fixture.kill(process).await;
         assert_eq!(registry.list("names"), Ok(Vec::new()));
         assert_eq!(registry.list("groups"), Ok(Vec::new()));
     });
 }
 
 #[test]
-fn a_first_backend_that_was_replaced_keeps_no_handle_alive() {
-    play_faulty(|fixture| async move {
+fn replaced_backend_keeps_no_handle_alive() {
+    on_faulty_backend(|fixture| async move {
         let node = &fixture.node;
         let registry = Registry::with_backend(node, "names", |host| {
             Replicated::new(host, node.runtime(), ReplicatedConfig::default()).unwrap()
         });
         registry.open_scope("s", Keys::Unique).await.unwrap();
         let (address, mut mailbox) = mailbox::<u32>(1, FullPolicy::Wait);
-        let wanted = Registration::new("s", "a", fixture.idler()).address(&address);
-        registry.register(wanted).await.unwrap();
+        let registration = Registration::new("s", "a", fixture.idle_process()).address(&address);
+        registry.register(registration).await.unwrap();
         drop(address);
         let memory = Kind::Memory.spec(fixture.faults.clone());
         registry.switch_to(memory, WITHIN).await.unwrap();
@@ -97,11 +97,11 @@ fn a_first_backend_that_was_replaced_keeps_no_handle_alive() {
 /// names still held.
 async fn live(fixture: Fixture, number: u64) -> Vec<Label> {
     let mut held: Vec<Label> = Vec::new();
-    let process = fixture.idler();
+    let process = fixture.idle_process();
     for step in 0..12_u64 {
         let name: Label = format!("{number}/{step}").into();
-        let wanted = Registration::new("names", &name, process);
-        fixture.registry.register(wanted).await.unwrap();
+        let registration = Registration::new("names", &name, process);
+        fixture.registry.register(registration).await.unwrap();
         held.push(name);
         if step % 3 == number % 3 {
             let removal = Removal::new("names", held.remove(0)).of(process);
@@ -116,22 +116,22 @@ async fn live(fixture: Fixture, number: u64) -> Vec<Label> {
         fixture.node.runtime().sleep(pause).await;
     }
     if number.is_multiple_of(2) {
-        fixture.end(process).await;
+        fixture.kill(process).await;
         held.clear();
     }
     held
 }
 
 #[test]
-fn nothing_is_lost_missed_or_told_twice_while_backends_change_under_load() {
-    play(|fixture| async move {
+fn switches_under_load_lose_and_duplicate_nothing() {
+    for_all_backends(|fixture| async move {
         let registry = fixture.registry.clone();
         let mut subscription = registry.watch("names", Query::all()).unwrap();
         let lives: Vec<_> = (1..5)
-            .map(|number| fixture.beside(live(fixture.clone(), number)))
+            .map(|number| fixture.spawn(live(fixture.clone(), number)))
             .collect();
         let (switching, faults) = (registry.clone(), fixture.faults.clone());
-        let switches = fixture.beside(async move {
+        let switches = fixture.spawn(async move {
             for kind in [Kind::Memory, Kind::Partitioned, Kind::Faulty].repeat(4) {
                 let spec = kind.spec(faults.clone());
                 switching.switch_to(spec, WITHIN).await.unwrap();
@@ -143,12 +143,12 @@ fn nothing_is_lost_missed_or_told_twice_while_backends_change_under_load() {
         let mut table = Vec::new();
         for life in lives {
             expected.extend(life.result().await.unwrap());
-            follow(&mut table, told(&mut subscription));
+            follow(&mut table, drain(&mut subscription));
         }
         switches.result().await.unwrap();
         expected.sort();
         assert_eq!(registry.names("names").unwrap(), expected);
-        follow(&mut table, told(&mut subscription));
+        follow(&mut table, drain(&mut subscription));
         table.sort_by(|one, other| one.key.cmp(&other.key));
         assert_eq!(registry.list("names").unwrap(), table);
         assert_eq!(registry.audit(), Vec::<Label>::new());
@@ -156,10 +156,10 @@ fn nothing_is_lost_missed_or_told_twice_while_backends_change_under_load() {
 }
 
 #[test]
-fn a_backend_that_cannot_take_over_leaves_the_one_before_in_charge() {
-    play(|fixture| async move {
+fn failed_import_keeps_the_old_backend() {
+    for_all_backends(|fixture| async move {
         let registry = &fixture.registry;
-        let process = fixture.idler();
+        let process = fixture.idle_process();
         fixture.register("names", "a", process).await;
         let before = registry.backend_kind();
         let mut refusals = 0;
@@ -171,29 +171,29 @@ fn a_backend_that_cannot_take_over_leaves_the_one_before_in_charge() {
         for number in 0..3 {
             let (faults, spec) = failing();
             fault(&faults, number);
-            let refused = registry.switch_to(spec, WITHIN).await;
+            let rejected = registry.switch_to(spec, WITHIN).await;
             let as_expected = match number {
-                0 => matches!(refused, Err(SwitchError::Import(_))),
-                1 => matches!(refused, Err(SwitchError::Incomplete { .. })),
-                _ => matches!(refused, Err(SwitchError::Panicked { .. })),
+                0 => matches!(rejected, Err(SwitchError::Import(_))),
+                1 => matches!(rejected, Err(SwitchError::Incomplete { .. })),
+                _ => matches!(rejected, Err(SwitchError::Panicked { .. })),
             };
-            assert!(as_expected, "{refused:?}");
+            assert!(as_expected, "{rejected:?}");
             assert_eq!(registry.backend_kind(), before);
             assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
             refusals += 1;
             let name = refusals.to_string();
             fixture.register("names", &name, process).await;
         }
-        let facts = fixture.facts().into_iter();
-        let refused = facts.filter_map(|fact| {
-            if let RegistryEvent::SwitchRefused { from, to, .. } = fact {
+        let events = fixture.events().into_iter();
+        let rejected = events.filter_map(|event| {
+            if let RegistryEvent::SwitchRefused { from, to, .. } = event {
                 Some((from, to))
             } else {
                 None
             }
         });
-        let refused: Vec<_> = refused.collect();
-        assert_eq!(refused, vec![(before.into(), "failing".into()); 3]);
+        let rejected: Vec<_> = rejected.collect();
+        assert_eq!(rejected, vec![(before.into(), "failing".into()); 3]);
         let (_, spec) = failing();
         registry.switch_to(spec, WITHIN).await.unwrap();
         assert_eq!(registry.names("names").unwrap().len(), 4);
@@ -201,30 +201,30 @@ fn a_backend_that_cannot_take_over_leaves_the_one_before_in_charge() {
 }
 
 #[test]
-fn a_backend_that_cannot_say_what_it_holds_is_not_replaced() {
-    play_faulty(|fixture| async move {
-        let process = fixture.idler();
+fn failed_export_keeps_the_old_backend() {
+    on_faulty_backend(|fixture| async move {
+        let process = fixture.idle_process();
         fixture.register("names", "a", process).await;
         fixture.faults.no_export.store(true, Ordering::SeqCst);
         let spec = Kind::Memory.spec(fixture.faults.clone());
-        let refused = fixture.registry.switch_to(spec, WITHIN).await;
-        assert!(matches!(refused, Err(SwitchError::Export(_))));
+        let rejected = fixture.registry.switch_to(spec, WITHIN).await;
+        assert!(matches!(rejected, Err(SwitchError::Export(_))));
         assert_eq!(fixture.registry.backend_kind(), "faulty");
         assert_eq!(fixture.registry.whereis("names", "a"), Ok(Some(process)));
     });
 }
 
 #[test]
-fn changes_under_way_are_waited_for_within_the_limit_and_new_ones_wait_at_the_gate() {
-    play_faulty(|fixture| async move {
-        let process = fixture.idler();
+fn switch_waits_for_in_flight_writes_and_blocks_new_ones() {
+    on_faulty_backend(|fixture| async move {
+        let process = fixture.idle_process();
         let runtime = fixture.node.runtime().clone();
         let register = |name: &'static str| {
             let registry = fixture.registry.clone().with_limit(LIMIT * 10);
-            fixture.beside(async move {
-                let wanted = Registration::new("names", name, process);
+            fixture.spawn(async move {
+                let registration = Registration::new("names", name, process);
                 registry
-                    .register(wanted)
+                    .register(registration)
                     .await
                     .map(|registered| registered.fresh)
             })
@@ -234,17 +234,17 @@ fn changes_under_way_are_waited_for_within_the_limit_and_new_ones_wait_at_the_ga
         runtime.sleep(Duration::from_millis(1)).await;
         let limit = Duration::from_millis(100);
         let spec = Kind::Memory.spec(fixture.faults.clone());
-        let refused = fixture
+        let rejected = fixture
             .registry
             .switch_to(spec, SwitchOptions::within(limit))
             .await;
         let underway = SwitchError::Underway { changes: 1, limit };
-        assert_eq!(refused, Err(underway));
+        assert_eq!(rejected, Err(underway));
         assert_eq!(fixture.registry.backend_kind(), "faulty");
 
         let registry = fixture.registry.clone();
         let spec = Kind::Memory.spec(fixture.faults.clone());
-        let switch = fixture.beside(async move { registry.switch_to(spec, WITHIN).await.is_ok() });
+        let switch = fixture.spawn(async move { registry.switch_to(spec, WITHIN).await.is_ok() });
         runtime.sleep(Duration::from_millis(1)).await;
         let gated = register("gated");
         let short = fixture.registry.clone().with_limit(limit);
@@ -256,7 +256,7 @@ fn changes_under_way_are_waited_for_within_the_limit_and_new_ones_wait_at_the_ga
             fixture.registry.whereis("names", "early"),
             Ok(Some(process))
         );
-        fixture.end(fixture.idler()).await;
+        fixture.kill(fixture.idle_process()).await;
         assert_eq!(fixture.registry.whereis("names", "gated"), Ok(None));
         fixture.faults.late(false);
         assert_eq!(early.result().await, Some(Ok(true)));
@@ -268,22 +268,22 @@ fn changes_under_way_are_waited_for_within_the_limit_and_new_ones_wait_at_the_ga
 }
 
 #[test]
-fn a_switch_that_is_cancelled_opens_the_gate_again() {
-    play_faulty(|fixture| async move {
-        let process = fixture.idler();
+fn cancelled_switch_unblocks_writes() {
+    on_faulty_backend(|fixture| async move {
+        let process = fixture.idle_process();
         let runtime = fixture.node.runtime().clone();
         fixture.faults.late(true);
         let registry = fixture.registry.clone();
-        let early = fixture.beside(async move {
-            let wanted = Registration::new("names", "early", process);
-            registry.register(wanted).await.is_ok()
+        let early = fixture.spawn(async move {
+            let registration = Registration::new("names", "early", process);
+            registry.register(registration).await.is_ok()
         });
         runtime.sleep(Duration::from_millis(1)).await;
         let registry = fixture.registry.clone();
         let spec = Kind::Memory.spec(fixture.faults.clone());
-        let switch = fixture.beside(async move { registry.switch_to(spec, WITHIN).await.is_ok() });
+        let switch = fixture.spawn(async move { registry.switch_to(spec, WITHIN).await.is_ok() });
         runtime.sleep(Duration::from_millis(1)).await;
-        fixture.end(switch.process).await;
+        fixture.kill(switch.process).await;
         fixture.faults.late(false);
         fixture.register("names", "late", process).await;
         assert_eq!(early.result().await, Some(true));
@@ -292,29 +292,29 @@ fn a_switch_that_is_cancelled_opens_the_gate_again() {
 }
 
 #[test]
-fn switches_happen_one_after_the_other() {
-    play(|fixture| async move {
-        let process = fixture.idler();
+fn concurrent_switches_are_serialized() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
         fixture.register("names", "a", process).await;
         let first = fixture.registry.backend_kind();
         let switches = [Kind::Memory, Kind::Faulty, Kind::Partitioned, Kind::Memory];
         let switches = switches.map(|kind| {
             let (registry, spec) = (fixture.registry.clone(), kind.spec(fixture.faults.clone()));
-            fixture.beside(async move { registry.switch_to(spec, WITHIN).await.is_ok() })
+            fixture.spawn(async move { registry.switch_to(spec, WITHIN).await.is_ok() })
         });
         for switch in switches {
             assert_eq!(switch.result().await, Some(true));
         }
-        let mut in_charge = Label::from(first);
+        let mut active = Label::from(first);
         let mut count = 0;
-        for fact in fixture.facts() {
-            if let RegistryEvent::BackendSwitched { from, to, .. } = fact {
-                assert_eq!(from, in_charge);
-                in_charge = to;
+        for event in fixture.events() {
+            if let RegistryEvent::BackendSwitched { from, to, .. } = event {
+                assert_eq!(from, active);
+                active = to;
                 count += 1;
             }
         }
-        assert_eq!((count, &*in_charge), (4, fixture.registry.backend_kind()));
+        assert_eq!((count, &*active), (4, fixture.registry.backend_kind()));
         assert_eq!(fixture.registry.whereis("names", "a"), Ok(Some(process)));
     });
 }

@@ -9,7 +9,7 @@ use std::thread::{self, Thread};
 use std::time::Duration;
 
 use super::faulty_backend::{Faults, FaultyBackend};
-use super::fixture::{Fixture, Kind, LIMIT, follow, play_some, told};
+use super::fixture::{Fixture, Kind, LIMIT, drain, follow, for_seeds};
 use crate::Label;
 use crate::process::{ExitHook as _, ProcessId};
 use crate::registry::change::Change;
@@ -47,8 +47,8 @@ fn write(registry: &Registry<TestRuntime>, writer: usize, process: ProcessId) ->
             let removal = Removal::new("names", held.remove(at)).of(process);
             block_on(registry.unregister(removal)).unwrap();
         } else {
-            let wanted = Registration::new("names", &name, process);
-            assert!(block_on(registry.register(wanted)).unwrap().fresh);
+            let registration = Registration::new("names", &name, process);
+            assert!(block_on(registry.register(registration)).unwrap().fresh);
             let found = registry.whereis("names", &name);
             assert_eq!(found, Ok(Some(process)), "{name} was lost");
             held.push(name);
@@ -73,7 +73,7 @@ impl Follower {
     }
 
     fn catch_up(&mut self) {
-        follow(&mut self.table, told(&mut self.subscription));
+        follow(&mut self.table, drain(&mut self.subscription));
     }
 
     fn names(mut self) -> Vec<Label> {
@@ -90,7 +90,7 @@ impl Follower {
 
 /// Runs writers, short-lived watchers and switches concurrently.
 fn at_the_same_time(fixture: &Fixture, switching: bool) {
-    let processes: Vec<_> = (0..3).map(|_| fixture.idler()).collect();
+    let processes: Vec<_> = (0..3).map(|_| fixture.idle_process()).collect();
     let (registry, done) = (&fixture.registry, &AtomicBool::new(false));
     let constant = Follower::new(registry);
     let held = thread::scope(|scope| {
@@ -128,24 +128,24 @@ fn at_the_same_time(fixture: &Fixture, switching: bool) {
 }
 
 #[test]
-fn watchers_that_come_and_go_find_no_gap_while_many_threads_write() {
-    play_some(12, |fixture| async move {
+fn watchers_see_no_gap_while_threads_write() {
+    for_seeds(12, |fixture| async move {
         at_the_same_time(&fixture, false);
     });
 }
 
 #[test]
-fn nothing_is_lost_while_the_backend_changes_under_many_threads() {
-    play_some(12, |fixture| async move {
+fn switches_lose_nothing_while_threads_write() {
+    for_seeds(12, |fixture| async move {
         at_the_same_time(&fixture, true);
     });
 }
 
 #[test]
-fn an_end_while_the_data_move_is_missed_by_neither_backend() {
-    play_some(3, |fixture| async move {
+fn exit_during_import_reaches_the_new_backend() {
+    for_seeds(3, |fixture| async move {
         let registry = &fixture.registry;
-        let (ending, living) = (fixture.idler(), fixture.idler());
+        let (ending, living) = (fixture.idle_process(), fixture.idle_process());
         fixture.register("names", "a", ending).await;
         fixture.register("names", "b", living).await;
         let faults = Arc::new(Faults::default());

@@ -1,6 +1,6 @@
 //! Tests of subscriptions.
 
-use super::fixture::{Fixture, LIMIT, follow, play, play_faulty, told};
+use super::fixture::{Fixture, LIMIT, drain, follow, for_all_backends, on_faulty_backend};
 use crate::event::RegistryEvent;
 use crate::registry::change::Change;
 use crate::registry::entry::Entry;
@@ -13,7 +13,7 @@ use crate::runtime::timeout;
 
 /// Summarizes notices: `=name` in a snapshot, `!name` in a new snapshot after an overflow,
 /// `+name`, `~name` and `-name` for changes; a bar follows each notice.
-fn spell(notices: Vec<Notice>) -> String {
+fn summarize(notices: Vec<Notice>) -> String {
     let names = |sign: char, entries: Vec<Entry>| -> String {
         let names = entries
             .iter()
@@ -39,26 +39,26 @@ fn spell(notices: Vec<Notice>) -> String {
     spelled.map(|text| text + "|").collect()
 }
 
-fn news(subscription: &mut Subscription) -> String {
-    spell(told(subscription))
+fn drain_summary(subscription: &mut Subscription) -> String {
+    summarize(drain(subscription))
 }
 
 #[test]
-fn a31_adding_a_filter_twice_is_adding_it_once_and_removing_it_is_complete() {
-    play(|fixture| async move {
-        let process = fixture.idler();
+fn removed_filter_drops_its_queued_notices() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
         let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
         subscription.add("names", Query::all()).unwrap();
         subscription.add("names", Query::all().name("b")).unwrap();
-        assert_eq!(news(&mut subscription), "||");
+        assert_eq!(drain_summary(&mut subscription), "||");
         fixture.register("names", "a", process).await;
         fixture.register("names", "b", process).await;
         // Queued notices that match only the removed filter are dropped too.
         assert!(subscription.remove("names", &Query::all()));
         assert!(!subscription.remove("names", &Query::all()));
-        assert_eq!(news(&mut subscription), "+b|");
+        assert_eq!(drain_summary(&mut subscription), "+b|");
         fixture.register("names", "c", process).await;
-        assert_eq!(news(&mut subscription), "");
+        assert_eq!(drain_summary(&mut subscription), "");
         assert_eq!(fixture.registry.filter_count(), 1);
         drop(subscription);
         assert_eq!(fixture.registry.filter_count(), 0);
@@ -66,9 +66,9 @@ fn a31_adding_a_filter_twice_is_adding_it_once_and_removing_it_is_complete() {
 }
 
 #[test]
-fn an_update_through_which_an_entry_stops_to_match_is_told_and_others_are_not() {
-    play(|fixture| async move {
-        let process = fixture.idler();
+fn update_is_delivered_only_if_the_old_or_new_entry_matches() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
         fixture.register("names", "a", process).await;
         let query = Query::all().is("tier", 1);
         let mut subscription = fixture.registry.watch("names", query).unwrap();
@@ -77,16 +77,16 @@ fn an_update_through_which_an_entry_stops_to_match_is_told_and_others_are_not() 
             let update = Update::new("names", "a", MetadataUpdate::Replace(metadata));
             fixture.registry.update(update).await.unwrap();
         }
-        assert_eq!(news(&mut subscription), "|~a|~a|");
-        fixture.end(process).await;
-        assert_eq!(news(&mut subscription), "");
+        assert_eq!(drain_summary(&mut subscription), "|~a|~a|");
+        fixture.kill(process).await;
+        assert_eq!(drain_summary(&mut subscription), "");
     });
 }
 
 #[test]
-fn a_subscriber_that_is_too_slow_gets_a_fresh_snapshot_and_never_stops_a_writer() {
-    play(|fixture| async move {
-        let process = fixture.idler();
+fn lagging_subscriber_resyncs_without_blocking_writers() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
         let mut slow = fixture.registry.watch("names", Query::all()).unwrap();
         slow.add("names", Query::all().name("0")).unwrap();
         for round in 0..3 {
@@ -100,7 +100,7 @@ fn a_subscriber_that_is_too_slow_gets_a_fresh_snapshot_and_never_stops_a_writer(
                 }
             }
         }
-        let notices = told(&mut slow);
+        let notices = drain(&mut slow);
         let missed: Vec<_> = notices
             .iter()
             .map(|notice| match notice {
@@ -110,11 +110,11 @@ fn a_subscriber_that_is_too_slow_gets_a_fresh_snapshot_and_never_stops_a_writer(
             .collect();
         assert_eq!(missed, [(1_025, 3 * 1_025), (1, 0)]);
         fixture.register("names", "later", process).await;
-        assert_eq!(news(&mut slow), "+later|");
+        assert_eq!(drain_summary(&mut slow), "+later|");
         let resyncs: Vec<_> = fixture
-            .facts()
+            .events()
             .into_iter()
-            .filter(|fact| matches!(fact, RegistryEvent::WatcherResynced { .. }))
+            .filter(|event| matches!(event, RegistryEvent::WatcherResynced { .. }))
             .collect();
         assert_eq!(
             resyncs,
@@ -127,18 +127,18 @@ fn a_subscriber_that_is_too_slow_gets_a_fresh_snapshot_and_never_stops_a_writer(
 }
 
 #[test]
-fn whoever_follows_a_watch_from_any_instant_has_what_the_registry_has() {
-    play(|fixture| async move {
+fn watch_started_at_any_time_converges_to_the_registry() {
+    for_all_backends(|fixture| async move {
         let mut writers = Vec::new();
         for writer in 0..3 {
             let fixture = fixture.clone();
             let registry = fixture.registry.clone();
-            let process = fixture.idler();
-            writers.push(fixture.beside(async move {
+            let process = fixture.idle_process();
+            writers.push(fixture.spawn(async move {
                 for step in 0..20 {
                     let name = ((step * 7 + writer * 3) % 10).to_string();
-                    let wanted = Registration::new("names", &*name, process);
-                    if registry.register(wanted).await.is_err() {
+                    let registration = Registration::new("names", &*name, process);
+                    if registry.register(registration).await.is_err() {
                         let removal = Removal::new("names", &*name);
                         registry.unregister(removal).await.map(drop).unwrap_or(());
                     }
@@ -151,7 +151,7 @@ fn whoever_follows_a_watch_from_any_instant_has_what_the_registry_has() {
             }));
         }
         let registry = fixture.registry.clone();
-        let follower = fixture.beside(async move {
+        let follower = fixture.spawn(async move {
             let mut subscription = registry.watch("names", Query::all()).unwrap();
             let mut table = Vec::new();
             let quiet = std::time::Duration::from_secs(1);
@@ -171,9 +171,9 @@ fn whoever_follows_a_watch_from_any_instant_has_what_the_registry_has() {
 }
 
 #[test]
-fn a_filter_that_missed_something_makes_up_for_it_although_another_one_never_rests() {
-    play(|fixture| async move {
-        let process = fixture.idler();
+fn lagging_filter_resyncs_while_another_stays_busy() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
         let mut slow = fixture.registry.watch("names", Query::all()).unwrap();
         slow.add("groups", Query::all()).unwrap();
         for name in 0..1_025 {
@@ -187,21 +187,21 @@ fn a_filter_that_missed_something_makes_up_for_it_although_another_one_never_res
                 .register("names", &format!("later {name}"), process)
                 .await;
         }
-        assert!(spell(heard).contains("|!missed|"));
+        assert!(summarize(heard).contains("|!missed|"));
     });
 }
 
 #[test]
-fn a07_the_subscriptions_of_a_process_end_with_it() {
-    play(|fixture| async move {
-        let (process, other) = (fixture.idler(), fixture.idler());
+fn tied_subscription_ends_with_its_process() {
+    for_all_backends(|fixture| async move {
+        let (process, other) = (fixture.idle_process(), fixture.idle_process());
         let subscription = fixture.registry.watch("names", Query::all()).unwrap();
         let mut subscription = subscription.tied_to(process).unwrap();
         fixture.register("names", "a", other).await;
-        fixture.end(process).await;
+        fixture.kill(process).await;
         assert_eq!(fixture.registry.filter_count(), 0);
         fixture.register("names", "b", other).await;
-        assert_eq!(news(&mut subscription), "|+a|");
+        assert_eq!(drain_summary(&mut subscription), "|+a|");
         assert_eq!(subscription.next().await, None);
         let late = fixture.registry.watch("names", Query::all()).unwrap();
         assert!(late.tied_to(process).is_err());
@@ -210,9 +210,9 @@ fn a07_the_subscriptions_of_a_process_end_with_it() {
 }
 
 #[test]
-fn a_subscription_outlives_its_scope() {
-    play(|fixture| async move {
-        let process = fixture.idler();
+fn subscription_outlives_its_scope() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
         fixture.register("names", "a", process).await;
         let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
         fixture.registry.close_scope("names").await.unwrap();
@@ -223,7 +223,7 @@ fn a_subscription_outlives_its_scope() {
             .await
             .unwrap();
         fixture.register("names", "b", process).await;
-        assert_eq!(news(&mut subscription), "=a|-a|+b|");
+        assert_eq!(drain_summary(&mut subscription), "=a|-a|+b|");
         // The subscriber lags, and the scope is gone by its next read.
         for _ in 0..600 {
             fixture.register("names", "c", process).await;
@@ -231,39 +231,39 @@ fn a_subscription_outlives_its_scope() {
             fixture.registry.unregister(removal).await.unwrap();
         }
         fixture.registry.close_scope("names").await.unwrap();
-        assert_eq!(news(&mut subscription), "|");
+        assert_eq!(drain_summary(&mut subscription), "|");
         fixture
             .registry
             .open_scope("names", Keys::Unique)
             .await
             .unwrap();
         fixture.register("names", "d", process).await;
-        assert_eq!(news(&mut subscription), "+d|");
+        assert_eq!(drain_summary(&mut subscription), "+d|");
     });
 }
 
 #[test]
-fn a_dropped_wait_takes_no_notice() {
-    play(|fixture: Fixture| async move {
-        let process = fixture.idler();
+fn dropped_next_consumes_no_notice() {
+    for_all_backends(|fixture: Fixture| async move {
+        let process = fixture.idle_process();
         let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
-        assert_eq!(news(&mut subscription), "|");
+        assert_eq!(drain_summary(&mut subscription), "|");
         let runtime = fixture.node.runtime().clone();
         let waited = timeout(&runtime, LIMIT, subscription.next()).await;
         assert!(waited.is_err());
         fixture.register("names", "a", process).await;
-        assert_eq!(news(&mut subscription), "+a|");
+        assert_eq!(drain_summary(&mut subscription), "+a|");
     });
 }
 
 #[test]
-fn what_changes_right_after_the_snapshot_is_told() {
-    play_faulty(|fixture| async move {
-        let process = fixture.idler();
+fn change_right_after_the_snapshot_is_delivered() {
+    on_faulty_backend(|fixture| async move {
+        let process = fixture.idle_process();
         fixture.register("names", "a", process).await;
         let next = (Key::new("names", "b"), process);
         *fixture.faults.after_snapshot.lock().unwrap() = Some(next);
         let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
-        assert_eq!(news(&mut subscription), "=a|+b|");
+        assert_eq!(drain_summary(&mut subscription), "=a|+b|");
     });
 }

@@ -13,41 +13,41 @@ use crate::supervision::{
 };
 
 /// The supervisor that a child calls, once it is known.
-type Above = Arc<OnceLock<SupervisorRef<Rt>>>;
+type Parent = Arc<OnceLock<SupervisorRef<Rt>>>;
 
 /// The results that callers received.
-type Told<T> = Arc<Mutex<Vec<T>>>;
+type Results<T> = Arc<Mutex<Vec<T>>>;
 
 fn one_for_one() -> SupervisorSpec<Rt> {
     SupervisorSpec::new(Strategy::OneForOne).intensity(1000, seconds(1))
 }
 
 /// Starts a supervisor and publishes its handle.
-async fn start_above(
+async fn start_parent(
     node: &Node<Rt>,
-    above: &Above,
+    parent: &Parent,
     spec: SupervisorSpec<Rt>,
 ) -> SupervisorRef<Rt> {
     let supervisor = start(node, spec).await;
-    above.set(supervisor.clone()).unwrap();
+    parent.set(supervisor.clone()).unwrap();
     supervisor
 }
 
 /// A child that does `work` between its second start and its acknowledgement, which must
 /// take no time.
-fn works_in_its_restart<W, F>(above: &Above, work: W) -> ChildSpec<Rt>
+fn works_in_its_restart<W, F>(parent: &Parent, work: W) -> ChildSpec<Rt>
 where
     W: Fn(SupervisorRef<Rt>) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = ()> + Send + 'static,
 {
-    let above = above.clone();
+    let parent = parent.clone();
     ChildSpec::worker("asks", move |context: Context<Rt>| {
-        let (above, work) = (above.clone(), work.clone());
+        let (parent, work) = (parent.clone(), work.clone());
         async move {
-            if let Some(above) = above.get() {
-                let begun = context.runtime().now();
-                work(above.clone()).await;
-                assert_eq!(context.runtime().now(), begun);
+            if let Some(parent) = parent.get() {
+                let started_at = context.runtime().now();
+                work(parent.clone()).await;
+                assert_eq!(context.runtime().now(), started_at);
             }
             context.ready();
             std::future::pending::<()>().await;
@@ -75,151 +75,151 @@ where
 
 /// Requests every kind of change; each must be rejected because the supervisor is waiting
 /// for the caller.
-async fn every_change_is_refused(above: SupervisorRef<Rt>) {
-    let refused = CallError::WouldDeadlock;
-    let started = above.start_child(idle("new")).await.map(drop);
-    assert_eq!(started, Err(StartChildError::Call(refused)));
-    let started = above.restart_child("other").await.map(drop);
-    assert_eq!(started, Err(RestartChildError::Call(refused)));
-    let restarted = above.restart_group("other").await;
-    assert_eq!(restarted, Err(RestartGroupError::Call(refused)));
-    let stopped = above.terminate_child("other").await;
-    assert_eq!(stopped, Err(TerminateChildError::Call(refused)));
-    let deleted = above.delete_child("other").await;
-    assert_eq!(deleted, Err(DeleteChildError::Call(refused)));
-    let reconfigured = above.reconfigure(one_for_one().flags()).await;
-    assert_eq!(reconfigured, Err(ReconfigureError::Call(refused)));
-    let upgraded = above.upgrade(one_for_one()).await;
-    assert_eq!(upgraded, Err(ReconfigureError::Call(refused)));
+async fn assert_changes_rejected(parent: SupervisorRef<Rt>) {
+    let rejected = CallError::WouldDeadlock;
+    let started = parent.start_child(idle("new")).await.map(drop);
+    assert_eq!(started, Err(StartChildError::Call(rejected)));
+    let started = parent.restart_child("other").await.map(drop);
+    assert_eq!(started, Err(RestartChildError::Call(rejected)));
+    let restarted = parent.restart_group("other").await;
+    assert_eq!(restarted, Err(RestartGroupError::Call(rejected)));
+    let stopped = parent.terminate_child("other").await;
+    assert_eq!(stopped, Err(TerminateChildError::Call(rejected)));
+    let deleted = parent.delete_child("other").await;
+    assert_eq!(deleted, Err(DeleteChildError::Call(rejected)));
+    let reconfigured = parent.reconfigure(one_for_one().flags()).await;
+    assert_eq!(reconfigured, Err(ReconfigureError::Call(rejected)));
+    let upgraded = parent.upgrade(one_for_one()).await;
+    assert_eq!(upgraded, Err(ReconfigureError::Call(rejected)));
     // Read-only calls succeed.
-    above.count_children().await.unwrap();
+    parent.count_children().await.unwrap();
 }
 
 #[test]
-fn a_child_that_asks_for_a_change_in_its_start_is_refused_at_once_and_keeps_nobody_waiting() {
-    story(|node| async move {
-        let above = Above::default();
-        let asks = works_in_its_restart(&above, every_change_is_refused);
-        let spec = one_for_one().child(asks).child(idle("other"));
-        let supervisor = start_above(&node, &above, spec).await;
+fn changes_requested_during_start_fail_without_blocking() {
+    for_all_seeds(|node| async move {
+        let parent = Parent::default();
+        let caller = works_in_its_restart(&parent, assert_changes_rejected);
+        let spec = one_for_one().child(caller).child(idle("other"));
+        let supervisor = start_parent(&node, &parent, spec).await;
         let other = process(&supervisor, "other").await;
-        let begun = node.runtime().now();
+        let started_at = node.runtime().now();
         node.kill(process(&supervisor, "asks").await);
         // Another caller waits for the same start, and is served after it.
         supervisor.start_child(idle("outer")).await.unwrap();
         while status(&supervisor, "asks").await != ChildStatus::Running {
-            pass(&node, std::time::Duration::ZERO).await;
+            sleep(&node, std::time::Duration::ZERO).await;
         }
-        assert_eq!(node.runtime().now(), begun);
+        assert_eq!(node.runtime().now(), started_at);
         assert_eq!(process(&supervisor, "other").await, other);
     });
 }
 
 #[test]
-fn a_child_that_asks_for_a_change_in_its_stop_is_refused_at_once() {
-    story(|node| async move {
-        let above = Above::default();
-        let place = above.clone();
-        let asks = works_in_its_stop("asks", move |_| {
-            every_change_is_refused(place.get().unwrap().clone())
+fn changes_requested_during_stop_fail_immediately() {
+    for_all_seeds(|node| async move {
+        let parent = Parent::default();
+        let slot = parent.clone();
+        let caller = works_in_its_stop("asks", move |_| {
+            assert_changes_rejected(slot.get().unwrap().clone())
         });
-        let spec = one_for_one().child(asks).child(idle("other"));
-        let supervisor = start_above(&node, &above, spec).await;
-        let begun = node.runtime().now();
+        let spec = one_for_one().child(caller).child(idle("other"));
+        let supervisor = start_parent(&node, &parent, spec).await;
+        let started_at = node.runtime().now();
         supervisor.terminate_child("asks").await.unwrap();
-        assert_eq!(node.runtime().now(), begun);
+        assert_eq!(node.runtime().now(), started_at);
         process(&supervisor, "other").await;
     });
 }
 
 #[test]
-fn a_call_that_waits_when_its_caller_is_to_be_stopped_is_refused_then() {
-    story(|node| async move {
+fn queued_call_fails_once_its_caller_must_stop() {
+    for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
-        let (above, told) = (Above::default(), Told::default());
-        let (place, answers) = (above.clone(), told.clone());
-        let asks = ChildSpec::worker("asks", move |context: Context<Rt>| {
-            let (above, answers) = (place.clone(), answers.clone());
+        let (parent, results) = (Parent::default(), Results::default());
+        let (slot, writer) = (parent.clone(), results.clone());
+        let caller = ChildSpec::worker("asks", move |context: Context<Rt>| {
+            let (parent, writer) = (slot.clone(), writer.clone());
             async move {
                 context.runtime().sleep(seconds(3)).await;
-                let answer = above.get().unwrap().start_child(idle("new")).await;
-                answers.lock().unwrap().push(answer.map(drop));
+                let result = parent.get().unwrap().start_child(idle("new")).await;
+                writer.lock().unwrap().push(result.map(drop));
             }
         });
-        let asks = asks.trap_exit(true).shutdown(ShutdownPolicy::Infinite);
+        let caller = caller.trap_exit(true).shutdown(ShutdownPolicy::Infinite);
         let spec = one_for_one()
             .child(starts.child("slow", &control))
-            .child(asks);
-        let supervisor = start_above(&node, &above, spec).await;
+            .child(caller);
+        let supervisor = start_parent(&node, &parent, spec).await;
         starts.plan("slow", &[Start::Ready(seconds(10))]);
         control.end("slow", crash());
-        pass(&node, seconds(1)).await;
+        sleep(&node, seconds(1)).await;
         // Both wait for the slow start: first the stop, then the call from the child being
         // stopped.
         supervisor.terminate_child("asks").await.unwrap();
         assert_eq!(node.runtime().now().0, 10_000_000_000);
-        let refused = StartChildError::Call(CallError::WouldDeadlock);
-        assert_eq!(*told.lock().unwrap(), [Err(refused)]);
+        let rejected = StartChildError::Call(CallError::WouldDeadlock);
+        assert_eq!(*results.lock().unwrap(), [Err(rejected)]);
     });
 }
 
 #[test]
-fn a_child_that_stops_or_restarts_itself_is_answered_and_goes_on_to_be_stopped() {
+fn child_that_stops_or_restarts_itself_gets_an_error_and_is_stopped() {
     for restarts in [false, true] {
-        story(|node| async move {
-            let above = Above::default();
-            let place = above.clone();
+        for_all_seeds(|node| async move {
+            let parent = Parent::default();
+            let slot = parent.clone();
             let child = ChildSpec::worker("self", move |context: Context<Rt>| {
-                let above = place.clone();
+                let parent = slot.clone();
                 async move {
                     context.runtime().sleep(seconds(1)).await;
-                    let above = above.get().unwrap();
-                    let refused = CallError::WouldDeadlock;
+                    let parent = parent.get().unwrap();
+                    let rejected = CallError::WouldDeadlock;
                     if restarts {
-                        let answer = above.restart_group("self").await;
-                        assert_eq!(answer, Err(RestartGroupError::Call(refused)));
+                        let result = parent.restart_group("self").await;
+                        assert_eq!(result, Err(RestartGroupError::Call(rejected)));
                     } else {
-                        let answer = above.terminate_child("self").await;
-                        assert_eq!(answer, Err(TerminateChildError::Call(refused)));
+                        let result = parent.terminate_child("self").await;
+                        assert_eq!(result, Err(TerminateChildError::Call(rejected)));
                     }
                     context.exit_requested().await;
                 }
             });
             let child = child.trap_exit(true).shutdown(ShutdownPolicy::Infinite);
-            let supervisor = start_above(&node, &above, one_for_one().child(child)).await;
-            let mut news = News::of(&node);
-            pass(&node, millis(1500)).await;
-            let story = if restarts {
+            let supervisor = start_parent(&node, &parent, one_for_one().child(child)).await;
+            let mut cursor = EventCursor::of(&node);
+            sleep(&node, millis(1500)).await;
+            let expected = if restarts {
                 ".self -self +self"
             } else {
                 ".self -self"
             };
-            assert_eq!(news.read(), story);
+            assert_eq!(cursor.read(), expected);
             supervisor.terminate_child("self").await.unwrap();
         });
     }
 }
 
 #[test]
-fn who_is_awaited_through_a_nested_supervisor_is_refused_and_who_is_not_is_served() {
-    story(|node| async move {
+fn only_descendants_that_the_supervisor_awaits_are_rejected() {
+    for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
-        let (above, told) = (Above::default(), Told::default());
-        let asks = works_in_its_restart(&above, |above| async move {
-            let refused = above.start_child(idle("new")).await.map(drop);
+        let (parent, results) = (Parent::default(), Results::default());
+        let caller = works_in_its_restart(&parent, |parent| async move {
+            let rejected = parent.start_child(idle("new")).await.map(drop);
             assert_eq!(
-                refused,
+                rejected,
                 Err(StartChildError::Call(CallError::WouldDeadlock))
             );
         });
-        let (place, answers) = (above.clone(), told.clone());
+        let (slot, writer) = (parent.clone(), results.clone());
         // Its supervisor is not waiting for this child, so its call may block.
         let free = ChildSpec::worker("free", move |_context: Context<Rt>| {
-            let (above, answers) = (place.clone(), answers.clone());
+            let (parent, writer) = (slot.clone(), writer.clone());
             async move {
-                if let Some(above) = above.get() {
-                    let answer = above.start_child(idle("free's")).await;
-                    answers.lock().unwrap().push(answer.map(drop));
+                if let Some(parent) = parent.get() {
+                    let result = parent.start_child(idle("free's")).await;
+                    writer.lock().unwrap().push(result.map(drop));
                 }
                 std::future::pending::<()>().await;
             }
@@ -227,33 +227,33 @@ fn who_is_awaited_through_a_nested_supervisor_is_refused_and_who_is_not_is_serve
         let inner = one_for_one()
             .child(free)
             .child(starts.child("slow", &control))
-            .child(asks);
+            .child(caller);
         let spec = one_for_one().child(ChildSpec::supervisor("inner", inner));
-        let supervisor = start_above(&node, &above, spec).await;
+        let supervisor = start_parent(&node, &parent, spec).await;
         starts.plan("slow", &[Start::Ready(seconds(1))]);
         node.kill(process(&supervisor, "inner").await);
-        pass(&node, seconds(2)).await;
-        assert_eq!(*told.lock().unwrap(), [Ok(())]);
+        sleep(&node, seconds(2)).await;
+        assert_eq!(*results.lock().unwrap(), [Ok(())]);
         process(&supervisor, "free's").await;
     });
 }
 
 #[test]
-fn a_child_that_stops_its_own_supervisor_does_not_wait_for_itself() {
-    story(|node| async move {
-        let above = Above::default();
-        let place = above.clone();
+fn child_that_stops_its_supervisor_does_not_deadlock() {
+    for_all_seeds(|node| async move {
+        let parent = Parent::default();
+        let slot = parent.clone();
         let child = ChildSpec::worker("last", move |context: Context<Rt>| {
-            let above = place.clone();
+            let parent = slot.clone();
             async move {
                 context.runtime().sleep(seconds(1)).await;
-                let stopped = above.get().unwrap().stop(seconds(60)).await;
+                let stopped = parent.get().unwrap().stop(seconds(60)).await;
                 assert_eq!(stopped, Err(StopError::WouldDeadlock));
                 context.exit_requested().await;
             }
         });
         let spec = one_for_one().child(child.trap_exit(true));
-        let supervisor = start_above(&node, &above, spec).await;
+        let supervisor = start_parent(&node, &parent, spec).await;
         assert_eq!(supervisor.ended().await, ExitReason::SHUTDOWN);
         assert_eq!(node.runtime().now().0, 1_000_000_000);
         assert_eq!(incidents(&node), []);
@@ -266,43 +266,43 @@ async fn pool(node: &Node<Rt>) -> DynamicSupervisorRef<Rt> {
 }
 
 #[test]
-fn a_dynamic_supervisor_that_stops_says_so_to_whoever_wants_a_child_stopped() {
-    story(|node| async move {
-        let (pool, told) = (pool(&node).await, Told::default());
-        let (above, answers) = (pool.clone(), told.clone());
+fn stopping_dynamic_supervisor_rejects_terminate_from_its_child() {
+    for_all_seeds(|node| async move {
+        let (pool, results) = (pool(&node).await, Results::default());
+        let (parent, writer) = (pool.clone(), results.clone());
         let child = works_in_its_stop("self", move |context| {
-            let (above, answers) = (above.clone(), answers.clone());
+            let (parent, writer) = (parent.clone(), writer.clone());
             async move {
-                let answer = above.terminate_child(context.id()).await;
-                answers.lock().unwrap().push(answer);
+                let result = parent.terminate_child(context.id()).await;
+                writer.lock().unwrap().push(result);
             }
         });
         pool.start_child(child).await.unwrap();
-        let begun = node.runtime().now();
+        let started_at = node.runtime().now();
         assert_eq!(pool.stop(seconds(60)).await, Ok(ExitReason::SHUTDOWN));
-        assert_eq!(node.runtime().now(), begun);
+        assert_eq!(node.runtime().now(), started_at);
         let stopping = TerminateChildError::Call(CallError::Stopping);
-        assert_eq!(*told.lock().unwrap(), [Err(stopping)]);
+        assert_eq!(*results.lock().unwrap(), [Err(stopping)]);
     });
 }
 
 #[test]
-fn a_dynamic_child_that_stops_itself_is_answered_and_goes_on_to_be_stopped() {
-    story(|node| async move {
+fn dynamic_child_that_stops_itself_gets_an_error_and_is_stopped() {
+    for_all_seeds(|node| async move {
         let pool = pool(&node).await;
-        let above = pool.clone();
+        let parent = pool.clone();
         let child = ChildSpec::worker("self", move |context: Context<Rt>| {
-            let above = above.clone();
+            let parent = parent.clone();
             async move {
-                let answer = above.terminate_child(context.id()).await;
-                let refused = TerminateChildError::Call(CallError::WouldDeadlock);
-                assert_eq!(answer, Err(refused));
+                let result = parent.terminate_child(context.id()).await;
+                let rejected = TerminateChildError::Call(CallError::WouldDeadlock);
+                assert_eq!(result, Err(rejected));
                 context.exit_requested().await;
             }
         });
         let child = child.trap_exit(true).shutdown(ShutdownPolicy::Infinite);
         pool.start_child(child).await.unwrap();
-        pass(&node, millis(1)).await;
+        sleep(&node, millis(1)).await;
         assert_eq!(pool.count_children().await.unwrap().specs, 0);
     });
 }

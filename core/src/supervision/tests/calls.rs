@@ -14,34 +14,34 @@ fn one_for_one() -> SupervisorSpec<Rt> {
 }
 
 #[test]
-fn a_child_that_hangs_in_its_restart_keeps_nobody_waiting() {
-    story(|node| async move {
+fn hung_restart_does_not_block_calls() {
+    for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
         let child = starts.child("a", &control);
         let spec = one_for_one().child(child.clone()).child(idle("b"));
         let supervisor = start(&node, spec).await.with_limit(millis(1));
         starts.plan("a", &[Start::Hang]);
         control.end("a", crash());
-        pass(&node, millis(10)).await;
+        sleep(&node, millis(10)).await;
         assert_eq!(status(&supervisor, "a").await, ChildStatus::Starting);
         assert_eq!(supervisor.which_children().await.unwrap().len(), 2);
-        let refused = supervisor.start_child(child).await.unwrap_err();
-        assert_eq!(refused, StartChildError::AlreadyPresent);
-        let refused = supervisor.restart_child("a").await.unwrap_err();
-        assert_eq!(refused, RestartChildError::Restarting);
-        let refused = supervisor.delete_child("a").await.unwrap_err();
-        assert_eq!(refused, DeleteChildError::Restarting);
-        let mut news = News::of(&node);
+        let rejected = supervisor.start_child(child).await.unwrap_err();
+        assert_eq!(rejected, StartChildError::AlreadyPresent);
+        let rejected = supervisor.restart_child("a").await.unwrap_err();
+        assert_eq!(rejected, RestartChildError::Restarting);
+        let rejected = supervisor.delete_child("a").await.unwrap_err();
+        assert_eq!(rejected, DeleteChildError::Restarting);
+        let mut cursor = EventCursor::of(&node);
         supervisor.terminate_child("a").await.unwrap();
-        assert_eq!(news.read(), "^a .a -a");
+        assert_eq!(cursor.read(), "^a .a -a");
         assert_eq!(status(&supervisor, "a").await, ChildStatus::Stopped);
         supervisor.restart_child("a").await.unwrap();
     });
 }
 
 #[test]
-fn calling_off_a_start_in_a_group_restart_still_starts_the_others() {
-    story(|node| async move {
+fn cancelled_start_in_a_group_restart_still_starts_siblings() {
+    for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
         let spec = SupervisorSpec::new(Strategy::OneForAll)
             .intensity(1000, seconds(1))
@@ -50,28 +50,28 @@ fn calling_off_a_start_in_a_group_restart_still_starts_the_others() {
         let supervisor = start(&node, spec).await;
         starts.plan("a", &[Start::Hang]);
         control.end("a", crash());
-        pass(&node, millis(10)).await;
-        let mut news = News::of(&node);
+        sleep(&node, millis(10)).await;
+        let mut cursor = EventCursor::of(&node);
         supervisor.terminate_child("a").await.unwrap();
-        pass(&node, millis(1)).await;
-        assert_eq!(news.read(), "^a .a -a +b");
+        sleep(&node, millis(1)).await;
+        assert_eq!(cursor.read(), "^a .a -a +b");
     });
 }
 
 #[test]
-fn a_call_that_is_given_up_before_it_was_begun_has_no_effect() {
-    story(|node| async move {
+fn call_that_times_out_in_the_queue_has_no_effect() {
+    for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
         let spec = one_for_one().child(starts.child("a", &control));
         let supervisor = start(&node, spec).await;
         starts.plan("a", &[Start::Ready(seconds(10))]);
         control.end("a", crash());
-        pass(&node, seconds(1)).await;
+        sleep(&node, seconds(1)).await;
         let hasty = supervisor.clone().with_limit(seconds(1));
         let limit = seconds(1);
         let late = hasty.start_child(idle("b")).await.unwrap_err();
         assert_eq!(late, CallError::TimedOut { limit }.into());
-        pass(&node, seconds(20)).await;
+        sleep(&node, seconds(20)).await;
         assert_eq!(
             supervisor.which_child("b").await,
             Err(WhichChildError::NotFound)
@@ -81,8 +81,8 @@ fn a_call_that_is_given_up_before_it_was_begun_has_no_effect() {
 }
 
 #[test]
-fn the_tree_shows_everything_below() {
-    story(|node| async move {
+fn tree_lists_all_descendants() {
+    for_all_seeds(|node| async move {
         let inner = one_for_one().child(idle("deep")).child(idle("other"));
         let pool = DynamicSupervisorSpec::new();
         let spec = one_for_one()
@@ -109,8 +109,8 @@ fn the_tree_shows_everything_below() {
 }
 
 #[test]
-fn a_handle_of_another_kind_is_not_found() {
-    story(|node| async move {
+fn child_handle_of_the_wrong_kind_is_not_found() {
+    for_all_seeds(|node| async move {
         let inner = ChildSpec::supervisor("inner", one_for_one());
         let supervisor = start(&node, one_for_one().child(idle("a")).child(inner)).await;
         for (id, kind) in [("a", ChildKind::Worker), ("inner", ChildKind::Supervisor)] {
@@ -122,8 +122,8 @@ fn a_handle_of_another_kind_is_not_found() {
 }
 
 #[test]
-fn a_child_may_call_its_own_supervisor() {
-    story(|node| async move {
+fn running_child_can_call_its_supervisor() {
+    for_all_seeds(|node| async move {
         let supervisor = start(&node, one_for_one()).await;
         let above = supervisor.clone();
         let child = ChildSpec::worker("a", move |_context: Context<Rt>| {
@@ -136,15 +136,15 @@ fn a_child_may_call_its_own_supervisor() {
             }
         });
         supervisor.start_child(child).await.unwrap();
-        pass(&node, seconds(1)).await;
+        sleep(&node, seconds(1)).await;
         assert_eq!(status(&supervisor, "a").await, ChildStatus::Stopped);
         process(&supervisor, "b").await;
     });
 }
 
 #[test]
-fn restarts_that_are_due_take_turns_with_calls() {
-    story(|node| async move {
+fn due_restarts_are_interleaved_with_calls() {
+    for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
         let wait = Backoff {
             base: millis(500),
@@ -156,7 +156,7 @@ fn restarts_that_are_due_take_turns_with_calls() {
         let spec = one_for_one().child(control.worker("a").backoff(wait));
         let supervisor = start(&node, spec).await;
         control.end("a", crash());
-        pass(&node, millis(1)).await;
+        sleep(&node, millis(1)).await;
         let slow = |id| {
             starts.plan(id, &[Start::Ready(seconds(1))]);
             let (supervisor, child) = (supervisor.clone(), starts.child(id, &control));
@@ -164,7 +164,7 @@ fn restarts_that_are_due_take_turns_with_calls() {
         };
         let calls = both(slow("b"), both(slow("c"), slow("d")));
         let check = async {
-            pass(&node, millis(1500)).await;
+            sleep(&node, millis(1500)).await;
             assert_eq!(status(&supervisor, "a").await, ChildStatus::Running);
         };
         Box::pin(both(calls, check)).await;
@@ -172,19 +172,19 @@ fn restarts_that_are_due_take_turns_with_calls() {
 }
 
 #[test]
-fn a_call_that_comes_with_the_end_starts_nothing() {
-    story(|node| async move {
+fn call_racing_with_a_stop_starts_nothing() {
+    for_all_seeds(|node| async move {
         let supervisor = start(&node, one_for_one()).await;
         node.exit(supervisor.id(), &ExitReason::SHUTDOWN);
-        let refused = supervisor.start_child(idle("a")).await.unwrap_err();
+        let rejected = supervisor.start_child(idle("a")).await.unwrap_err();
         let gone = [CallError::Gone.into(), CallError::Stopping.into()];
-        assert!(gone.contains(&refused), "{refused}");
+        assert!(gone.contains(&rejected), "{rejected}");
     });
 }
 
 #[test]
-fn a_new_strategy_leaves_nobody_stopped_for_a_restart_that_waits() {
-    story(|node| async move {
+fn new_strategy_releases_siblings_stopped_for_a_pending_restart() {
+    for_all_seeds(|node| async move {
         let control = ChildControl::default();
         let backoff = Backoff {
             base: seconds(5),
@@ -202,14 +202,14 @@ fn a_new_strategy_leaves_nobody_stopped_for_a_restart_that_waits() {
         let supervisor = start(&node, spec).await;
         let running = async || supervisor.count_children().await.unwrap().active;
         control.end("b", crash());
-        pass(&node, seconds(1)).await;
+        sleep(&node, seconds(1)).await;
         assert_eq!(running().await, 0);
         let mut flags = SupervisorFlags::new(Strategy::OneForOne);
         flags.backoff = Some(backoff);
         supervisor.reconfigure(flags).await.unwrap();
-        pass(&node, seconds(1)).await;
+        sleep(&node, seconds(1)).await;
         assert_eq!(running().await, 2);
-        pass(&node, seconds(5)).await;
+        sleep(&node, seconds(5)).await;
         assert_eq!(running().await, 3);
     });
 }

@@ -16,27 +16,27 @@ use crate::testing::{exits_are_seen_once, run};
 
 const IDS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
-fn strategy(draw: &mut EntropyStream) -> Strategy {
+fn strategy(random: &mut EntropyStream) -> Strategy {
     [
         Strategy::OneForOne,
         Strategy::OneForAll,
         Strategy::RestForOne,
         Strategy::DependentsForOne,
-    ][draw.below(4) as usize]
+    ][random.below(4) as usize]
 }
 
-/// Returns a random subset of the children that start before index `place`.
-fn dependencies(draw: &mut EntropyStream, place: usize) -> Vec<&'static str> {
-    let earlier = IDS[..place].iter().copied();
-    earlier.filter(|_| draw.chance(0.4)).collect()
+/// Returns a random subset of the children that start before index `index`.
+fn dependencies(random: &mut EntropyStream, index: usize) -> Vec<&'static str> {
+    let earlier = IDS[..index].iter().copied();
+    earlier.filter(|_| random.chance(0.4)).collect()
 }
 
-fn restart(draw: &mut EntropyStream) -> Restart {
-    [Restart::Permanent, Restart::Permanent, Restart::Transient][draw.below(3) as usize]
+fn restart(random: &mut EntropyStream) -> Restart {
+    [Restart::Permanent, Restart::Permanent, Restart::Transient][random.below(3) as usize]
 }
 
-fn reason(draw: &mut EntropyStream) -> ExitReason {
-    match draw.below(4) {
+fn reason(random: &mut EntropyStream) -> ExitReason {
+    match random.below(4) {
         0 => ExitReason::Normal,
         1 => ExitReason::SHUTDOWN,
         2 => ExitReason::Panic("chaos".into()),
@@ -44,20 +44,20 @@ fn reason(draw: &mut EntropyStream) -> ExitReason {
     }
 }
 
-fn start_word(draw: &mut EntropyStream) -> Start {
-    match draw.below(8) {
+fn start_outcome(random: &mut EntropyStream) -> Start {
+    match random.below(8) {
         0 => Start::Fail,
         1 => Start::Panic,
         2 => Start::Hang,
-        3 => Start::Ready(millis(draw.below(20))),
+        3 => Start::Ready(millis(random.below(20))),
         _ => Start::Ready(Duration::ZERO),
     }
 }
 
-fn tree(draw: &mut EntropyStream, starts: &Starts, control: &ChildControl) -> SupervisorSpec<Rt> {
-    let intensity = if draw.chance(0.3) { 3 } else { 10_000 };
-    let mut spec = SupervisorSpec::new(strategy(draw)).intensity(intensity, seconds(1));
-    if draw.chance(0.3) {
+fn tree(random: &mut EntropyStream, starts: &Starts, control: &ChildControl) -> SupervisorSpec<Rt> {
+    let intensity = if random.chance(0.3) { 3 } else { 10_000 };
+    let mut spec = SupervisorSpec::new(strategy(random)).intensity(intensity, seconds(1));
+    if random.chance(0.3) {
         spec = spec.backoff(Backoff {
             base: millis(3),
             factor: 2.0,
@@ -66,25 +66,25 @@ fn tree(draw: &mut EntropyStream, starts: &Starts, control: &ChildControl) -> Su
             reset_after: millis(100),
         });
     }
-    for (place, id) in IDS.into_iter().enumerate() {
-        let needs = dependencies(draw, place);
-        if draw.chance(0.2) {
-            let inner = SupervisorSpec::new(strategy(draw))
+    for (index, id) in IDS.into_iter().enumerate() {
+        let needs = dependencies(random, index);
+        if random.chance(0.2) {
+            let inner = SupervisorSpec::new(strategy(random))
                 .intensity(2, seconds(1))
                 .child(control.worker(id))
                 .child(idle("bystander"));
             spec = spec.child(ChildSpec::supervisor(id, inner).depends_on(needs));
             continue;
         }
-        let shutdown = match draw.below(3) {
+        let shutdown = match random.below(3) {
             0 => ShutdownPolicy::Brutal,
             1 => ShutdownPolicy::Infinite,
-            _ => ShutdownPolicy::Timeout(millis(draw.below(10))),
+            _ => ShutdownPolicy::Timeout(millis(random.below(10))),
         };
         let child = starts
             .child(id, control)
             .acknowledged(millis(30))
-            .restart(restart(draw))
+            .restart(restart(random))
             .shutdown(shutdown);
         spec = spec.child(child.depends_on(needs));
     }
@@ -92,32 +92,32 @@ fn tree(draw: &mut EntropyStream, starts: &Starts, control: &ChildControl) -> Su
 }
 
 /// Makes one random call, which must return; the result is ignored.
-async fn call(draw: &mut EntropyStream, supervisor: &SupervisorRef<Rt>, stopped: &mut Vec<&str>) {
-    let id = IDS[draw.below(6) as usize];
-    let answered = match draw.below(6) {
+async fn call(random: &mut EntropyStream, supervisor: &SupervisorRef<Rt>, stopped: &mut Vec<&str>) {
+    let id = IDS[random.below(6) as usize];
+    let returned = match random.below(6) {
         0 => {
-            let answer = supervisor.terminate_child(id).await;
-            if answer.is_ok() {
+            let result = supervisor.terminate_child(id).await;
+            if result.is_ok() {
                 stopped.push(id);
             }
-            !matches!(answer, Err(error) if error == timed_out().into())
+            !matches!(result, Err(error) if error == timed_out().into())
         }
         1 => {
-            let answer = supervisor.restart_child(id).await;
-            !matches!(answer, Err(error) if error == timed_out().into())
+            let result = supervisor.restart_child(id).await;
+            !matches!(result, Err(error) if error == timed_out().into())
         }
         2 => {
-            let answer = supervisor.start_child(idle(id)).await;
-            !matches!(answer, Err(error) if error == timed_out().into())
+            let result = supervisor.start_child(idle(id)).await;
+            !matches!(result, Err(error) if error == timed_out().into())
         }
         3 => {
-            let answer = supervisor.restart_group(id).await;
-            !matches!(answer, Err(error) if error == timed_out().into())
+            let result = supervisor.restart_group(id).await;
+            !matches!(result, Err(error) if error == timed_out().into())
         }
         4 => supervisor.which_children().await != Err(timed_out()),
         _ => supervisor.count_children().await != Err(timed_out()),
     };
-    assert!(answered);
+    assert!(returned);
 }
 
 fn timed_out() -> CallError {
@@ -125,26 +125,26 @@ fn timed_out() -> CallError {
 }
 
 #[test]
-fn whatever_happens_children_come_back_in_order_and_everything_stops() {
+fn random_failures_and_calls_preserve_order_and_limits() {
     for seed in 0..400 {
         run(seed, |node| async move {
-            let mut draw = node.runtime().stream("chaos");
+            let mut random = node.runtime().stream("chaos");
             let (control, starts) = (ChildControl::default(), Starts::default());
-            let supervisor = start(&node, tree(&mut draw, &starts, &control)).await;
+            let supervisor = start(&node, tree(&mut random, &starts, &control)).await;
             let mut stopped = Vec::new();
             for _ in 0..30 {
-                let id = IDS[draw.below(6) as usize];
-                match draw.below(4) {
-                    0 => call(&mut draw, &supervisor, &mut stopped).await,
-                    1 => starts.plan(id, &[start_word(&mut draw)]),
-                    _ => control.end(id, reason(&mut draw)),
+                let id = IDS[random.below(6) as usize];
+                match random.below(4) {
+                    0 => call(&mut random, &supervisor, &mut stopped).await,
+                    1 => starts.plan(id, &[start_outcome(&mut random)]),
+                    _ => control.end(id, reason(&mut random)),
                 }
-                if draw.chance(0.5) {
-                    pass(&node, millis(draw.below(40))).await;
+                if random.chance(0.5) {
+                    sleep(&node, millis(random.below(40))).await;
                 }
             }
             // Let all planned failures happen and the tree settle.
-            pass(&node, seconds(30)).await;
+            sleep(&node, seconds(30)).await;
             if node.is_alive(supervisor.id()) {
                 let children = supervisor.which_children().await.unwrap();
                 for child in children {
@@ -200,10 +200,10 @@ fn stops_go_in_reverse(seed: u64, events: &[Event]) {
         } = event
             && let Some(last) = last.get_mut(supervisor)
         {
-            let place = order[supervisor].iter().position(|id| child == id.as_str());
-            let place = place.unwrap();
-            assert!(place < *last, "seed {seed}: {child} stopped too late");
-            *last = place;
+            let index = order[supervisor].iter().position(|id| child == id.as_str());
+            let index = index.unwrap();
+            assert!(index < *last, "seed {seed}: {child} stopped too late");
+            *last = index;
             let busy = stopping.insert(*supervisor, *process);
             assert_eq!(busy, None, "seed {seed}: two at a time");
         }

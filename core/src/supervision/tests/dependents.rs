@@ -24,18 +24,18 @@ fn crash_of(
     spec: fn(&ChildControl) -> SupervisorSpec<Rt>,
     expected: &'static str,
 ) {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let control = ChildControl::default();
         let _supervisor = start(&node, spec(&control)).await;
-        let mut news = News::of(&node);
+        let mut cursor = EventCursor::of(&node);
         control.end(victim, crash());
-        pass(&node, seconds(1)).await;
-        assert_eq!(news.read(), expected);
+        sleep(&node, seconds(1)).await;
+        assert_eq!(cursor.read(), expected);
     });
 }
 
 #[test]
-fn dependents_are_restarted_with_their_dependency_and_bystanders_are_not() {
+fn crash_restarts_dependents_but_not_other_siblings() {
     crash_of("a", four, "!a ~a .d -d .b -b +a +b +d");
     crash_of("b", four, "!b ~b .d -d +b +d");
     crash_of("c", four, "!c ~c +c");
@@ -43,15 +43,15 @@ fn dependents_are_restarted_with_their_dependency_and_bystanders_are_not() {
 }
 
 #[test]
-fn dependents_are_stopped_before_the_wait_of_a_back_off() {
+fn dependents_stop_before_the_backoff() {
     let spec = |control: &ChildControl| four(control).backoff(slow());
     crash_of("b", spec, "!b ~b .d -d +b +d");
 }
 
 #[test]
-fn a_dependent_starts_again_although_its_tie_was_lost_during_the_back_off() {
+fn dependent_restarts_even_if_its_dependency_is_removed_during_backoff() {
     for upgrades in [false, true] {
-        story(|node| async move {
+        for_all_seeds(|node| async move {
             let control = ChildControl::default();
             let spec = || SupervisorSpec::new(Strategy::DependentsForOne).backoff(slow());
             let restart = if upgrades {
@@ -66,11 +66,11 @@ fn a_dependent_starts_again_although_its_tie_was_lost_during_the_back_off() {
             let supervisor = start(&node, chain).await;
             for _ in 0..2 {
                 control.end("a", crash());
-                pass(&node, millis(50)).await;
+                sleep(&node, millis(50)).await;
                 if upgrades {
                     supervisor.upgrade(spec().child(idle("c"))).await.unwrap();
                 }
-                pass(&node, seconds(10)).await;
+                sleep(&node, seconds(10)).await;
                 // The second restart does not affect it.
                 let child = supervisor.which_child("c").await.unwrap();
                 assert_eq!((child.process.is_some(), child.starts), (true, 2));
@@ -80,8 +80,8 @@ fn a_dependent_starts_again_although_its_tie_was_lost_during_the_back_off() {
 }
 
 #[test]
-fn a_failed_start_keeps_back_its_dependents_and_nobody_else() {
-    story(|node| async move {
+fn failed_start_delays_only_its_dependents() {
+    for_all_seeds(|node| async move {
         let control = ChildControl::default();
         let starts = Starts::default();
         // `c` needs `a` too, but not `b`, whose start fails once.
@@ -93,17 +93,17 @@ fn a_failed_start_keeps_back_its_dependents_and_nobody_else() {
             .child(control.worker("d").depends_on(["b"]));
         starts.plan("b", &[Start::Ready(Duration::ZERO), Start::Fail]);
         let _supervisor = start(&node, spec).await;
-        let mut news = News::of(&node);
+        let mut cursor = EventCursor::of(&node);
         control.end("a", crash());
-        pass(&node, seconds(1)).await;
-        let told = news.read();
-        assert!(told.ends_with("+a !b xb ~b +c +b +d"), "{told}");
+        sleep(&node, seconds(1)).await;
+        let summary = cursor.read();
+        assert!(summary.ends_with("+a !b xb ~b +c +b +d"), "{summary}");
     });
 }
 
 #[test]
-fn a_child_that_waits_for_two_restarts_is_not_started_when_one_is_called_off() {
-    story(|node| async move {
+fn dependent_of_two_keeps_waiting_when_one_restart_is_cancelled() {
+    for_all_seeds(|node| async move {
         let control = ChildControl::default();
         let wait = |base| Backoff {
             base,
@@ -118,39 +118,39 @@ fn a_child_that_waits_for_two_restarts_is_not_started_when_one_is_called_off() {
             .child(control.worker("b").backoff(wait(seconds(5))))
             .child(idle("c").depends_on(["a", "b"]));
         let supervisor = start(&node, spec).await;
-        let mut news = News::of(&node);
+        let mut cursor = EventCursor::of(&node);
         control.end("a", crash());
-        pass(&node, seconds(1)).await;
+        sleep(&node, seconds(1)).await;
         control.end("b", crash());
-        pass(&node, seconds(1)).await;
+        sleep(&node, seconds(1)).await;
         supervisor.terminate_child("a").await.unwrap();
-        pass(&node, seconds(1)).await;
-        assert_eq!(news.read(), "!a ~a .c -c !b ~b ^a");
-        pass(&node, seconds(9)).await;
-        assert_eq!(news.read(), "+b +c");
+        sleep(&node, seconds(1)).await;
+        assert_eq!(cursor.read(), "!a ~a .c -c !b ~b ^a");
+        sleep(&node, seconds(9)).await;
+        assert_eq!(cursor.read(), "+b +c");
     });
 }
 
 #[test]
-fn a_dependency_must_be_a_sibling_that_starts_earlier() {
+fn dependency_must_be_an_earlier_sibling() {
     let child = |id| idle(id).depends_on(["b"]);
-    let refused = |spec: SupervisorSpec<Rt>| spec.validate().unwrap_err();
+    let rejected = |spec: SupervisorSpec<Rt>| spec.validate().unwrap_err();
     let spec = || SupervisorSpec::new(Strategy::DependentsForOne);
     let unknown = |child: &str| SpecError::UnknownDependency {
         child: child.into(),
         dependency: "b".into(),
     };
-    assert_eq!(refused(spec().child(child("a"))), unknown("a"));
+    assert_eq!(rejected(spec().child(child("a"))), unknown("a"));
     let later = spec().child(child("a")).child(idle("b"));
-    assert_eq!(refused(later), unknown("a"));
-    assert_eq!(refused(spec().child(child("b"))), unknown("b"));
+    assert_eq!(rejected(later), unknown("a"));
+    assert_eq!(rejected(spec().child(child("b"))), unknown("b"));
     let earlier = spec().child(idle("b")).child(child("a"));
     assert_eq!(earlier.validate(), Ok(()));
 }
 
 #[test]
-fn a_dependent_of_two_that_wait_starts_once_both_are_up() {
-    story(|node| async move {
+fn dependent_of_two_starts_once_both_have_restarted() {
+    for_all_seeds(|node| async move {
         let control = ChildControl::default();
         let spec = SupervisorSpec::new(Strategy::DependentsForOne)
             .intensity(10, seconds(60))
@@ -160,18 +160,18 @@ fn a_dependent_of_two_that_wait_starts_once_both_are_up() {
             .child(control.worker("c").depends_on(["a", "b"]))
             .child(control.worker("d").depends_on(["c"]));
         let _supervisor = start(&node, spec).await;
-        let mut news = News::of(&node);
+        let mut cursor = EventCursor::of(&node);
         control.end("a", crash());
-        pass(&node, millis(50)).await;
+        sleep(&node, millis(50)).await;
         control.end("b", crash());
-        pass(&node, seconds(1)).await;
-        assert_eq!(news.read(), "!a ~a .d -d .c -c !b ~b +a +b +c +d");
+        sleep(&node, seconds(1)).await;
+        assert_eq!(cursor.read(), "!a ~a .d -d .c -c !b ~b +a +b +c +d");
     });
 }
 
 #[test]
-fn a_start_that_fails_in_a_restart_holds_up_only_its_dependents() {
-    story(|node| async move {
+fn failed_start_with_backoff_delays_only_its_dependents() {
+    for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
         let spec = SupervisorSpec::new(Strategy::DependentsForOne)
             .intensity(10, seconds(60))
@@ -181,30 +181,30 @@ fn a_start_that_fails_in_a_restart_holds_up_only_its_dependents() {
             .child(idle("c").depends_on(["b"]))
             .child(idle("d").depends_on(["a"]));
         let _supervisor = start(&node, spec).await;
-        let mut news = News::of(&node);
+        let mut cursor = EventCursor::of(&node);
         starts.plan("b", &[Start::Fail]);
         control.end("a", crash());
-        pass(&node, seconds(1)).await;
-        let story = "!a ~a .d -d .c -c .b -b +a !b xb ~b +d +b +c";
-        assert_eq!(news.read(), story);
+        sleep(&node, seconds(1)).await;
+        let expected = "!a ~a .d -d .c -c .b -b +a !b xb ~b +d +b +c";
+        assert_eq!(cursor.read(), expected);
     });
 }
 
 #[test]
-fn a_child_is_restarted_on_request_with_its_group_and_without_a_count() {
+fn restart_group_follows_the_strategy_and_ignores_intensity() {
     for (strategy, expected) in [
         (Strategy::OneForOne, ".b -b +b"),
         (Strategy::OneForAll, ".d -d .c -c .b -b .a -a +a +b +c +d"),
         (Strategy::RestForOne, ".d -d .c -c .b -b +b +c +d"),
         (Strategy::DependentsForOne, ".d -d .b -b +b +d"),
     ] {
-        story(|node| async move {
+        for_all_seeds(|node| async move {
             let mut spec = four(&ChildControl::default()).intensity(0, seconds(60));
             spec.flags.strategy = strategy;
             let supervisor = start(&node, spec).await;
-            let mut news = News::of(&node);
+            let mut cursor = EventCursor::of(&node);
             assert_eq!(supervisor.restart_group("b").await, Ok(()));
-            assert_eq!(news.read(), expected);
+            assert_eq!(cursor.read(), expected);
             let unknown = supervisor.restart_group("x").await;
             assert_eq!(unknown, Err(RestartGroupError::NotFound));
         });
@@ -212,40 +212,40 @@ fn a_child_is_restarted_on_request_with_its_group_and_without_a_count() {
 }
 
 #[test]
-fn a_stopped_child_is_started_on_request_with_its_group() {
-    story(|node| async move {
+fn restart_group_starts_a_stopped_child() {
+    for_all_seeds(|node| async move {
         let supervisor = start(&node, four(&ChildControl::default())).await;
         supervisor.terminate_child("b").await.unwrap();
-        let mut news = News::of(&node);
+        let mut cursor = EventCursor::of(&node);
         assert_eq!(supervisor.restart_group("b").await, Ok(()));
-        assert_eq!(news.read(), ".d -d +b +d");
+        assert_eq!(cursor.read(), ".d -d +b +d");
     });
 }
 
 #[test]
-fn a_requested_restart_that_fails_is_told_and_tried_again() {
-    story(|node| async move {
+fn failed_restart_group_returns_an_error_and_retries() {
+    for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
         let spec = SupervisorSpec::new(Strategy::RestForOne)
             .backoff(slow())
             .child(starts.child("b", &control))
             .child(idle("c"));
         let supervisor = start(&node, spec).await;
-        let mut news = News::of(&node);
+        let mut cursor = EventCursor::of(&node);
         starts.plan("b", &[Start::Fail]);
         let (child, reason) = ("b".into(), ExitReason::failed("no start"));
         assert_eq!(
             supervisor.restart_group("b").await,
             Err(RestartGroupError::Failed { child, reason })
         );
-        pass(&node, seconds(1)).await;
-        assert_eq!(news.read(), ".c -c .b -b !b xb ~b +b +c");
+        sleep(&node, seconds(1)).await;
+        assert_eq!(cursor.read(), ".c -c .b -b !b xb ~b +b +c");
     });
 }
 
 #[test]
-fn a_restart_on_request_is_answered_when_the_supervisor_stops_instead() {
-    story(|node| async move {
+fn restart_group_fails_when_the_supervisor_stops() {
+    for_all_seeds(|node| async move {
         let stubborn = ChildSpec::worker("b", |_context: Context<Rt>| async move {
             std::future::pending::<()>().await;
         });
@@ -253,7 +253,7 @@ fn a_restart_on_request_is_answered_when_the_supervisor_stops_instead() {
         let spec = SupervisorSpec::new(Strategy::OneForOne).child(stubborn);
         let supervisor = start(&node, spec).await;
         let stop = async {
-            pass(&node, seconds(1)).await;
+            sleep(&node, seconds(1)).await;
             supervisor.stop(seconds(10)).await
         };
         let (restarted, stopped) = both(supervisor.restart_group("b"), stop).await;

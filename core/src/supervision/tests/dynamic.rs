@@ -18,15 +18,15 @@ async fn pool(node: &Node<Rt>, spec: DynamicSupervisorSpec<Rt>) -> DynamicSuperv
     DynamicSupervisor::start(node, "pool", spec).await.unwrap()
 }
 
-fn roomy() -> DynamicSupervisorSpec<Rt> {
+fn lenient() -> DynamicSupervisorSpec<Rt> {
     DynamicSupervisorSpec::new().intensity(1000, seconds(10))
 }
 
 #[test]
-fn a_child_comes_back_by_its_policy_and_leaves_nothing_otherwise() {
-    story(|node| async move {
+fn restart_policy_restarts_or_removes_the_child() {
+    for_all_seeds(|node| async move {
         let control = ChildControl::default();
-        let pool = pool(&node, roomy()).await;
+        let pool = pool(&node, lenient()).await;
         for restart in [Restart::Permanent, Restart::Transient, Restart::Temporary] {
             let id = format!("{restart:?}");
             let child = control.worker(&id).restart(restart);
@@ -35,10 +35,10 @@ fn a_child_comes_back_by_its_policy_and_leaves_nothing_otherwise() {
         control.end("Transient", crash());
         control.end("Temporary", crash());
         control.end("Permanent", ExitReason::Normal);
-        pass(&node, seconds(1)).await;
+        sleep(&node, seconds(1)).await;
         assert_eq!(pool.count_children().await.unwrap().active, 2);
         control.end("Transient", ExitReason::Normal);
-        pass(&node, seconds(1)).await;
+        sleep(&node, seconds(1)).await;
         let left = pool.which_children().await.unwrap();
         assert_eq!(left.len(), 1);
         assert_eq!((&*left[0].id, left[0].starts), ("Permanent#1", 2));
@@ -46,22 +46,22 @@ fn a_child_comes_back_by_its_policy_and_leaves_nothing_otherwise() {
 }
 
 #[test]
-fn a_failure_restarts_that_child_alone() {
-    story(|node| async move {
+fn failure_restarts_only_that_child() {
+    for_all_seeds(|node| async move {
         let control = ChildControl::default();
-        let pool = pool(&node, roomy()).await;
+        let pool = pool(&node, lenient()).await;
         pool.start_child(idle("b")).await.unwrap();
         pool.start_child(control.worker("a")).await.unwrap();
-        let mut news = News::of(&node);
+        let mut cursor = EventCursor::of(&node);
         control.end("a", crash());
-        pass(&node, seconds(1)).await;
-        assert_eq!(news.read(), "!a#2 ~a#2 +a#2");
+        sleep(&node, seconds(1)).await;
+        assert_eq!(cursor.read(), "!a#2 ~a#2 +a#2");
     });
 }
 
 #[test]
-fn the_maximum_counts_children_that_run_start_or_wait_for_a_restart() {
-    story(|node| async move {
+fn max_children_counts_starting_and_restarting_children() {
+    for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
         let never = Backoff {
             base: seconds(100),
@@ -70,64 +70,64 @@ fn the_maximum_counts_children_that_run_start_or_wait_for_a_restart() {
             jitter: 0.0,
             reset_after: seconds(1),
         };
-        let pool = pool(&node, roomy().max_children(2)).await;
+        let pool = pool(&node, lenient().max_children(2)).await;
         let restarting = control.worker("a").backoff(never);
         pool.start_child(restarting).await.unwrap();
         control.end("a", crash());
-        pass(&node, seconds(1)).await;
+        sleep(&node, seconds(1)).await;
         starts.plan("b", &[Start::Ready(seconds(5))]);
         let other = pool.clone();
         let slow = other.start_child(starts.child("b", &control));
-        let refused = async {
-            pass(&node, seconds(1)).await;
+        let rejected = async {
+            sleep(&node, seconds(1)).await;
             pool.start_child(idle("c")).await.unwrap_err()
         };
-        let (slow, refused) = both(slow, refused).await;
-        assert_eq!(refused, StartChildError::MaxChildren { limit: 2 });
+        let (slow, rejected) = both(slow, rejected).await;
+        assert_eq!(rejected, StartChildError::MaxChildren { limit: 2 });
         pool.terminate_child(slow.unwrap().process).await.unwrap();
         pool.start_child(idle("c")).await.unwrap();
     });
 }
 
 #[test]
-fn a_slow_start_keeps_no_other_waiting() {
-    story(|node| async move {
+fn slow_start_does_not_block_other_starts() {
+    for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
-        let pool = pool(&node, roomy()).await;
+        let pool = pool(&node, lenient()).await;
         starts.plan("a", &[Start::Ready(seconds(5))]);
-        let begun = node.runtime().now();
+        let started_at = node.runtime().now();
         let other = pool.clone();
         let slow = other.start_child(starts.child("a", &control));
         let quick = async {
-            pass(&node, seconds(1)).await;
+            sleep(&node, seconds(1)).await;
             pool.start_child(idle("b")).await.unwrap();
-            node.runtime().now().since(begun)
+            node.runtime().now().since(started_at)
         };
         let (slow, quick) = both(slow, quick).await;
         slow.unwrap();
         assert_eq!(quick, seconds(1));
-        assert_eq!(node.runtime().now().since(begun), seconds(5));
+        assert_eq!(node.runtime().now().since(started_at), seconds(5));
     });
 }
 
 #[test]
-fn ties_between_dynamic_children_are_refused() {
-    story(|node| async move {
-        let pool = pool(&node, roomy()).await;
+fn significant_or_peered_dynamic_child_is_rejected() {
+    for_all_seeds(|node| async move {
+        let pool = pool(&node, lenient()).await;
         for child in [
             idle("a").restart(Restart::Transient).significant(true),
             idle("a").peers(["b"]),
         ] {
-            let refused = pool.start_child(child).await.unwrap_err();
+            let rejected = pool.start_child(child).await.unwrap_err();
             let child = "a".into();
-            assert_eq!(refused, SpecError::TiedDynamicChild { child }.into());
+            assert_eq!(rejected, SpecError::TiedDynamicChild { child }.into());
         }
     });
 }
 
 #[test]
-fn a_stop_while_children_start_and_wait_leaves_nothing() {
-    story(|node| async move {
+fn stop_during_starts_and_backoff_observes_every_exit() {
+    for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
         let wait = Backoff {
             base: seconds(10),
@@ -136,14 +136,14 @@ fn a_stop_while_children_start_and_wait_leaves_nothing() {
             jitter: 0.0,
             reset_after: seconds(1),
         };
-        let pool = pool(&node, roomy().backoff(wait)).await;
+        let pool = pool(&node, lenient().backoff(wait)).await;
         pool.start_child(control.worker("a")).await.unwrap();
         control.end("a", crash());
         starts.plan("b", &[Start::Hang]);
         let other = pool.clone();
         let hangs = other.start_child(starts.child("b", &control));
         let stop = async {
-            pass(&node, seconds(1)).await;
+            sleep(&node, seconds(1)).await;
             pool.stop(seconds(60)).await
         };
         let (hangs, stop) = both(hangs, stop).await;

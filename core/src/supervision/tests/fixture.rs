@@ -20,7 +20,7 @@ pub(super) type Rt = TestRuntime;
 const SEEDS: u64 = 40;
 
 /// See [`testing::story`].
-pub(super) fn story<F: Future<Output = ()>>(body: impl Fn(Node<Rt>) -> F) {
+pub(super) fn for_all_seeds<F: Future<Output = ()>>(body: impl Fn(Node<Rt>) -> F) {
     testing::story(SEEDS, seconds(600), body);
 }
 
@@ -158,7 +158,7 @@ pub(super) async fn start(node: &Node<Rt>, spec: SupervisorSpec<Rt>) -> Supervis
 }
 
 /// Lets virtual time pass.
-pub(super) async fn pass(node: &Node<Rt>, time: Duration) {
+pub(super) async fn sleep(node: &Node<Rt>, time: Duration) {
     node.runtime().sleep(time).await;
 }
 
@@ -188,13 +188,13 @@ pub(super) async fn both<A: Future, B: Future>(a: A, b: B) -> (A::Output, B::Out
     .await
 }
 
-/// A cursor over new events, summarized by [`script`].
-pub(super) struct News {
+/// A cursor over new events, summarized by [`summary`].
+pub(super) struct EventCursor {
     node: Node<Rt>,
     read: usize,
 }
 
-impl News {
+impl EventCursor {
     /// Returns a cursor at the end of the event log.
     pub(super) fn of(node: &Node<Rt>) -> Self {
         let read = node.runtime().events().len();
@@ -206,9 +206,9 @@ impl News {
 
     pub(super) fn read(&mut self) -> String {
         let events = self.node.runtime().events();
-        let news = script(&events[self.read..]);
+        let new = summary(&events[self.read..]);
         self.read = events.len();
-        news
+        new
     }
 }
 
@@ -228,7 +228,7 @@ pub(super) async fn status(supervisor: &SupervisorRef<Rt>, id: &str) -> ChildSta
 /// `+a` started, `xa` failed to start, `oa` declined to start, `!a` exited by itself, `~a`
 /// restart decided, `^a` restart cancelled, `.a` stop requested, `ka` killed after a
 /// timeout, `-a` exited on request, `[a` added, `]a` removed.
-fn script(events: &[Event]) -> String {
+fn summary(events: &[Event]) -> String {
     let mut words = Vec::new();
     for event in events {
         let Event::Supervision(event) = event else {

@@ -34,28 +34,28 @@ fn spec(strategy: Strategy) -> SupervisorSpec<Rt> {
 }
 
 #[test]
-fn a_restart_happens_when_its_wait_is_over_and_not_before() {
-    story(|node| async move {
+fn backoff_delays_only_its_own_child() {
+    for_all_seeds(|node| async move {
         let control = ChildControl::default();
         let spec = spec(Strategy::OneForOne)
             .child(control.worker("a").backoff(growing(0.0)))
             .child(control.worker("b"));
         let supervisor = start(&node, spec).await;
         control.end("a", crash());
-        pass(&node, millis(900)).await;
+        sleep(&node, millis(900)).await;
         assert_eq!(status(&supervisor, "a").await, ChildStatus::Restarting);
         // One child's backoff does not delay another.
         control.end("b", crash());
-        pass(&node, millis(50)).await;
+        sleep(&node, millis(50)).await;
         process(&supervisor, "b").await;
-        pass(&node, millis(100)).await;
+        sleep(&node, millis(100)).await;
         process(&supervisor, "a").await;
     });
 }
 
 #[test]
-fn jitter_takes_off_a_part_that_differs_between_children() {
-    story(|node| async move {
+fn jitter_differs_between_children() {
+    for_all_seeds(|node| async move {
         let control = ChildControl::default();
         let spec = spec(Strategy::OneForOne)
             .backoff(growing(0.5))
@@ -64,7 +64,7 @@ fn jitter_takes_off_a_part_that_differs_between_children() {
         let _supervisor = start(&node, spec).await;
         control.end("a", crash());
         control.end("b", crash());
-        pass(&node, seconds(10)).await;
+        sleep(&node, seconds(10)).await;
         let delays = delays(&node);
         assert_eq!(delays.len(), 2);
         assert_ne!(delays[0], delays[1]);
@@ -75,8 +75,8 @@ fn jitter_takes_off_a_part_that_differs_between_children() {
 }
 
 #[test]
-fn siblings_of_a_group_are_stopped_before_the_wait() {
-    story(|node| async move {
+fn group_siblings_stop_before_the_backoff() {
+    for_all_seeds(|node| async move {
         let control = ChildControl::default();
         let spec = spec(Strategy::RestForOne)
             .backoff(growing(0.0))
@@ -84,43 +84,43 @@ fn siblings_of_a_group_are_stopped_before_the_wait() {
             .child(control.worker("b"))
             .child(idle("c"));
         let supervisor = start(&node, spec).await;
-        let mut news = News::of(&node);
+        let mut cursor = EventCursor::of(&node);
         control.end("b", crash());
-        pass(&node, millis(500)).await;
-        assert_eq!(news.read(), "!b ~b .c -c");
+        sleep(&node, millis(500)).await;
+        assert_eq!(cursor.read(), "!b ~b .c -c");
         assert_eq!(status(&supervisor, "a").await, ChildStatus::Running);
         assert_eq!(status(&supervisor, "b").await, ChildStatus::Restarting);
-        pass(&node, seconds(1)).await;
-        assert_eq!(news.read(), "+b +c");
+        sleep(&node, seconds(1)).await;
+        assert_eq!(cursor.read(), "+b +c");
     });
 }
 
 #[test]
-fn a_failure_before_it_takes_over_the_wait_of_a_later_sibling() {
-    story(|node| async move {
+fn failure_of_an_earlier_child_supersedes_a_pending_restart() {
+    for_all_seeds(|node| async move {
         let control = ChildControl::default();
         let spec = spec(Strategy::RestForOne)
             .child(control.worker("a"))
             .child(control.worker("b").backoff(growing(0.0)))
             .child(idle("c"));
         let _supervisor = start(&node, spec).await;
-        let mut news = News::of(&node);
+        let mut cursor = EventCursor::of(&node);
         control.end("b", crash());
-        pass(&node, millis(500)).await;
+        sleep(&node, millis(500)).await;
         control.end("a", crash());
-        pass(&node, seconds(10)).await;
-        assert_eq!(news.read(), "!b ~b .c -c !a ~a +a +b +c");
+        sleep(&node, seconds(10)).await;
+        assert_eq!(cursor.read(), "!b ~b .c -c !a ~a +a +b +c");
     });
 }
 
 #[test]
-fn a_child_that_exceeds_its_own_limit_is_given_up_alone() {
+fn child_over_its_own_limit_is_abandoned_alone() {
     for strategy in [
         Strategy::OneForOne,
         Strategy::OneForAll,
         Strategy::RestForOne,
     ] {
-        story(|node| async move {
+        for_all_seeds(|node| async move {
             let control = ChildControl::default();
             let own = RestartLimit {
                 intensity: 1,
@@ -131,12 +131,12 @@ fn a_child_that_exceeds_its_own_limit_is_given_up_alone() {
                 .child(idle("b"));
             let supervisor = start(&node, spec).await;
             control.end("a", crash());
-            pass(&node, seconds(1)).await;
+            sleep(&node, seconds(1)).await;
             let bystander = process(&supervisor, "b").await;
-            let mut news = News::of(&node);
+            let mut cursor = EventCursor::of(&node);
             control.end("a", crash());
-            pass(&node, seconds(1)).await;
-            assert_eq!(news.read(), "!a limit:a");
+            sleep(&node, seconds(1)).await;
+            assert_eq!(cursor.read(), "!a limit:a");
             assert_eq!(status(&supervisor, "a").await, ChildStatus::Stopped);
             assert_eq!(process(&supervisor, "b").await, bystander);
             let severities = incidents(&node).into_iter().map(|(severity, _)| severity);
@@ -149,8 +149,8 @@ fn a_child_that_exceeds_its_own_limit_is_given_up_alone() {
 }
 
 #[test]
-fn a_child_given_up_in_the_midst_of_a_group_restart_does_not_hold_up_the_others() {
-    story(|node| async move {
+fn child_abandoned_in_a_group_restart_does_not_block_siblings() {
+    for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
         let own = RestartLimit {
             intensity: 0,
@@ -161,18 +161,18 @@ fn a_child_given_up_in_the_midst_of_a_group_restart_does_not_hold_up_the_others(
             .child(starts.child("b", &control).limit(own))
             .child(idle("c"));
         let supervisor = start(&node, spec).await;
-        let mut news = News::of(&node);
+        let mut cursor = EventCursor::of(&node);
         starts.plan("b", &[Start::Fail]);
         control.end("a", crash());
-        pass(&node, seconds(1)).await;
-        assert_eq!(news.read(), "!a ~a .c -c .b -b +a !b xb limit:b +c");
+        sleep(&node, seconds(1)).await;
+        assert_eq!(cursor.read(), "!a ~a .c -c .b -b +a !b xb limit:b +c");
         assert_eq!(status(&supervisor, "b").await, ChildStatus::Stopped);
     });
 }
 
 #[test]
-fn a_significant_child_that_is_given_up_has_ended_for_good() {
-    story(|node| async move {
+fn abandoned_significant_child_triggers_auto_shutdown() {
+    for_all_seeds(|node| async move {
         let control = ChildControl::default();
         let own = RestartLimit {
             intensity: 0,
@@ -184,16 +184,16 @@ fn a_significant_child_that_is_given_up_has_ended_for_good() {
             .child(child.significant(true).limit(own))
             .child(idle("b"));
         let supervisor = start(&node, spec).await;
-        let mut news = News::of(&node);
+        let mut cursor = EventCursor::of(&node);
         control.end("a", crash());
         assert_eq!(supervisor.ended().await, ExitReason::SHUTDOWN);
-        assert_eq!(news.read(), "!a limit:a auto:a stopping .b -b stopped");
+        assert_eq!(cursor.read(), "!a limit:a auto:a stopping .b -b stopped");
     });
 }
 
 #[test]
-fn one_flapping_agent_does_not_take_the_others_along() {
-    story(|node| async move {
+fn flapping_dynamic_child_does_not_stop_its_siblings() {
+    for_all_seeds(|node| async move {
         let control = ChildControl::default();
         // The limit of 10 restarts in 60 s applies to each child, not to all children
         // together.
@@ -214,9 +214,9 @@ fn one_flapping_agent_does_not_take_the_others_along() {
         agents.start_child(flapping).await.unwrap();
         for _ in 0..11 {
             control.end("flapping", crash());
-            pass(&node, millis(10)).await;
+            sleep(&node, millis(10)).await;
         }
-        pass(&node, seconds(1)).await;
+        sleep(&node, seconds(1)).await;
         let left = agents.which_children().await.unwrap().into_iter().rev();
         let left = left.map(|child| child.process.unwrap()).collect::<Vec<_>>();
         assert_eq!(left, others);
@@ -224,8 +224,8 @@ fn one_flapping_agent_does_not_take_the_others_along() {
 }
 
 #[test]
-fn stopping_a_child_that_waits_for_its_restart_starts_its_siblings_without_it() {
-    story(|node| async move {
+fn terminating_a_child_in_backoff_starts_its_siblings() {
+    for_all_seeds(|node| async move {
         let control = ChildControl::default();
         let spec = spec(Strategy::OneForAll)
             .backoff(growing(0.0))
@@ -233,20 +233,20 @@ fn stopping_a_child_that_waits_for_its_restart_starts_its_siblings_without_it() 
             .child(control.worker("b"))
             .child(idle("c"));
         let supervisor = start(&node, spec).await;
-        let mut news = News::of(&node);
+        let mut cursor = EventCursor::of(&node);
         control.end("b", crash());
-        pass(&node, millis(500)).await;
+        sleep(&node, millis(500)).await;
         supervisor.terminate_child("b").await.unwrap();
-        pass(&node, seconds(10)).await;
-        assert_eq!(news.read(), "!b ~b .c -c .a -a ^b +a +c");
+        sleep(&node, seconds(10)).await;
+        assert_eq!(cursor.read(), "!b ~b .c -c .a -a ^b +a +c");
         assert_eq!(status(&supervisor, "b").await, ChildStatus::Stopped);
     });
 }
 
 #[test]
-fn times_may_be_longer_than_time() {
+fn maximum_durations_do_not_overflow() {
     const ENDLESS: std::time::Duration = std::time::Duration::MAX;
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
         let wait = Backoff {
             base: ENDLESS,
@@ -271,7 +271,7 @@ fn times_may_be_longer_than_time() {
         let supervisor = start(&node, spec).await.with_limit(ENDLESS);
         control.end("a", crash());
         control.end("b", crash());
-        pass(&node, seconds(1)).await;
+        sleep(&node, seconds(1)).await;
         process(&supervisor, "a").await;
         assert_eq!(status(&supervisor, "b").await, ChildStatus::Restarting);
         assert_eq!(supervisor.stop(ENDLESS).await, Ok(ExitReason::SHUTDOWN));
@@ -279,13 +279,13 @@ fn times_may_be_longer_than_time() {
 }
 
 #[test]
-fn children_that_fail_together_are_all_back_in_the_end() {
+fn concurrently_failed_children_all_restart() {
     for strategy in [
         Strategy::OneForOne,
         Strategy::OneForAll,
         Strategy::RestForOne,
     ] {
-        story(|node| async move {
+        for_all_seeds(|node| async move {
             let (control, starts) = (ChildControl::default(), Starts::default());
             let spec = spec(strategy)
                 .child(starts.child("a", &control))
@@ -297,7 +297,7 @@ fn children_that_fail_together_are_all_back_in_the_end() {
             control.end("a", crash());
             control.end("b", crash());
             control.end("c", crash());
-            pass(&node, seconds(1)).await;
+            sleep(&node, seconds(1)).await;
             for id in ["a", "b", "c"] {
                 process(&supervisor, id).await;
             }

@@ -116,7 +116,7 @@ fn pool(intensity: u32, children: u64) -> Bench<Pool<()>> {
 }
 
 #[test]
-fn a_start_is_tried_again_only_after_others_had_their_turn() {
+fn failed_spawn_is_retried_on_the_next_tick() {
     let mut group = group(9, &[("a", false)]);
     assert_eq!(group.feed(Input::Begin), ["spawn a"]);
     let key = ChildKey(0);
@@ -136,7 +136,7 @@ fn a_start_is_tried_again_only_after_others_had_their_turn() {
 }
 
 #[test]
-fn a_restart_that_is_due_does_not_wake_a_busy_supervisor() {
+fn due_restart_does_not_wake_a_busy_supervisor() {
     let mut group = group(9, &[("a", false), ("b", true)]);
     assert_eq!(group.feed(Input::Begin), ["spawn a"]);
     let (a, b) = (ChildKey(0), ChildKey(1));
@@ -159,7 +159,7 @@ fn a_restart_that_is_due_does_not_wake_a_busy_supervisor() {
 }
 
 #[test]
-fn a_child_that_was_about_to_start_when_the_pool_gave_up_is_stopped_too() {
+fn child_spawned_after_the_pool_exceeds_its_limit_is_stopped() {
     let mut pool = pool(4, 2);
     let (first, second) = (ChildKey(0), ChildKey(1));
     for (key, process) in [(first, process(10)), (second, process(11))] {

@@ -24,8 +24,8 @@ fn tree() -> SupervisorSpec {
 }
 
 #[test]
-fn a_tree_without_a_type_of_runtime_runs_on_every_node() {
-    story(|node| async move {
+fn erased_tree_runs_on_a_typed_node() {
+    for_all_seeds(|node| async move {
         let top = Supervisor::start(&node.erased(), "top", tree()).await;
         let top: SupervisorRef = top.unwrap();
         assert_eq!(top.count_children().await.unwrap().active, 1);
@@ -33,8 +33,8 @@ fn a_tree_without_a_type_of_runtime_runs_on_every_node() {
 }
 
 #[test]
-fn a_generic_child_gets_the_runtime_of_its_node() {
-    story(|node| async move {
+fn generic_child_gets_the_runtime_of_its_node() {
+    for_all_seeds(|node| async move {
         let spec = SupervisorSpec::new(Strategy::OneForOne);
         let spec = spec.child(ChildSpec::worker("generic", generic));
         let top = Supervisor::start(&node, "top", spec).await.unwrap();
@@ -47,8 +47,8 @@ fn a_generic_child_gets_the_runtime_of_its_node() {
 }
 
 #[test]
-fn the_handle_that_a_nested_supervisor_hands_over_has_the_type_of_its_caller() {
-    story(|node| async move {
+fn nested_supervisor_handle_has_the_runtime_type_of_its_caller() {
+    for_all_seeds(|node| async move {
         let top = start(&node, SupervisorSpec::new(Strategy::OneForOne)).await;
         let inner = SupervisorSpec::new(Strategy::OneForOne).child(idle("a"));
         let inner = top.start_child(ChildSpec::supervisor("inner", inner)).await;

@@ -28,18 +28,18 @@ fn slow(id: &str, time: std::time::Duration, reason: ExitReason) -> ChildSpec<Rt
 }
 
 #[test]
-fn children_stop_in_reverse_order_one_after_the_other() {
-    story(|node| async move {
+fn children_stop_sequentially_in_reverse_order() {
+    for_all_seeds(|node| async move {
         let spec = one_for_one()
             .child(idle("a"))
             .child(slow("b", seconds(1), ExitReason::SHUTDOWN))
             .child(slow("c", seconds(2), ExitReason::Normal));
         let supervisor = start(&node, spec).await;
-        let mut news = News::of(&node);
-        let begun = node.runtime().now();
+        let mut cursor = EventCursor::of(&node);
+        let started_at = node.runtime().now();
         assert_eq!(supervisor.stop(seconds(60)).await, Ok(ExitReason::SHUTDOWN));
-        assert_eq!(news.read(), "stopping .c -c .b -b .a -a stopped");
-        assert_eq!(node.runtime().now().since(begun), seconds(3));
+        assert_eq!(cursor.read(), "stopping .c -c .b -b .a -a stopped");
+        assert_eq!(node.runtime().now().since(started_at), seconds(3));
         assert_eq!(node.process_count(), 0);
         assert_eq!(incidents(&node), []);
         assert_eq!(supervisor.stop(seconds(1)).await, Err(StopError::Gone));
@@ -48,13 +48,13 @@ fn children_stop_in_reverse_order_one_after_the_other() {
 }
 
 #[test]
-fn a_child_that_ends_by_itself_while_it_is_stopped_makes_no_trouble() {
+fn stop_succeeds_while_children_crash() {
     for strategy in [
         Strategy::OneForOne,
         Strategy::OneForAll,
         Strategy::RestForOne,
     ] {
-        story(|node| async move {
+        for_all_seeds(|node| async move {
             let control = ChildControl::default();
             let spec = SupervisorSpec::new(strategy)
                 .intensity(100, seconds(60))
@@ -72,8 +72,8 @@ fn a_child_that_ends_by_itself_while_it_is_stopped_makes_no_trouble() {
 }
 
 #[test]
-fn a_stop_interrupts_the_wait_for_a_start() {
-    story(|node| async move {
+fn stop_interrupts_a_hung_restart() {
+    for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
         let spec = one_for_one()
             .child(idle("a"))
@@ -81,18 +81,18 @@ fn a_stop_interrupts_the_wait_for_a_start() {
         let supervisor = start(&node, spec).await;
         starts.plan("b", &[Start::Hang]);
         control.end("b", crash());
-        pass(&node, millis(10)).await;
-        let mut news = News::of(&node);
-        let begun = node.runtime().now();
+        sleep(&node, millis(10)).await;
+        let mut cursor = EventCursor::of(&node);
+        let started_at = node.runtime().now();
         assert_eq!(supervisor.stop(seconds(60)).await, Ok(ExitReason::SHUTDOWN));
-        assert_eq!(node.runtime().now(), begun);
-        assert_eq!(news.read(), "stopping .b -b .a -a stopped");
+        assert_eq!(node.runtime().now(), started_at);
+        assert_eq!(cursor.read(), "stopping .b -b .a -a stopped");
     });
 }
 
 #[test]
-fn dropping_the_start_of_a_supervisor_stops_it() {
-    story(|node| async move {
+fn dropping_the_start_future_stops_the_supervisor() {
+    for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
         starts.plan("b", &[Start::Hang]);
         let spec = one_for_one()
@@ -101,24 +101,24 @@ fn dropping_the_start_of_a_supervisor_stops_it() {
         let start = Supervisor::start(&node, "top", spec);
         let limited = crate::runtime::timeout(node.runtime(), millis(10), start).await;
         assert!(limited.is_err());
-        pass(&node, millis(1)).await;
+        sleep(&node, millis(1)).await;
         assert_eq!(node.process_count(), 0);
     });
 }
 
 #[test]
-fn a_second_request_to_exit_changes_nothing() {
-    story(|node| async move {
+fn second_exit_request_has_no_effect() {
+    for_all_seeds(|node| async move {
         let stubborn = slow("b", seconds(99), ExitReason::Normal);
         let spec = one_for_one()
             .child(idle("a"))
             .child(stubborn.shutdown(ShutdownPolicy::Timeout(seconds(2))));
         let supervisor = start(&node, spec).await;
-        let mut news = News::of(&node);
+        let mut cursor = EventCursor::of(&node);
         node.exit(supervisor.id(), &ExitReason::SHUTDOWN);
-        pass(&node, seconds(1)).await;
+        sleep(&node, seconds(1)).await;
         node.exit(supervisor.id(), &crash());
         assert_eq!(supervisor.ended().await, ExitReason::SHUTDOWN);
-        assert_eq!(news.read(), "stopping .b kb -b .a -a stopped");
+        assert_eq!(cursor.read(), "stopping .b kb -b .a -a stopped");
     });
 }

@@ -14,8 +14,8 @@ fn empty() -> SupervisorSpec<Rt> {
 }
 
 #[test]
-fn children_start_in_order_and_the_caller_waits_for_all() {
-    story(|node| async move {
+fn supervisor_start_waits_for_each_child_in_order() {
+    for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
         starts.plan("a", &[Start::Ready(seconds(3))]);
         let inner = empty().child(idle("deep"));
@@ -23,34 +23,34 @@ fn children_start_in_order_and_the_caller_waits_for_all() {
             .child(starts.child("a", &control))
             .child(ChildSpec::supervisor("inner", inner))
             .child(idle("b"));
-        let mut news = News::of(&node);
+        let mut cursor = EventCursor::of(&node);
         let _supervisor = start(&node, spec).await;
         assert_eq!(
-            news.read(),
+            cursor.read(),
             "supervisor [a [inner [b +a supervisor [deep +deep +inner +b]".trim_end_matches(']')
         );
     });
 }
 
 #[test]
-fn a_start_that_is_not_acknowledged_in_time_is_killed_and_has_failed() {
-    story(|node| async move {
+fn unacknowledged_start_is_killed_and_fails() {
+    for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
         starts.plan("a", &[Start::Hang]);
         let spec = empty().child(starts.child("a", &control).acknowledged(seconds(2)));
-        let mut news = News::of(&node);
+        let mut cursor = EventCursor::of(&node);
         let error = Supervisor::start(&node, "top", spec).await.unwrap_err();
         assert!(
             error.to_string().contains("not acknowledged in time"),
             "{error}"
         );
-        assert_eq!(news.read(), "supervisor [a .a -a xa stopping stopped");
+        assert_eq!(cursor.read(), "supervisor [a .a -a xa stopping stopped");
     });
 }
 
 #[test]
-fn a_nested_supervisor_that_cannot_start_fails_its_parent() {
-    story(|node| async move {
+fn nested_start_failure_fails_the_parent() {
+    for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
         starts.plan("deep", &[Start::Fail]);
         let inner = empty().child(starts.child("deep", &control));
@@ -66,8 +66,8 @@ fn a_nested_supervisor_that_cannot_start_fails_its_parent() {
 }
 
 #[test]
-fn a_child_that_panics_after_it_ignored_its_start_has_failed() {
-    story(|node| async move {
+fn panic_after_ignore_fails_the_start() {
+    for_all_seeds(|node| async move {
         let child = ChildSpec::worker("a", |context: Context<Rt>| async move {
             drop(context.ignore());
             panics("after all")
@@ -79,8 +79,8 @@ fn a_child_that_panics_after_it_ignored_its_start_has_failed() {
 }
 
 #[test]
-fn a_nested_init_function_is_asked_at_each_start() {
-    story(|node| async move {
+fn nested_init_runs_at_each_start() {
+    for_all_seeds(|node| async move {
         let control = ChildControl::default();
         let below = control.clone();
         let calls = std::sync::Arc::new(std::sync::atomic::AtomicUsize::new(0));
@@ -94,14 +94,14 @@ fn a_nested_init_function_is_asked_at_each_start() {
         });
         let _supervisor = start(&node, empty().child(inner)).await;
         control.end("a", crash());
-        pass(&node, seconds(1)).await;
+        sleep(&node, seconds(1)).await;
         assert_eq!(calls.load(std::sync::atomic::Ordering::Relaxed), 2);
     });
 }
 
 #[test]
-fn a_supervisor_told_to_exit_while_it_starts_says_so() {
-    story(|node| async move {
+fn exit_request_during_start_fails_the_start() {
+    for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
         starts.plan("a", &[Start::Hang]);
         let spec = empty().child(starts.child("a", &control));
@@ -109,7 +109,7 @@ fn a_supervisor_told_to_exit_while_it_starts_says_so() {
             let start = Supervisor::start(&node, "top", spec);
             let other = node.clone();
             let stop = async move {
-                pass(&other, seconds(1)).await;
+                sleep(&other, seconds(1)).await;
                 other.stop(seconds(10)).await
             };
             both(start, stop).await
@@ -121,20 +121,20 @@ fn a_supervisor_told_to_exit_while_it_starts_says_so() {
 }
 
 #[test]
-fn a_wrong_dynamic_spec_is_refused() {
+fn invalid_dynamic_spec_is_rejected() {
     crate::testing::run(0, |node| async move {
         let spec = DynamicSupervisorSpec::<Rt>::new().intensity(1, seconds(0));
-        let refused = DynamicSupervisor::start(&node, "top", spec).await;
+        let rejected = DynamicSupervisor::start(&node, "top", spec).await;
         assert_eq!(
-            refused.unwrap_err(),
+            rejected.unwrap_err(),
             StartError::Invalid(SpecError::ZeroPeriod)
         );
     });
 }
 
 #[test]
-fn only_the_failed_restart_of_a_child_is_a_warning() {
-    story(|node| async move {
+fn crash_and_failed_restart_are_warnings() {
+    for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
         let spec = empty()
             .intensity(5, seconds(5))
@@ -142,7 +142,7 @@ fn only_the_failed_restart_of_a_child_is_a_warning() {
         let _supervisor = start(&node, spec).await;
         starts.plan("a", &[Start::Fail]);
         control.end("a", crash());
-        pass(&node, seconds(1)).await;
+        sleep(&node, seconds(1)).await;
         let severities = incidents(&node).into_iter().map(|(severity, _)| severity);
         assert_eq!(severities.collect::<Vec<_>>(), [Severity::Warning; 2]);
     });

@@ -8,15 +8,15 @@ use tokio::time::timeout;
 
 crate::behaviours! {
     Real:
-    a_datagram_names_its_sender
-    a_datagram_that_is_too_long_is_cut
-    datagrams_are_not_joined
-    an_empty_datagram_arrives
-    there_is_a_longest_datagram
-    a_connected_socket_hears_its_peer_only
-    nobody_needs_to_listen
-    a_datagram_can_be_looked_at
-    a_socket_without_a_peer_cannot_send
+    recv_from_returns_the_sender
+    short_buffer_truncates_a_datagram
+    datagrams_keep_their_boundaries
+    empty_datagram_arrives
+    oversized_datagram_is_rejected
+    connected_socket_receives_only_from_its_peer
+    send_to_a_closed_port_succeeds
+    peek_does_not_consume_a_datagram
+    unconnected_socket_cannot_send
 }
 
 const LOCAL: &str = "127.0.0.1:0";
@@ -33,7 +33,7 @@ fn kind<T>(result: io::Result<T>) -> Option<ErrorKind> {
     result.err().map(|error| error.kind())
 }
 
-async fn a_datagram_names_its_sender() -> (usize, bool) {
+async fn recv_from_returns_the_sender() -> (usize, bool) {
     let (one, other) = pair().await;
     one.send_to(b"abc", other.local_addr().unwrap())
         .await
@@ -42,7 +42,7 @@ async fn a_datagram_names_its_sender() -> (usize, bool) {
     (count, sender == one.local_addr().unwrap())
 }
 
-async fn a_datagram_that_is_too_long_is_cut() -> (usize, [u8; 4], usize) {
+async fn short_buffer_truncates_a_datagram() -> (usize, [u8; 4], usize) {
     let (one, other) = pair().await;
     let address = other.local_addr().unwrap();
     one.send_to(b"abcdefgh", address).await.unwrap();
@@ -54,7 +54,7 @@ async fn a_datagram_that_is_too_long_is_cut() -> (usize, [u8; 4], usize) {
     (count, bytes, next)
 }
 
-async fn datagrams_are_not_joined() -> Vec<usize> {
+async fn datagrams_keep_their_boundaries() -> Vec<usize> {
     let (one, other) = pair().await;
     for length in [3, 5, 1] {
         one.send_to(&vec![0; length], other.local_addr().unwrap())
@@ -70,13 +70,13 @@ async fn datagrams_are_not_joined() -> Vec<usize> {
     lengths
 }
 
-async fn an_empty_datagram_arrives() -> usize {
+async fn empty_datagram_arrives() -> usize {
     let (one, other) = pair().await;
     one.send_to(b"", other.local_addr().unwrap()).await.unwrap();
     other.recv_from(&mut [0; 8]).await.unwrap().0
 }
 
-async fn there_is_a_longest_datagram() -> (Option<usize>, bool) {
+async fn oversized_datagram_is_rejected() -> (Option<usize>, bool) {
     let (one, other) = pair().await;
     let address = other.local_addr().unwrap();
     let longest = one.send_to(&vec![1; LONGEST], address).await.ok();
@@ -86,7 +86,7 @@ async fn there_is_a_longest_datagram() -> (Option<usize>, bool) {
     )
 }
 
-async fn a_connected_socket_hears_its_peer_only() -> (usize, bool) {
+async fn connected_socket_receives_only_from_its_peer() -> (usize, bool) {
     let ((one, other), third) = (pair().await, UdpSocket::bind(LOCAL).await.unwrap());
     let address = one.local_addr().unwrap();
     one.connect(other.local_addr().unwrap()).await.unwrap();
@@ -99,14 +99,14 @@ async fn a_connected_socket_hears_its_peer_only() -> (usize, bool) {
     )
 }
 
-async fn nobody_needs_to_listen() -> Option<usize> {
+async fn send_to_a_closed_port_succeeds() -> Option<usize> {
     let (one, other) = pair().await;
     let address = other.local_addr().unwrap();
     drop(other);
     one.send_to(b"abc", address).await.ok()
 }
 
-async fn a_datagram_can_be_looked_at() -> (usize, usize, bool) {
+async fn peek_does_not_consume_a_datagram() -> (usize, usize, bool) {
     let (one, other) = pair().await;
     one.send_to(b"abc", other.local_addr().unwrap())
         .await
@@ -117,7 +117,7 @@ async fn a_datagram_can_be_looked_at() -> (usize, usize, bool) {
     (seen, taken, more.is_ok())
 }
 
-async fn a_socket_without_a_peer_cannot_send() -> (bool, Option<ErrorKind>) {
+async fn unconnected_socket_cannot_send() -> (bool, Option<ErrorKind>) {
     let (one, _other) = pair().await;
     (one.send(b"abc").await.is_err(), kind(one.peer_addr()))
 }

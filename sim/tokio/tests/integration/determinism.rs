@@ -107,7 +107,7 @@ fn count() -> u64 {
 }
 
 #[test]
-fn a_seed_does_the_same_alone_in_a_batch_and_in_another_process() {
+fn digest_is_independent_of_batching_and_process() {
     let batch = program(0..count())
         .jobs(2)
         .digests(|_world| async { Ok(()) });
@@ -124,7 +124,7 @@ fn a_seed_does_the_same_alone_in_a_batch_and_in_another_process() {
 }
 
 #[test]
-fn a_seed_passes_as_a_test_and_does_the_same_twice() {
+fn program_passes_the_determinism_check() {
     assert!(std::env::var(SEED_VARIABLE).is_err(), "all seeds are run");
     program(0..count()).check_determinism().run_programs();
 }

@@ -238,7 +238,7 @@ fn address_families_are_separate_except_for_the_ipv6_wildcard() {
 }
 
 #[test]
-fn operations_on_system_sockets_are_refused_by_name_on_a_node() {
+fn system_socket_operations_are_unsupported_on_a_node() {
     let client = || async {
         let system = std::net::TcpListener::bind("127.0.0.1:0")?;
         let udp = UdpSocket::bind("0.0.0.0:0").await?;

@@ -39,14 +39,14 @@ fn node() -> SimRuntime {
 
 /// State that programs report to the test.
 #[derive(Default)]
-struct Told {
+struct Observed {
     starts: AtomicU32,
     order: Mutex<Vec<&'static str>>,
 }
 
-fn tell(what: &'static str) {
-    let told = node().shared_state::<Told>();
-    told.order.lock().unwrap().push(what);
+fn record(what: &'static str) {
+    let observed = node().shared_state::<Observed>();
+    observed.order.lock().unwrap().push(what);
 }
 
 fn crash(from: Duration, to: Duration) -> Vec<Episode> {
@@ -55,27 +55,30 @@ fn crash(from: Duration, to: Duration) -> Vec<Episode> {
 }
 
 #[test]
-fn a_host_runs_at_each_start_of_its_node() {
+fn host_runs_at_each_start_of_its_node() {
     quick("restarts")
         .faults(|_seed| crash(SECOND, 2 * SECOND))
         .host("server", || async {
-            node().shared_state::<Told>().starts.fetch_add(1, Relaxed);
+            node()
+                .shared_state::<Observed>()
+                .starts
+                .fetch_add(1, Relaxed);
             pending::<()>().await;
         })
         .run(|world| async move {
-            let told = world.shared_state::<Told>();
+            let observed = world.shared_state::<Observed>();
             world.sleep(SECOND / 2).await;
-            assert_eq!(told.starts.load(Relaxed), 1);
+            assert_eq!(observed.starts.load(Relaxed), 1);
             world.sleep(SECOND).await;
             assert!(!world.is_up(NodeId(1)));
             world.sleep(SECOND).await;
-            assert_eq!(told.starts.load(Relaxed), 2);
+            assert_eq!(observed.starts.load(Relaxed), 2);
             Ok(())
         });
 }
 
 #[test]
-fn an_error_of_a_host_fails_a_test_without_faults() {
+fn host_error_fails_a_test_without_faults() {
     let text = failure(|| {
         quick("broken")
             .host("server", || async {
@@ -102,14 +105,14 @@ fn host_that_is_allowed_to_fail_goes_down_and_its_error_is_traced() {
             assert!(!world.is_up(NodeId(1)), "its program has ended");
             Ok(())
         });
-    let story = quick("gives_up")
+    let log = quick("gives_up")
         .allow_failure("server")
         .faults(|_seed| crash(3 * SECOND, 4 * SECOND))
         .host("server", || async { Err::<(), _>("the disk is gone") })
         .event_log(0);
     assert!(
-        story.contains("server has ended with an error: the disk is gone"),
-        "{story}"
+        log.contains("server has ended with an error: the disk is gone"),
+        "{log}"
     );
 }
 
@@ -257,7 +260,7 @@ fn blocked_worker_is_reported_with_its_location() {
     clippy::disallowed_methods,
     reason = "the program under test spawns a thread"
 )]
-fn refused_thread_is_reported_by_its_reason_first() {
+fn thread_spawn_is_reported_before_the_panic_it_causes() {
     let client = || async { std::thread::spawn(|| {}).join().unwrap() };
     let text = failure(|| quick("thread").client("client", client).run_programs());
     let start = "thread seed 0: panicked\n  the code spawns a thread";
@@ -268,7 +271,7 @@ fn refused_thread_is_reported_by_its_reason_first() {
 }
 
 #[test]
-fn a_test_is_over_when_its_clients_have_ended() {
+fn test_ends_when_its_clients_finish() {
     quick("short")
         .duration(3_600 * SECOND)
         .host("server", pending::<()>)
@@ -286,7 +289,7 @@ fn a_test_is_over_when_its_clients_have_ended() {
 }
 
 #[test]
-fn an_error_of_a_client_fails_the_test() {
+fn client_error_fails_the_test() {
     let text = failure(|| {
         quick("asks")
             .client("client", || async { Err::<(), _>("a wrong answer") })
@@ -304,7 +307,7 @@ fn an_error_of_a_client_fails_the_test() {
 }
 
 #[test]
-fn a_lost_panic_fails_the_test_with_its_place() {
+fn lost_panic_fails_the_test_with_its_location() {
     let program = || async {
         drop(tokio::spawn(async {
             sleep(SECOND).await;
@@ -324,7 +327,7 @@ fn a_lost_panic_fails_the_test_with_its_place() {
 }
 
 #[test]
-fn a_panic_that_somebody_awaits_is_an_answer() {
+fn awaited_panic_does_not_fail_the_test() {
     quick("heard")
         .host("server", || async {
             let task = tokio::spawn(async { panic!("somebody hears this") });
@@ -336,11 +339,11 @@ fn a_panic_that_somebody_awaits_is_an_answer() {
 }
 
 #[test]
-fn programs_are_asked_to_end() {
-    let boards = quick("orderly").seeds(0..1).host("server", || async {
+fn host_receives_sigterm_at_the_end_of_a_run() {
+    let test = quick("orderly").seeds(0..1).host("server", || async {
         let mut terminate = signal(SignalKind::terminate())?;
         tokio::select! {
-            _ = terminate.recv() => tell("terminate"),
+            _ = terminate.recv() => record("terminate"),
             () = pending() => {}
         }
         // The program finishes its remaining work and then exits by itself.
@@ -348,13 +351,13 @@ fn programs_are_asked_to_end() {
         node().note("the last words");
         io::Result::Ok(())
     });
-    let story = boards.event_log(0);
-    assert!(story.contains("the last words"), "{story}");
-    assert!(story.contains("server has ended"), "{story}");
+    let log = test.event_log(0);
+    assert!(log.contains("the last words"), "{log}");
+    assert!(log.contains("server has ended"), "{log}");
 }
 
 #[test]
-fn a_program_that_does_not_end_when_asked_is_found() {
+fn host_that_ignores_the_shutdown_signal_fails_the_test() {
     let text = failure(|| {
         let server = || async {
             tokio::signal::ctrl_c().await?;
@@ -368,7 +371,7 @@ fn a_program_that_does_not_end_when_asked_is_found() {
 }
 
 #[test]
-fn what_cannot_be_simulated_says_what_to_use() {
+fn unsupported_runtime_calls_name_the_alternative() {
     quick("refuses")
         .client("client", || async {
             let error = tokio::runtime::Runtime::new().unwrap_err();
@@ -387,7 +390,7 @@ fn what_cannot_be_simulated_says_what_to_use() {
 }
 
 #[test]
-fn a_clock_that_drifts_agrees_with_its_timers() {
+fn drifting_clock_agrees_with_its_timers() {
     quick("drifts")
         .faults(|seed| {
             let rate_ppm = if seed % 2 == 0 { 50_000 } else { -50_000 };

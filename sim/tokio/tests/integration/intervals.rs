@@ -8,27 +8,27 @@ use crate::time::steps;
 
 crate::behaviours! {
     Paused:
-    the_first_tick_comes_at_once
-    ticks_keep_their_rhythm
-    an_interval_may_begin_later
+    first_tick_is_immediate
+    ticks_do_not_drift
+    interval_at_starts_at_its_instant
     missed_ticks_come_in_a_burst
     missed_ticks_delay_the_others
     missed_ticks_are_skipped
-    a_tick_that_nobody_took_is_not_lost
-    an_interval_can_begin_again
+    cancelled_tick_is_not_lost
+    interval_can_be_reset
 }
 
 fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-async fn the_first_tick_comes_at_once() -> u128 {
+async fn first_tick_is_immediate() -> u128 {
     let start = Instant::now();
     interval(millis(500)).tick().await;
     steps(start.elapsed())
 }
 
-async fn ticks_keep_their_rhythm() -> Vec<u128> {
+async fn ticks_do_not_drift() -> Vec<u128> {
     let start = Instant::now();
     let mut ticks = interval(millis(20));
     let mut seen = Vec::new();
@@ -40,7 +40,7 @@ async fn ticks_keep_their_rhythm() -> Vec<u128> {
     seen
 }
 
-async fn an_interval_may_begin_later() -> (u128, u128) {
+async fn interval_at_starts_at_its_instant() -> (u128, u128) {
     let start = Instant::now();
     let mut ticks = interval_at(start + millis(50), millis(20));
     ticks.tick().await;
@@ -76,7 +76,7 @@ async fn missed_ticks_are_skipped() -> Vec<u128> {
     after_a_break(MissedTickBehavior::Skip).await
 }
 
-async fn a_tick_that_nobody_took_is_not_lost() -> Vec<u128> {
+async fn cancelled_tick_is_not_lost() -> Vec<u128> {
     let start = Instant::now();
     let mut ticks = interval(millis(50));
     ticks.tick().await;
@@ -90,7 +90,7 @@ async fn a_tick_that_nobody_took_is_not_lost() -> Vec<u128> {
     seen
 }
 
-async fn an_interval_can_begin_again() -> Vec<u128> {
+async fn interval_can_be_reset() -> Vec<u128> {
     let start = Instant::now();
     let mut ticks = interval(millis(100));
     ticks.tick().await;

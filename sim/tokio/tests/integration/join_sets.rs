@@ -9,23 +9,23 @@ use tokio::time::sleep;
 
 crate::behaviours! {
     Paused:
-    tasks_are_joined_in_the_order_of_their_ends
-    an_empty_set_has_nothing_to_join
+    tasks_are_joined_in_completion_order
+    empty_set_has_nothing_to_join
     dropping_a_set_aborts_its_tasks
     aborted_tasks_are_still_joined
-    shutting_a_set_down_empties_it
-    a_detached_set_lets_its_tasks_run
-    a_panic_is_told_and_the_others_go_on
-    joining_all_answers_all_values
-    trying_to_join_does_not_wait
-    a_set_is_collected_from_futures
+    shutdown_empties_the_set
+    detached_tasks_keep_running
+    panic_is_joined_and_other_tasks_continue
+    join_all_returns_all_values
+    try_join_next_does_not_block
+    set_is_collected_from_futures
 }
 
 fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-async fn tasks_are_joined_in_the_order_of_their_ends() -> Vec<u64> {
+async fn tasks_are_joined_in_completion_order() -> Vec<u64> {
     let mut set = JoinSet::new();
     for wait in [50, 10, 30] {
         set.spawn(async move {
@@ -40,7 +40,7 @@ async fn tasks_are_joined_in_the_order_of_their_ends() -> Vec<u64> {
     ends
 }
 
-async fn an_empty_set_has_nothing_to_join() -> (bool, bool, usize) {
+async fn empty_set_has_nothing_to_join() -> (bool, bool, usize) {
     let mut set = JoinSet::<()>::new();
     (set.join_next().await.is_none(), set.is_empty(), set.len())
 }
@@ -78,7 +78,7 @@ async fn aborted_tasks_are_still_joined() -> (usize, usize) {
     (returned, cancelled)
 }
 
-async fn shutting_a_set_down_empties_it() -> usize {
+async fn shutdown_empties_the_set() -> usize {
     let mut set = JoinSet::new();
     set.spawn(pending::<()>());
     set.spawn(pending::<()>());
@@ -86,7 +86,7 @@ async fn shutting_a_set_down_empties_it() -> usize {
     set.len()
 }
 
-async fn a_detached_set_lets_its_tasks_run() -> (usize, usize) {
+async fn detached_tasks_keep_running() -> (usize, usize) {
     let held = Arc::new(());
     let mut set = JoinSet::new();
     let inner = held.clone();
@@ -102,7 +102,7 @@ async fn a_detached_set_lets_its_tasks_run() -> (usize, usize) {
     (during, Arc::strong_count(&held))
 }
 
-async fn a_panic_is_told_and_the_others_go_on() -> (usize, u32) {
+async fn panic_is_joined_and_other_tasks_continue() -> (usize, u32) {
     let mut set = JoinSet::new();
     set.spawn(async { panic!("one of them") });
     set.spawn(async {
@@ -119,7 +119,7 @@ async fn a_panic_is_told_and_the_others_go_on() -> (usize, u32) {
     (panics, sum)
 }
 
-async fn joining_all_answers_all_values() -> Vec<u64> {
+async fn join_all_returns_all_values() -> Vec<u64> {
     let mut set = JoinSet::new();
     for wait in [30, 20, 10] {
         set.spawn(async move {
@@ -130,7 +130,7 @@ async fn joining_all_answers_all_values() -> Vec<u64> {
     set.join_all().await
 }
 
-async fn trying_to_join_does_not_wait() -> (bool, Option<u32>) {
+async fn try_join_next_does_not_block() -> (bool, Option<u32>) {
     let mut set = JoinSet::new();
     set.spawn(async {
         sleep(millis(20)).await;
@@ -141,7 +141,7 @@ async fn trying_to_join_does_not_wait() -> (bool, Option<u32>) {
     (early, set.try_join_next().and_then(Result::ok))
 }
 
-async fn a_set_is_collected_from_futures() -> u32 {
+async fn set_is_collected_from_futures() -> u32 {
     let set: JoinSet<u32> = (1..=4).map(|number| async move { number }).collect();
     set.join_all().await.into_iter().sum()
 }

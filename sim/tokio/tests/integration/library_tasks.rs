@@ -28,7 +28,7 @@ fn runtime_exists_before_the_first_poll_of_a_program() {
 }
 
 #[test]
-fn their_timers_are_in_simulated_time() {
+fn library_timers_use_simulated_time() {
     let client = || async {
         for length in [1, 30, 1500] {
             let (start, length) = (Instant::now(), MILLISECOND * length);
@@ -47,7 +47,7 @@ fn their_timers_are_in_simulated_time() {
 }
 
 #[test]
-fn their_tasks_run_as_soon_as_they_are_woken() {
+fn library_tasks_run_as_soon_as_they_are_woken() {
     let client = || async {
         let (sender, mut receiver) = tokio::sync::mpsc::channel::<Instant>(1);
         let receiving = tokio::spawn(async move {
@@ -77,7 +77,7 @@ static BEATS: Mutex<Vec<Vec<Duration>>> = Mutex::new(Vec::new());
 static START: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 #[test]
-fn their_tasks_end_with_the_program() {
+fn library_tasks_stop_when_the_program_crashes() {
     let host = || async {
         LazyLock::force(&START);
         let incarnation = {

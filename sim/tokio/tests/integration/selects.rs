@@ -13,14 +13,14 @@ use crate::time::steps;
 crate::behaviours! {
     Paused:
     ready_branches_are_chosen_fairly
-    biased_branches_are_asked_in_order
-    a_branch_whose_pattern_does_not_fit_is_left_out
-    a_branch_whose_condition_fails_is_left_out
-    the_branch_that_loses_is_dropped
-    joined_futures_run_beside_each_other
-    the_first_error_ends_what_is_tried_together
-    a_pipe_holds_its_writer_back
-    a_pipe_ends_with_its_writer
+    biased_branches_are_polled_in_order
+    pattern_mismatch_disables_a_branch
+    false_precondition_disables_a_branch
+    losing_branch_is_dropped
+    joined_futures_run_concurrently
+    try_join_returns_the_first_error
+    full_duplex_buffer_blocks_its_writer
+    duplex_closes_with_its_writer
     lines_are_read_one_by_one
 }
 
@@ -42,7 +42,7 @@ async fn ready_branches_are_chosen_fairly() -> [bool; 3] {
     chosen.map(|times| (700..1_300).contains(&times))
 }
 
-async fn biased_branches_are_asked_in_order() -> [u32; 2] {
+async fn biased_branches_are_polled_in_order() -> [u32; 2] {
     let mut chosen = [0; 2];
     for _ in 0..100 {
         tokio::select! {
@@ -54,7 +54,7 @@ async fn biased_branches_are_asked_in_order() -> [u32; 2] {
     chosen
 }
 
-async fn a_branch_whose_pattern_does_not_fit_is_left_out() -> &'static str {
+async fn pattern_mismatch_disables_a_branch() -> &'static str {
     let (sender, mut receiver) = mpsc::channel::<u32>(1);
     drop(sender);
     tokio::select! {
@@ -63,7 +63,7 @@ async fn a_branch_whose_pattern_does_not_fit_is_left_out() -> &'static str {
     }
 }
 
-async fn a_branch_whose_condition_fails_is_left_out() -> &'static str {
+async fn false_precondition_disables_a_branch() -> &'static str {
     let open = false;
     tokio::select! {
         () = ready(()), if open => "ready",
@@ -72,7 +72,7 @@ async fn a_branch_whose_condition_fails_is_left_out() -> &'static str {
     }
 }
 
-async fn the_branch_that_loses_is_dropped() -> usize {
+async fn losing_branch_is_dropped() -> usize {
     let held = Arc::new(());
     let inner = held.clone();
     tokio::select! {
@@ -82,7 +82,7 @@ async fn the_branch_that_loses_is_dropped() -> usize {
     Arc::strong_count(&held)
 }
 
-async fn joined_futures_run_beside_each_other() -> (u32, u32, u128) {
+async fn joined_futures_run_concurrently() -> (u32, u32, u128) {
     let start = Instant::now();
     let after = async |wait: u64, value: u32| {
         sleep(millis(wait)).await;
@@ -92,7 +92,7 @@ async fn joined_futures_run_beside_each_other() -> (u32, u32, u128) {
     (one, other, steps(start.elapsed()))
 }
 
-async fn the_first_error_ends_what_is_tried_together() -> (Result<((), ()), &'static str>, u128) {
+async fn try_join_returns_the_first_error() -> (Result<((), ()), &'static str>, u128) {
     let start = Instant::now();
     let fails = async {
         sleep(millis(20)).await;
@@ -105,7 +105,7 @@ async fn the_first_error_ends_what_is_tried_together() -> (Result<((), ()), &'st
     (tokio::try_join!(waits, fails), steps(start.elapsed()))
 }
 
-async fn a_pipe_holds_its_writer_back() -> (bool, usize) {
+async fn full_duplex_buffer_blocks_its_writer() -> (bool, usize) {
     let (mut one, mut other) = duplex(16);
     let writing = tokio::spawn(async move { one.write_all(&[7; 40]).await.is_ok() });
     sleep(millis(10)).await;
@@ -115,7 +115,7 @@ async fn a_pipe_holds_its_writer_back() -> (bool, usize) {
     (held && writing.await.unwrap(), bytes.len())
 }
 
-async fn a_pipe_ends_with_its_writer() -> (usize, String, String) {
+async fn duplex_closes_with_its_writer() -> (usize, String, String) {
     let (mut one, mut other) = duplex(16);
     one.write_all(b"ab").await.unwrap();
     drop(one);

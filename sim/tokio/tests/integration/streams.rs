@@ -13,33 +13,33 @@ use tokio::time::{sleep, timeout};
 
 crate::behaviours! {
     Real:
-    both_ends_know_each_other
-    a_port_is_given_to_who_asks_for_none
-    a_port_has_one_listener
-    a_port_is_free_after_its_listener
-    a_closed_port_refuses
-    a_connection_waits_to_be_accepted
-    a_listener_that_is_gone_refuses
+    local_and_peer_addresses_match
+    port_zero_binds_an_ephemeral_port
+    second_bind_of_a_port_fails
+    dropped_listener_frees_its_port
+    closed_port_refuses_connections
+    connection_is_queued_until_accepted
+    dropped_listener_refuses_connections
     bytes_arrive_in_order_and_once
-    a_stream_ends_after_what_was_sent
-    half_a_stream_can_be_closed
-    the_writing_half_closes_when_it_is_dropped
-    halves_come_together_again
-    a_reader_that_is_slow_holds_the_writer_back
-    a_peer_that_is_gone_breaks_the_stream
+    eof_follows_the_sent_data
+    shutdown_closes_only_the_write_half
+    dropped_write_half_sends_eof
+    only_matching_halves_reunite
+    slow_reader_blocks_the_writer
+    write_to_a_closed_peer_fails
     unread_bytes_reset_the_stream
-    a_linger_of_nothing_resets_the_stream
+    zero_linger_resets_the_stream
     shutdown_after_reset_succeeds
     bound_socket_reserves_its_port
     closed_connection_blocks_its_port_without_reuseaddr
-    a_peek_takes_nothing
-    trying_to_read_does_not_wait
-    options_are_kept
-    a_read_can_be_given_up
+    peek_does_not_consume_bytes
+    try_read_does_not_block
+    socket_options_are_read_back
+    cancelled_read_loses_no_data
     many_connections_are_served
-    two_streams_are_joined
-    names_are_looked_up
-    a_name_without_a_port_is_no_address
+    copy_bidirectional_relays_both_ways
+    host_names_are_resolved
+    address_without_a_port_is_invalid
 }
 
 const LOCAL: &str = "127.0.0.1:0";
@@ -59,7 +59,7 @@ fn kind<T>(result: io::Result<T>) -> Option<ErrorKind> {
     result.err().map(|error| error.kind())
 }
 
-async fn both_ends_know_each_other() -> (bool, bool, bool) {
+async fn local_and_peer_addresses_match() -> (bool, bool, bool) {
     let listener = TcpListener::bind(LOCAL).await.unwrap();
     let address = listener.local_addr().unwrap();
     let asked = TcpStream::connect(address).await.unwrap();
@@ -71,7 +71,7 @@ async fn both_ends_know_each_other() -> (bool, bool, bool) {
     )
 }
 
-async fn a_port_is_given_to_who_asks_for_none() -> (bool, bool) {
+async fn port_zero_binds_an_ephemeral_port() -> (bool, bool) {
     let one = TcpListener::bind(LOCAL)
         .await
         .unwrap()
@@ -85,12 +85,12 @@ async fn a_port_is_given_to_who_asks_for_none() -> (bool, bool) {
     )
 }
 
-async fn a_port_has_one_listener() -> Option<ErrorKind> {
+async fn second_bind_of_a_port_fails() -> Option<ErrorKind> {
     let listener = TcpListener::bind(LOCAL).await.unwrap();
     kind(TcpListener::bind(listener.local_addr().unwrap()).await)
 }
 
-async fn a_port_is_free_after_its_listener() -> Option<ErrorKind> {
+async fn dropped_listener_frees_its_port() -> Option<ErrorKind> {
     let listener = TcpListener::bind(LOCAL).await.unwrap();
     let address = listener.local_addr().unwrap();
     drop(listener);
@@ -103,11 +103,11 @@ async fn closed() -> SocketAddr {
     listener.local_addr().unwrap()
 }
 
-async fn a_closed_port_refuses() -> Option<ErrorKind> {
+async fn closed_port_refuses_connections() -> Option<ErrorKind> {
     kind(TcpStream::connect(closed().await).await)
 }
 
-async fn a_connection_waits_to_be_accepted() -> String {
+async fn connection_is_queued_until_accepted() -> String {
     let listener = TcpListener::bind(LOCAL).await.unwrap();
     let mut asked = TcpStream::connect(listener.local_addr().unwrap())
         .await
@@ -120,7 +120,7 @@ async fn a_connection_waits_to_be_accepted() -> String {
     text
 }
 
-async fn a_listener_that_is_gone_refuses() -> (Option<ErrorKind>, u8) {
+async fn dropped_listener_refuses_connections() -> (Option<ErrorKind>, u8) {
     let listener = TcpListener::bind(LOCAL).await.unwrap();
     let address = listener.local_addr().unwrap();
     let mut asked = TcpStream::connect(address).await.unwrap();
@@ -151,7 +151,7 @@ async fn bytes_arrive_in_order_and_once() -> bool {
     received == expected
 }
 
-async fn a_stream_ends_after_what_was_sent() -> (usize, usize, usize) {
+async fn eof_follows_the_sent_data() -> (usize, usize, usize) {
     let (mut one, mut other) = connected().await;
     one.write_all(b"abc").await.unwrap();
     drop(one);
@@ -164,7 +164,7 @@ async fn a_stream_ends_after_what_was_sent() -> (usize, usize, usize) {
     (count, end, other.read(&mut bytes).await.unwrap())
 }
 
-async fn half_a_stream_can_be_closed() -> (usize, Option<ErrorKind>, String) {
+async fn shutdown_closes_only_the_write_half() -> (usize, Option<ErrorKind>, String) {
     let (mut one, mut other) = connected().await;
     one.shutdown().await.unwrap();
     let mut bytes = [0; 8];
@@ -177,7 +177,7 @@ async fn half_a_stream_can_be_closed() -> (usize, Option<ErrorKind>, String) {
     (end, broken, text)
 }
 
-async fn the_writing_half_closes_when_it_is_dropped() -> (String, String) {
+async fn dropped_write_half_sends_eof() -> (String, String) {
     let (one, mut other) = connected().await;
     let (mut read, mut write) = one.into_split();
     write.write_all(b"question").await.unwrap();
@@ -191,7 +191,7 @@ async fn the_writing_half_closes_when_it_is_dropped() -> (String, String) {
     (question, answer)
 }
 
-async fn halves_come_together_again() -> (bool, bool) {
+async fn only_matching_halves_reunite() -> (bool, bool) {
     let (one, other) = connected().await;
     let (read, write) = one.into_split();
     let (foreign, _write) = other.into_split();
@@ -199,7 +199,7 @@ async fn halves_come_together_again() -> (bool, bool) {
     (true, read.reunite(error.1).is_ok())
 }
 
-async fn a_reader_that_is_slow_holds_the_writer_back() -> (bool, bool) {
+async fn slow_reader_blocks_the_writer() -> (bool, bool) {
     let (mut one, mut other) = connected().await;
     let total = 16 << 20;
     let writing = tokio::spawn(async move {
@@ -229,7 +229,7 @@ async fn until_broken(stream: &mut TcpStream) -> Option<ErrorKind> {
     timeout(LONG, writing).await.ok()
 }
 
-async fn a_peer_that_is_gone_breaks_the_stream() -> bool {
+async fn write_to_a_closed_peer_fails() -> bool {
     let (mut one, other) = connected().await;
     drop(other);
     // The peer responds to the first write with a reset, which may be reported once.
@@ -247,7 +247,7 @@ async fn unread_bytes_reset_the_stream() -> Option<ErrorKind> {
     kind(one.read_u8().await)
 }
 
-async fn a_linger_of_nothing_resets_the_stream() -> Option<ErrorKind> {
+async fn zero_linger_resets_the_stream() -> Option<ErrorKind> {
     let (one, mut other) = connected().await;
     one.set_zero_linger().unwrap();
     drop(one);
@@ -294,7 +294,7 @@ async fn closed_connection_blocks_its_port_without_reuseaddr() -> [Option<ErrorK
     })
 }
 
-async fn a_peek_takes_nothing() -> (usize, String) {
+async fn peek_does_not_consume_bytes() -> (usize, String) {
     let (mut one, mut other) = connected().await;
     one.write_all(b"look").await.unwrap();
     let mut bytes = [0; 4];
@@ -308,7 +308,7 @@ async fn a_peek_takes_nothing() -> (usize, String) {
     (count, String::from_utf8_lossy(&again).into_owned())
 }
 
-async fn trying_to_read_does_not_wait() -> (Option<ErrorKind>, Option<usize>) {
+async fn try_read_does_not_block() -> (Option<ErrorKind>, Option<usize>) {
     let (one, mut other) = connected().await;
     let mut bytes = [0; 8];
     let early = kind(one.try_read(&mut bytes));
@@ -325,7 +325,7 @@ async fn trying_to_read_does_not_wait() -> (Option<ErrorKind>, Option<usize>) {
     (early, timeout(LONG, reading).await.ok())
 }
 
-async fn options_are_kept() -> (bool, bool, u32) {
+async fn socket_options_are_read_back() -> (bool, bool, u32) {
     let (one, _other) = connected().await;
     one.set_nodelay(true).unwrap();
     let nodelay = one.nodelay().unwrap();
@@ -334,7 +334,7 @@ async fn options_are_kept() -> (bool, bool, u32) {
     (nodelay, one.nodelay().unwrap(), one.ttl().unwrap())
 }
 
-async fn a_read_can_be_given_up() -> (bool, u8) {
+async fn cancelled_read_loses_no_data() -> (bool, u8) {
     let (mut one, mut other) = connected().await;
     let late = timeout(Duration::from_millis(20), one.read_u8())
         .await
@@ -375,7 +375,7 @@ async fn many_connections_are_served() -> usize {
     right.count()
 }
 
-async fn two_streams_are_joined() -> (u64, u64, String) {
+async fn copy_bidirectional_relays_both_ways() -> (u64, u64, String) {
     let ((mut one, mut left), (mut right, mut other)) = (connected().await, connected().await);
     let between = tokio::spawn(async move { copy_bidirectional(&mut left, &mut right).await });
     one.write_all(b"to the right").await.unwrap();
@@ -390,7 +390,7 @@ async fn two_streams_are_joined() -> (u64, u64, String) {
     (sent, returned, text + &back)
 }
 
-async fn names_are_looked_up() -> (bool, Vec<SocketAddr>) {
+async fn host_names_are_resolved() -> (bool, Vec<SocketAddr>) {
     let mut local = lookup_host("localhost:80").await.unwrap();
     let literal = lookup_host("127.0.0.1:81").await.unwrap();
     (
@@ -399,6 +399,6 @@ async fn names_are_looked_up() -> (bool, Vec<SocketAddr>) {
     )
 }
 
-async fn a_name_without_a_port_is_no_address() -> Option<ErrorKind> {
+async fn address_without_a_port_is_invalid() -> Option<ErrorKind> {
     kind(TcpStream::connect("localhost").await)
 }

@@ -11,26 +11,26 @@ use tokio::time::{sleep, timeout};
 
 crate::behaviours! {
     Paused:
-    a_full_channel_holds_its_sender_back
-    a_channel_ends_with_its_last_sender
-    a_closed_channel_gives_the_message_back
-    a_question_without_an_answer_fails
-    a_slow_receiver_of_a_broadcast_is_told_what_it_missed
-    a_watch_shows_the_last_value
-    permits_are_given_in_the_order_of_asking
-    a_lock_is_given_in_the_order_of_asking
-    many_may_read_and_one_may_write
-    one_notice_is_kept_for_who_comes_later
-    a_notice_to_all_is_for_those_who_wait
-    a_barrier_has_one_leader
-    a_cell_is_filled_once
+    full_channel_blocks_its_sender
+    channel_closes_with_its_last_sender
+    send_on_a_closed_channel_returns_the_message
+    oneshot_fails_when_either_end_is_dropped
+    slow_broadcast_receiver_reports_its_lag
+    watch_shows_the_last_value
+    semaphore_is_fifo
+    mutex_is_fifo
+    rwlock_shares_reads_and_excludes_writes
+    notify_one_stores_one_permit
+    notify_waiters_stores_no_permit
+    barrier_has_one_leader
+    once_cell_is_initialized_once
 }
 
 fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-async fn a_full_channel_holds_its_sender_back() -> (bool, bool, Vec<u32>) {
+async fn full_channel_blocks_its_sender() -> (bool, bool, Vec<u32>) {
     let (sender, mut receiver) = mpsc::channel(2);
     sender.send(1).await.unwrap();
     sender.send(2).await.unwrap();
@@ -46,7 +46,7 @@ async fn a_full_channel_holds_its_sender_back() -> (bool, bool, Vec<u32>) {
     (full, late, all)
 }
 
-async fn a_channel_ends_with_its_last_sender() -> (Option<u32>, Option<u32>) {
+async fn channel_closes_with_its_last_sender() -> (Option<u32>, Option<u32>) {
     let (sender, mut receiver) = mpsc::channel(4);
     let other = sender.clone();
     drop(sender);
@@ -57,14 +57,14 @@ async fn a_channel_ends_with_its_last_sender() -> (Option<u32>, Option<u32>) {
     (receiver.recv().await, receiver.recv().await)
 }
 
-async fn a_closed_channel_gives_the_message_back() -> (u32, bool) {
+async fn send_on_a_closed_channel_returns_the_message() -> (u32, bool) {
     let (sender, receiver) = mpsc::channel(1);
     drop(receiver);
     let error = sender.send(9).await.unwrap_err();
     (error.0, sender.is_closed())
 }
 
-async fn a_question_without_an_answer_fails() -> (bool, Option<u32>, bool) {
+async fn oneshot_fails_when_either_end_is_dropped() -> (bool, Option<u32>, bool) {
     let (lost, never) = oneshot::channel::<u32>();
     drop(lost);
     let (answer, asked) = oneshot::channel();
@@ -82,7 +82,7 @@ async fn a_question_without_an_answer_fails() -> (bool, Option<u32>, bool) {
     )
 }
 
-async fn a_slow_receiver_of_a_broadcast_is_told_what_it_missed() -> (String, Vec<u32>) {
+async fn slow_broadcast_receiver_reports_its_lag() -> (String, Vec<u32>) {
     let (sender, mut receiver) = broadcast::channel(2);
     for number in 1..=5 {
         sender.send(number).unwrap();
@@ -96,7 +96,7 @@ async fn a_slow_receiver_of_a_broadcast_is_told_what_it_missed() -> (String, Vec
     (missed, rest)
 }
 
-async fn a_watch_shows_the_last_value() -> (u32, u32, bool) {
+async fn watch_shows_the_last_value() -> (u32, u32, bool) {
     let (sender, mut receiver) = watch::channel(0);
     let before = *receiver.borrow_and_update();
     drop(tokio::spawn(async move {
@@ -110,7 +110,7 @@ async fn a_watch_shows_the_last_value() -> (u32, u32, bool) {
     (before, after, receiver.changed().await.is_err())
 }
 
-async fn permits_are_given_in_the_order_of_asking() -> Vec<u32> {
+async fn semaphore_is_fifo() -> Vec<u32> {
     let permits = Arc::new(Semaphore::new(0));
     let order = Arc::new(Mutex::new(Vec::new()));
     // The first task requests more permits than are initially available, and is not
@@ -132,7 +132,7 @@ async fn permits_are_given_in_the_order_of_asking() -> Vec<u32> {
     order.clone()
 }
 
-async fn a_lock_is_given_in_the_order_of_asking() -> Vec<u32> {
+async fn mutex_is_fifo() -> Vec<u32> {
     let order = Arc::new(Mutex::new(Vec::new()));
     let held = order.lock().await;
     for number in 1..=4 {
@@ -151,7 +151,7 @@ async fn a_lock_is_given_in_the_order_of_asking() -> Vec<u32> {
     order.clone()
 }
 
-async fn many_may_read_and_one_may_write() -> (bool, bool, bool) {
+async fn rwlock_shares_reads_and_excludes_writes() -> (bool, bool, bool) {
     let lock = RwLock::new(1);
     let (one, other) = (lock.read().await, lock.read().await);
     let writes = lock.try_write().is_ok();
@@ -162,7 +162,7 @@ async fn many_may_read_and_one_may_write() -> (bool, bool, bool) {
     (writes, reads, lock.try_write().is_ok())
 }
 
-async fn one_notice_is_kept_for_who_comes_later() -> (bool, bool) {
+async fn notify_one_stores_one_permit() -> (bool, bool) {
     let notify = Notify::new();
     notify.notify_one();
     notify.notify_one();
@@ -170,7 +170,7 @@ async fn one_notice_is_kept_for_who_comes_later() -> (bool, bool) {
     (first, timeout(millis(10), notify.notified()).await.is_ok())
 }
 
-async fn a_notice_to_all_is_for_those_who_wait() -> (usize, bool) {
+async fn notify_waiters_stores_no_permit() -> (usize, bool) {
     let notify = Arc::new(Notify::new());
     let waiting: Vec<_> = (0..3)
         .map(|_| {
@@ -185,7 +185,7 @@ async fn a_notice_to_all_is_for_those_who_wait() -> (usize, bool) {
     (woken, timeout(millis(10), notify.notified()).await.is_ok())
 }
 
-async fn a_barrier_has_one_leader() -> usize {
+async fn barrier_has_one_leader() -> usize {
     let barrier = Arc::new(Barrier::new(3));
     let waiting: Vec<_> = (0..3)
         .map(|_| {
@@ -200,7 +200,7 @@ async fn a_barrier_has_one_leader() -> usize {
     leaders
 }
 
-async fn a_cell_is_filled_once() -> (u32, u32) {
+async fn once_cell_is_initialized_once() -> (u32, u32) {
     let cell = OnceCell::new();
     let slow = async {
         sleep(millis(10)).await;

@@ -13,32 +13,32 @@ use tokio::task::{self, JoinError, LocalSet, spawn_local, yield_now};
 
 crate::behaviours! {
     Paused:
-    a_task_answers_its_value
-    a_task_runs_without_being_awaited
+    task_returns_its_value
+    task_runs_without_being_awaited
     dropping_a_handle_detaches_the_task
-    an_aborted_task_is_cancelled_and_dropped
-    an_abort_before_the_first_step_runs_nothing
-    an_abort_after_the_end_changes_nothing
-    an_abort_handle_works_after_the_join_handle_is_gone
-    a_panic_reaches_who_awaits_it
-    a_panic_in_a_destructor_is_told_at_an_abort
-    a_task_says_whether_it_has_finished
+    aborted_task_is_cancelled_and_dropped
+    abort_before_first_poll_runs_nothing
+    abort_after_completion_has_no_effect
+    abort_handle_outlives_the_join_handle
+    join_error_carries_the_panic_payload
+    destructor_panic_is_reported_after_abort
+    is_finished_reflects_completion
     yielding_lets_others_run
-    a_busy_task_lets_others_run
-    blocking_work_answers_its_value
-    blocking_work_may_start_tasks
-    local_values_belong_to_their_task
-    an_error_names_its_task
-    a_local_set_runs_what_cannot_be_sent
-    a_local_set_ends_with_its_tasks
-    a_handle_starts_tasks
-    a_task_may_await_many_others
+    exhausted_budget_yields
+    blocking_task_returns_its_value
+    blocking_task_can_spawn
+    task_locals_are_not_inherited
+    join_error_has_the_task_id
+    local_set_runs_non_send_tasks
+    local_set_completes_with_its_tasks
+    runtime_handle_spawns_tasks
+    task_can_await_many_others
 }
 
-mod on_the_clock_of_the_machine {
-    use super::blocking_work_counts_on_time_that_passes;
+mod real_clock {
+    use super::blocking_task_sees_elapsed_time;
 
-    crate::behaviours! { Real: blocking_work_counts_on_time_that_passes }
+    crate::behaviours! { Real: blocking_task_sees_elapsed_time }
 }
 
 /// Sets a flag when dropped.
@@ -59,11 +59,11 @@ fn kind(end: Result<(), JoinError>) -> &'static str {
     }
 }
 
-async fn a_task_answers_its_value() -> Option<u32> {
+async fn task_returns_its_value() -> Option<u32> {
     tokio::spawn(async { 7 }).await.ok()
 }
 
-async fn a_task_runs_without_being_awaited() -> bool {
+async fn task_runs_without_being_awaited() -> bool {
     let ran = Arc::new(AtomicBool::new(false));
     let shared = ran.clone();
     let task = tokio::spawn(async move { shared.store(true, Relaxed) });
@@ -84,7 +84,7 @@ async fn dropping_a_handle_detaches_the_task() -> bool {
     ran.load(Relaxed)
 }
 
-async fn an_aborted_task_is_cancelled_and_dropped() -> (&'static str, bool) {
+async fn aborted_task_is_cancelled_and_dropped() -> (&'static str, bool) {
     let dropped = Arc::new(AtomicBool::new(false));
     let guard = Dropped(dropped.clone());
     let task = tokio::spawn(async move {
@@ -96,7 +96,7 @@ async fn an_aborted_task_is_cancelled_and_dropped() -> (&'static str, bool) {
     (kind(task.await), dropped.load(Relaxed))
 }
 
-async fn an_abort_before_the_first_step_runs_nothing() -> (&'static str, bool) {
+async fn abort_before_first_poll_runs_nothing() -> (&'static str, bool) {
     let ran = Arc::new(AtomicBool::new(false));
     let shared = ran.clone();
     let task = tokio::spawn(async move { shared.store(true, Relaxed) });
@@ -104,7 +104,7 @@ async fn an_abort_before_the_first_step_runs_nothing() -> (&'static str, bool) {
     (kind(task.await), ran.load(Relaxed))
 }
 
-async fn an_abort_after_the_end_changes_nothing() -> Option<u32> {
+async fn abort_after_completion_has_no_effect() -> Option<u32> {
     let task = tokio::spawn(async { 3 });
     while !task.is_finished() {
         yield_now().await;
@@ -113,7 +113,7 @@ async fn an_abort_after_the_end_changes_nothing() -> Option<u32> {
     task.await.ok()
 }
 
-async fn an_abort_handle_works_after_the_join_handle_is_gone() -> (bool, bool) {
+async fn abort_handle_outlives_the_join_handle() -> (bool, bool) {
     let dropped = Arc::new(AtomicBool::new(false));
     let guard = Dropped(dropped.clone());
     let task = tokio::spawn(async move {
@@ -128,7 +128,8 @@ async fn an_abort_handle_works_after_the_join_handle_is_gone() -> (bool, bool) {
     (abort.is_finished(), dropped.load(Relaxed))
 }
 
-async fn a_panic_reaches_who_awaits_it() -> (Option<&'static str>, Option<String>, Option<u8>) {
+async fn join_error_carries_the_panic_payload() -> (Option<&'static str>, Option<String>, Option<u8>)
+{
     let text = tokio::spawn(async { panic!("a text") }).await;
     let value = 5;
     let formatted = tokio::spawn(async move { panic!("formatted {value}") }).await;
@@ -141,7 +142,7 @@ async fn a_panic_reaches_who_awaits_it() -> (Option<&'static str>, Option<String
     )
 }
 
-async fn a_panic_in_a_destructor_is_told_at_an_abort() -> &'static str {
+async fn destructor_panic_is_reported_after_abort() -> &'static str {
     struct Panics;
 
     impl Drop for Panics {
@@ -159,7 +160,7 @@ async fn a_panic_in_a_destructor_is_told_at_an_abort() -> &'static str {
     kind(task.await)
 }
 
-async fn a_task_says_whether_it_has_finished() -> (bool, bool) {
+async fn is_finished_reflects_completion() -> (bool, bool) {
     let task = tokio::spawn(tokio::time::sleep(Duration::from_millis(20)));
     let before = task.is_finished();
     tokio::time::sleep(Duration::from_millis(50)).await;
@@ -180,7 +181,7 @@ async fn yielding_lets_others_run() -> bool {
     false
 }
 
-async fn a_busy_task_lets_others_run() -> bool {
+async fn exhausted_budget_yields() -> bool {
     let stop = Arc::new(AtomicBool::new(false));
     let shared = stop.clone();
     // The task never blocks: it yields only when its budget is exhausted.
@@ -193,25 +194,25 @@ async fn a_busy_task_lets_others_run() -> bool {
     busy.await.is_ok()
 }
 
-async fn blocking_work_answers_its_value() -> (Option<u32>, &'static str) {
+async fn blocking_task_returns_its_value() -> (Option<u32>, &'static str) {
     let value = task::spawn_blocking(|| 11).await.ok();
     let panicked = task::spawn_blocking(|| panic!("in blocking work")).await;
     (value, kind(panicked))
 }
 
-async fn blocking_work_may_start_tasks() -> Option<u32> {
+async fn blocking_task_can_spawn() -> Option<u32> {
     let inner = task::spawn_blocking(|| Handle::current().spawn(async { 4 })).await;
     inner.ok()?.await.ok()
 }
 
-async fn blocking_work_counts_on_time_that_passes() -> bool {
+async fn blocking_task_sees_elapsed_time() -> bool {
     let start = tokio::time::Instant::now();
     tokio::time::sleep(Duration::from_millis(5)).await;
     let elapsed = task::spawn_blocking(move || start.elapsed()).await.unwrap();
     elapsed >= Duration::from_millis(5)
 }
 
-async fn local_values_belong_to_their_task() -> (u32, u32, bool) {
+async fn task_locals_are_not_inherited() -> (u32, u32, bool) {
     tokio::task_local! {
         static NUMBER: u32;
     }
@@ -226,7 +227,7 @@ async fn local_values_belong_to_their_task() -> (u32, u32, bool) {
     (outer, nested, elsewhere.await.unwrap())
 }
 
-async fn an_error_names_its_task() -> (bool, bool) {
+async fn join_error_has_the_task_id() -> (bool, bool) {
     let (one, other) = (tokio::spawn(pending::<()>()), tokio::spawn(pending::<()>()));
     let (id, other_id) = (one.id(), other.id());
     one.abort();
@@ -236,7 +237,7 @@ async fn an_error_names_its_task() -> (bool, bool) {
     (one.await.unwrap_err().id() == id && known, id != other_id)
 }
 
-async fn a_local_set_runs_what_cannot_be_sent() -> u32 {
+async fn local_set_runs_non_send_tasks() -> u32 {
     let count = Rc::new(Cell::new(0));
     let set = LocalSet::new();
     let shared = count.clone();
@@ -256,7 +257,7 @@ async fn a_local_set_runs_what_cannot_be_sent() -> u32 {
     count.get()
 }
 
-async fn a_local_set_ends_with_its_tasks() -> u32 {
+async fn local_set_completes_with_its_tasks() -> u32 {
     let count = Rc::new(Cell::new(0));
     let set = LocalSet::new();
     for wait in [30, 10, 20] {
@@ -270,13 +271,13 @@ async fn a_local_set_ends_with_its_tasks() -> u32 {
     count.get()
 }
 
-async fn a_handle_starts_tasks() -> (Option<u32>, bool) {
+async fn runtime_handle_spawns_tasks() -> (Option<u32>, bool) {
     let handle = Handle::current();
     let value = handle.spawn(async { 5 }).await.ok();
     (value, Handle::try_current().is_ok())
 }
 
-async fn a_task_may_await_many_others() -> u32 {
+async fn task_can_await_many_others() -> u32 {
     let sum = Arc::new(AtomicU32::new(0));
     let tasks: Vec<_> = (1..=100)
         .map(|number| {

@@ -12,22 +12,22 @@ use tokio::time::{Instant, advance, sleep, sleep_until, timeout, timeout_at};
 crate::behaviours! {
     Paused:
     advance_is_not_rounded_to_milliseconds
-    a_sleep_lasts_its_time
-    a_sleep_is_never_too_short
-    a_sleep_of_nothing_ends
-    a_deadline_in_the_past_has_passed
+    sleep_lasts_its_duration
+    sleep_never_wakes_early
+    zero_sleep_completes
+    past_deadline_elapses_immediately
     sleeps_end_in_the_order_of_their_deadlines
-    a_sleep_can_be_moved
-    a_moved_sleep_wakes_who_waits
-    a_sleep_knows_its_deadline
-    a_limit_lets_an_answer_pass
-    a_limit_ends_what_takes_too_long
-    a_limit_drops_what_it_ends
-    a_limit_in_the_past_still_asks_once
-    a_limit_ends_a_future_that_is_always_busy
-    the_longest_time_is_no_error
-    a_limit_is_an_error_of_io
-    readings_of_the_clock_can_be_compared
+    sleep_can_be_reset
+    reset_sleep_wakes_its_task
+    sleep_reports_its_deadline
+    timeout_returns_a_timely_result
+    timeout_fires_on_a_pending_future
+    timeout_drops_its_future
+    expired_timeout_still_polls_once
+    timeout_fires_on_a_busy_future
+    maximum_duration_does_not_overflow
+    elapsed_converts_to_an_io_error
+    instants_compare_and_saturate
 }
 
 /// In steps of ten milliseconds: timers may be one millisecond late.
@@ -45,13 +45,13 @@ async fn advance_is_not_rounded_to_milliseconds() -> u128 {
     start.elapsed().as_micros()
 }
 
-async fn a_sleep_lasts_its_time() -> u128 {
+async fn sleep_lasts_its_duration() -> u128 {
     let start = Instant::now();
     sleep(millis(70)).await;
     steps(start.elapsed())
 }
 
-async fn a_sleep_is_never_too_short() -> bool {
+async fn sleep_never_wakes_early() -> bool {
     let mut enough = true;
     for micros in [1, 999, 1_000, 1_001, 2_500] {
         let wait = Duration::from_micros(micros);
@@ -62,7 +62,7 @@ async fn a_sleep_is_never_too_short() -> bool {
     enough
 }
 
-async fn a_sleep_of_nothing_ends() -> u128 {
+async fn zero_sleep_completes() -> u128 {
     let start = Instant::now();
     for _ in 0..3 {
         sleep(Duration::ZERO).await;
@@ -70,7 +70,7 @@ async fn a_sleep_of_nothing_ends() -> u128 {
     steps(start.elapsed())
 }
 
-async fn a_deadline_in_the_past_has_passed() -> u128 {
+async fn past_deadline_elapses_immediately() -> u128 {
     let past = Instant::now();
     sleep(millis(50)).await;
     let start = Instant::now();
@@ -95,7 +95,7 @@ async fn sleeps_end_in_the_order_of_their_deadlines() -> Vec<u64> {
     order
 }
 
-async fn a_sleep_can_be_moved() -> (u128, u128) {
+async fn sleep_can_be_reset() -> (u128, u128) {
     let start = Instant::now();
     let mut waiting = Box::pin(sleep(millis(20)));
     waiting.as_mut().reset(start + millis(60));
@@ -106,7 +106,7 @@ async fn a_sleep_can_be_moved() -> (u128, u128) {
     (steps(later), steps(start.elapsed()))
 }
 
-async fn a_moved_sleep_wakes_who_waits() -> u128 {
+async fn reset_sleep_wakes_its_task() -> u128 {
     let start = Instant::now();
     let mut waiting = Box::pin(sleep(Duration::from_secs(60)));
     let mut moved = false;
@@ -124,7 +124,7 @@ async fn a_moved_sleep_wakes_who_waits() -> u128 {
     steps(start.elapsed())
 }
 
-async fn a_sleep_knows_its_deadline() -> (bool, bool, bool) {
+async fn sleep_reports_its_deadline() -> (bool, bool, bool) {
     let deadline = Instant::now() + millis(20);
     let mut waiting = Box::pin(sleep_until(deadline));
     let before = waiting.is_elapsed();
@@ -132,7 +132,7 @@ async fn a_sleep_knows_its_deadline() -> (bool, bool, bool) {
     (waiting.deadline() == deadline, before, waiting.is_elapsed())
 }
 
-async fn a_limit_lets_an_answer_pass() -> Option<u32> {
+async fn timeout_returns_a_timely_result() -> Option<u32> {
     let answer = async {
         sleep(millis(10)).await;
         2
@@ -140,13 +140,13 @@ async fn a_limit_lets_an_answer_pass() -> Option<u32> {
     timeout(millis(50), answer).await.ok()
 }
 
-async fn a_limit_ends_what_takes_too_long() -> (String, u128) {
+async fn timeout_fires_on_a_pending_future() -> (String, u128) {
     let start = Instant::now();
     let error = timeout(millis(50), pending::<()>()).await.unwrap_err();
     (error.to_string(), steps(start.elapsed()))
 }
 
-async fn a_limit_drops_what_it_ends() -> usize {
+async fn timeout_drops_its_future() -> usize {
     let held = Arc::new(());
     let inner = held.clone();
     let work = async move {
@@ -157,7 +157,7 @@ async fn a_limit_drops_what_it_ends() -> usize {
     Arc::strong_count(&held)
 }
 
-async fn a_limit_in_the_past_still_asks_once() -> (bool, bool) {
+async fn expired_timeout_still_polls_once() -> (bool, bool) {
     let past = Instant::now();
     sleep(millis(10)).await;
     (
@@ -166,7 +166,7 @@ async fn a_limit_in_the_past_still_asks_once() -> (bool, bool) {
     )
 }
 
-async fn a_limit_ends_a_future_that_is_always_busy() -> bool {
+async fn timeout_fires_on_a_busy_future() -> bool {
     let turns = Arc::new(AtomicU64::new(0));
     let count = turns.clone();
     let busy = async move {
@@ -183,13 +183,13 @@ async fn a_limit_ends_a_future_that_is_always_busy() -> bool {
     limited.is_err() && turns.load(Relaxed) > 1_000
 }
 
-async fn the_longest_time_is_no_error() -> (bool, bool) {
+async fn maximum_duration_does_not_overflow() -> (bool, bool) {
     let long = timeout(Duration::MAX, sleep(millis(10))).await;
     let short = timeout(millis(10), sleep(Duration::MAX)).await;
     (long.is_ok(), short.is_ok())
 }
 
-async fn a_limit_is_an_error_of_io() -> Option<io::ErrorKind> {
+async fn elapsed_converts_to_an_io_error() -> Option<io::ErrorKind> {
     async fn limited() -> io::Result<()> {
         timeout(millis(10), pending::<()>()).await?;
         Ok(())
@@ -197,7 +197,7 @@ async fn a_limit_is_an_error_of_io() -> Option<io::ErrorKind> {
     limited().await.err().map(|error| error.kind())
 }
 
-async fn readings_of_the_clock_can_be_compared() -> (bool, Duration, Option<Duration>, u128) {
+async fn instants_compare_and_saturate() -> (bool, Duration, Option<Duration>, u128) {
     let early = Instant::now();
     sleep(millis(30)).await;
     let late = Instant::now();

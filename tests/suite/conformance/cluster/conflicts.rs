@@ -10,15 +10,15 @@ use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 use super::fixture::{Fixture, NAMES, Setup, cluster_cases, nodes};
 
 cluster_cases! {
-    b05_of_two_who_register_at_the_same_instant_one_holds_the_name: nodes(3).lossy(),
-    b06_of_many_racers_one_wins_and_never_none: nodes(5).lossy(),
-    b07_after_a_split_the_same_winner_holds_the_name_everywhere: partitioned(3),
-    b09_a_loser_that_is_restarted_finds_the_name_taken: partitioned(3),
-    b10_the_end_of_a_loser_does_not_touch_the_winner: partitioned(3).notify_losers(),
-    b11_a_resolver_that_crashes_gives_way_to_the_default_rule: partitioned(3).resolver(broken()),
-    b12_the_removal_of_a_loser_reaches_third_nodes: partitioned(3),
-    b16_a_winner_that_ends_while_the_sides_meet_leaves_no_stale_row: partitioned(3),
-    b40_three_who_were_apart_from_each_other_agree: fully_partitioned(),
+    two_concurrent_registrations_converge_on_one_holder: nodes(3).lossy(),
+    many_concurrent_registrations_converge_on_one_holder: nodes(5).lossy(),
+    healed_partition_converges_on_one_holder: partitioned(3),
+    restarted_loser_finds_the_name_taken: partitioned(3),
+    exit_of_the_loser_does_not_affect_the_winner: partitioned(3).notify_losers(),
+    panicking_resolver_falls_back_to_the_default_rule: partitioned(3).resolver(broken()),
+    removal_of_the_loser_reaches_third_nodes: partitioned(3),
+    winner_exit_during_a_merge_leaves_no_stale_entry: partitioned(3),
+    three_way_partition_converges_on_one_holder: fully_partitioned(),
 }
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -45,7 +45,7 @@ async fn both_register(fixture: &Fixture) -> [steadfast::process::ProcessId; 2] 
     [one, other]
 }
 
-async fn b05_of_two_who_register_at_the_same_instant_one_holds_the_name(fixture: Fixture) {
+async fn two_concurrent_registrations_converge_on_one_holder(fixture: Fixture) {
     let one = fixture.register(1, "k").await;
     let other = fixture.register(2, "k").await;
     assert!(one.is_ok());
@@ -55,7 +55,7 @@ async fn b05_of_two_who_register_at_the_same_instant_one_holds_the_name(fixture:
     fixture.converge_on("k", Some(winner)).await;
 }
 
-async fn b06_of_many_racers_one_wins_and_never_none(fixture: Fixture) {
+async fn many_concurrent_registrations_converge_on_one_holder(fixture: Fixture) {
     let mut racers = Vec::new();
     for node in 1..=5 {
         racers.extend(fixture.register(node, "k").await);
@@ -66,7 +66,7 @@ async fn b06_of_many_racers_one_wins_and_never_none(fixture: Fixture) {
     fixture.converge_on("k", Some(winner)).await;
 }
 
-async fn b07_after_a_split_the_same_winner_holds_the_name_everywhere(fixture: Fixture) {
+async fn healed_partition_converges_on_one_holder(fixture: Fixture) {
     let both = both_register(&fixture).await;
     fixture.sleep_secs(10).await;
     let winner = fixture.converged_holder("k").await;
@@ -77,7 +77,7 @@ async fn b07_after_a_split_the_same_winner_holds_the_name_everywhere(fixture: Fi
     assert!(received || gone == ExitReason::NoProcess, "{gone:?}");
 }
 
-async fn b09_a_loser_that_is_restarted_finds_the_name_taken(fixture: Fixture) {
+async fn restarted_loser_finds_the_name_taken(fixture: Fixture) {
     fixture.world.note("split");
     fixture.sleep_secs(8).await;
     let first = fixture.register(1, "k").await.expect("free on this side");
@@ -114,7 +114,7 @@ async fn b09_a_loser_that_is_restarted_finds_the_name_taken(fixture: Fixture) {
     assert!(winner == first || winner.node.0 == 2);
 }
 
-async fn b10_the_end_of_a_loser_does_not_touch_the_winner(fixture: Fixture) {
+async fn exit_of_the_loser_does_not_affect_the_winner(fixture: Fixture) {
     let both = both_register(&fixture).await;
     fixture.sleep_secs(10).await;
     let winner = fixture.converged_holder("k").await;
@@ -128,7 +128,7 @@ async fn b10_the_end_of_a_loser_does_not_touch_the_winner(fixture: Fixture) {
     fixture.converge_on("k", Some(winner)).await;
 }
 
-async fn b11_a_resolver_that_crashes_gives_way_to_the_default_rule(fixture: Fixture) {
+async fn panicking_resolver_falls_back_to_the_default_rule(fixture: Fixture) {
     let both = both_register(&fixture).await;
     fixture.sleep_secs(10).await;
     assert!(both.contains(&fixture.converged_holder("k").await));
@@ -136,7 +136,7 @@ async fn b11_a_resolver_that_crashes_gives_way_to_the_default_rule(fixture: Fixt
     fixture.converge_on("other", Some(process)).await;
 }
 
-async fn b12_the_removal_of_a_loser_reaches_third_nodes(fixture: Fixture) {
+async fn removal_of_the_loser_reaches_third_nodes(fixture: Fixture) {
     both_register(&fixture).await;
     fixture.sleep_secs(10).await;
     let winner = fixture.converged_holder("k").await;
@@ -146,7 +146,7 @@ async fn b12_the_removal_of_a_loser_reaches_third_nodes(fixture: Fixture) {
     fixture.converge_on("k", None).await;
 }
 
-async fn b16_a_winner_that_ends_while_the_sides_meet_leaves_no_stale_row(fixture: Fixture) {
+async fn winner_exit_during_a_merge_leaves_no_stale_entry(fixture: Fixture) {
     let both = both_register(&fixture).await;
     let met = || {
         both.iter()
@@ -166,7 +166,7 @@ async fn b16_a_winner_that_ends_while_the_sides_meet_leaves_no_stale_row(fixture
     fixture.converge_on("k", left).await;
 }
 
-async fn b40_three_who_were_apart_from_each_other_agree(fixture: Fixture) {
+async fn three_way_partition_converges_on_one_holder(fixture: Fixture) {
     fixture.world.note("split");
     fixture.sleep_secs(8).await;
     let mut claims = Vec::new();

@@ -63,7 +63,7 @@ async fn register(world: &World, node: u32, name: &str) -> Result<ProcessId, Reg
 }
 
 #[test]
-fn b35_a_minority_is_refused_in_time_and_the_majority_goes_on() {
+fn minority_times_out_while_the_majority_stays_available() {
     let cut = Episode {
         fault: Fault::Cut { in_flight: true },
         target: Target::Between {
@@ -112,7 +112,7 @@ fn b35_a_minority_is_refused_in_time_and_the_majority_goes_on() {
 }
 
 #[test]
-fn b36_every_history_of_a_name_has_an_order() {
+fn name_histories_are_linearizable() {
     for seed in 0..2 {
         let catalogue = steadfast_scenarios::catalogue();
         let mut stories = catalogue.into_iter();

@@ -9,18 +9,18 @@ use steadfast_sim::fault::{Fault, Target};
 use super::fixture::{CONVERGENCE, Fixture, GROUPS, Setup, cluster_cases, nodes};
 
 cluster_cases! {
-    b02_a_node_that_joins_late_receives_everything: nodes(3).lossy().crash(3, 10),
-    b04_the_survivor_is_clean_of_all_who_died_together: nodes(4).crash(2, 0).crash(3, 0).crash(4, 0),
-    b14_rapid_disconnects_empty_nothing: flapping(),
-    b25_an_unreachable_peer_is_given_up_and_cleaned_away: nodes(3).crash(3, 0),
-    b26_in_a_rolling_restart_no_name_of_the_living_is_missing: rolling(),
-    b34_no_name_is_held_twice_where_views_of_the_members_overlap: overlapping(),
-    b39_what_was_removed_while_two_were_apart_stays_removed: overlapping(),
-    h10_what_was_deleted_while_a_node_was_away_does_not_come_back_with_it: third_isolated(),
-    b41_the_last_member_of_a_group_leaves_no_shell: nodes(3).lossy(),
-    b42_a_node_whose_network_comes_late_is_no_peer_of_itself: nodes(2).split(&[1], &[2], 15),
-    names_leave_with_their_member_and_come_back_with_it: nodes(3).lossy(),
-    who_hands_names_over_and_leaves_finds_their_new_holders_when_it_is_back: nodes(3).lossy(),
+    late_joiner_receives_all_entries: nodes(3).lossy().crash(3, 10),
+    survivor_drops_the_entries_of_all_crashed_nodes: nodes(4).crash(2, 0).crash(3, 0).crash(4, 0),
+    flapping_links_lose_no_entries: flapping(),
+    entries_of_an_unreachable_peer_are_dropped: nodes(3).crash(3, 0),
+    rolling_restart_never_hides_the_names_of_live_nodes: rolling(),
+    partial_partition_converges_on_one_holder: overlapping(),
+    name_removed_during_a_partial_partition_stays_removed: overlapping(),
+    returning_node_does_not_resurrect_deleted_entries: third_isolated(),
+    empty_group_is_removed_on_all_nodes: nodes(3).lossy(),
+    reconnected_node_is_not_its_own_peer: nodes(2).split(&[1], &[2], 15),
+    names_follow_their_member_through_leave_and_rejoin: nodes(3).lossy(),
+    drained_node_sees_the_new_holders_after_rejoining: nodes(3).lossy(),
 }
 
 fn rolling() -> Setup {
@@ -46,7 +46,7 @@ fn overlapping() -> Setup {
     nodes(3).split(&[2], &[3], 20)
 }
 
-async fn b02_a_node_that_joins_late_receives_everything(fixture: Fixture) {
+async fn late_joiner_receives_all_entries(fixture: Fixture) {
     fixture.world.note("crash 3");
     let mut held = Vec::new();
     for number in 0..50 {
@@ -67,7 +67,7 @@ async fn b02_a_node_that_joins_late_receives_everything(fixture: Fixture) {
     assert_eq!(members.map(|all| all.len()), Ok(50));
 }
 
-async fn b04_the_survivor_is_clean_of_all_who_died_together(fixture: Fixture) {
+async fn survivor_drops_the_entries_of_all_crashed_nodes(fixture: Fixture) {
     for node in 1..=4 {
         let name = format!("k{node}");
         let process = fixture.register(node, &name).await.expect("free");
@@ -84,7 +84,7 @@ async fn b04_the_survivor_is_clean_of_all_who_died_together(fixture: Fixture) {
     fixture.audit();
 }
 
-async fn b14_rapid_disconnects_empty_nothing(fixture: Fixture) {
+async fn flapping_links_lose_no_entries(fixture: Fixture) {
     let mut held = Vec::new();
     for node in 1..=3 {
         let name = format!("k{node}");
@@ -106,7 +106,7 @@ async fn b14_rapid_disconnects_empty_nothing(fixture: Fixture) {
     }
 }
 
-async fn b25_an_unreachable_peer_is_given_up_and_cleaned_away(fixture: Fixture) {
+async fn entries_of_an_unreachable_peer_are_dropped(fixture: Fixture) {
     let process = fixture.register(3, "k").await.expect("free");
     fixture.converge_on("k", Some(process)).await;
     fixture.world.note("crash 3");
@@ -119,7 +119,7 @@ async fn b25_an_unreachable_peer_is_given_up_and_cleaned_away(fixture: Fixture) 
     );
 }
 
-async fn b26_in_a_rolling_restart_no_name_of_the_living_is_missing(fixture: Fixture) {
+async fn rolling_restart_never_hides_the_names_of_live_nodes(fixture: Fixture) {
     for node in 1..=3_u32 {
         let mut held = Vec::new();
         for living in (1..=3).filter(|living| *living != node) {
@@ -149,7 +149,7 @@ async fn b26_in_a_rolling_restart_no_name_of_the_living_is_missing(fixture: Fixt
     }
 }
 
-async fn b34_no_name_is_held_twice_where_views_of_the_members_overlap(fixture: Fixture) {
+async fn partial_partition_converges_on_one_holder(fixture: Fixture) {
     fixture.world.note("split");
     fixture.sleep_secs(1).await;
     let one = fixture.register(2, "k").await.expect("free");
@@ -160,7 +160,7 @@ async fn b34_no_name_is_held_twice_where_views_of_the_members_overlap(fixture: F
     fixture.converge_on("k", Some(winner)).await;
 }
 
-async fn b39_what_was_removed_while_two_were_apart_stays_removed(fixture: Fixture) {
+async fn name_removed_during_a_partial_partition_stays_removed(fixture: Fixture) {
     let process = fixture.register(2, "k").await.expect("free");
     fixture.converge_on("k", Some(process)).await;
     fixture.world.note("split");
@@ -170,7 +170,7 @@ async fn b39_what_was_removed_while_two_were_apart_stays_removed(fixture: Fixtur
     fixture.converge_on("k", None).await;
 }
 
-async fn b41_the_last_member_of_a_group_leaves_no_shell(fixture: Fixture) {
+async fn empty_group_is_removed_on_all_nodes(fixture: Fixture) {
     let process = fixture.process(1);
     let registration = Registration::new(GROUPS, "g", process);
     fixture
@@ -200,7 +200,7 @@ async fn b41_the_last_member_of_a_group_leaves_no_shell(fixture: Fixture) {
     );
 }
 
-async fn b42_a_node_whose_network_comes_late_is_no_peer_of_itself(fixture: Fixture) {
+async fn reconnected_node_is_not_its_own_peer(fixture: Fixture) {
     fixture.world.note("split");
     fixture.sleep_secs(8).await;
     let process = fixture.register(1, "k").await.expect("free");
@@ -215,7 +215,7 @@ async fn b42_a_node_whose_network_comes_late_is_no_peer_of_itself(fixture: Fixtu
     }
 }
 
-async fn h10_what_was_deleted_while_a_node_was_away_does_not_come_back_with_it(fixture: Fixture) {
+async fn returning_node_does_not_resurrect_deleted_entries(fixture: Fixture) {
     let process = fixture.register(1, "k").await.expect("free");
     let put = fixture.handles(1).registry.put_meta("f", 1).await;
     assert!(put.is_ok(), "{put:?}");
@@ -235,7 +235,7 @@ async fn h10_what_was_deleted_while_a_node_was_away_does_not_come_back_with_it(f
     assert_eq!([1, 2, 3].map(value), [None, None, None]);
 }
 
-async fn names_leave_with_their_member_and_come_back_with_it(fixture: Fixture) {
+async fn names_follow_their_member_through_leave_and_rejoin(fixture: Fixture) {
     let process = fixture.register(3, "k").await.expect("free");
     fixture.converge_on("k", Some(process)).await;
     let membership = fixture.handles(3).membership;
@@ -250,7 +250,7 @@ async fn names_leave_with_their_member_and_come_back_with_it(fixture: Fixture) {
     fixture.converge_on("k", Some(process)).await;
 }
 
-async fn who_hands_names_over_and_leaves_finds_their_new_holders_when_it_is_back(fixture: Fixture) {
+async fn drained_node_sees_the_new_holders_after_rejoining(fixture: Fixture) {
     let first = fixture.register(3, "k").await.expect("free");
     fixture.converge_on("k", Some(first)).await;
     let handles = fixture.handles(3);

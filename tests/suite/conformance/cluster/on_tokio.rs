@@ -80,7 +80,7 @@ async fn finish(test_nodes: [TestNode; 2]) {
 }
 
 #[test]
-fn b01_others_see_a_name_its_metadata_and_one_change() {
+fn registration_is_replicated_once_with_its_metadata() {
     run(|network| async move {
         let (one, other) = (
             TestNode::start(&network, 1).await,
@@ -118,7 +118,7 @@ fn b01_others_see_a_name_its_metadata_and_one_change() {
 }
 
 #[test]
-fn b02_a_node_that_joins_late_receives_everything() {
+fn late_joiner_receives_all_entries() {
     run(|network| async move {
         let one = TestNode::start(&network, 1).await;
         let mut held = Vec::new();
@@ -137,7 +137,7 @@ fn b02_a_node_that_joins_late_receives_everything() {
 }
 
 #[test]
-fn b05_of_two_who_registered_before_they_met_one_holds_the_name() {
+fn registrations_before_first_contact_converge_on_one_holder() {
     run(|network| async move {
         let (one, other) = (
             TestNode::start(&network, 1).await,
@@ -163,7 +163,7 @@ fn b05_of_two_who_registered_before_they_met_one_holds_the_name() {
 }
 
 #[test]
-fn b17_changes_of_one_owner_are_seen_in_its_order() {
+fn changes_of_one_node_are_replicated_in_order() {
     run(|network| async move {
         let (one, other) = (
             TestNode::start(&network, 1).await,
@@ -200,7 +200,7 @@ fn b17_changes_of_one_owner_are_seen_in_its_order() {
 }
 
 #[test]
-fn b20_b41_rows_of_a_scope_go_with_it_and_an_empty_group_leaves_no_shell() {
+fn closed_scope_and_empty_group_are_removed_on_peers() {
     run(|network| async move {
         let (one, other) = (
             TestNode::start(&network, 1).await,
@@ -225,7 +225,7 @@ fn b20_b41_rows_of_a_scope_go_with_it_and_an_empty_group_leaves_no_shell() {
 }
 
 #[test]
-fn b31_values_of_the_registry_are_seen_everywhere_and_so_is_their_end() {
+fn registry_values_and_their_deletion_are_replicated() {
     run(|network| async move {
         let (one, other) = (
             TestNode::start(&network, 1).await,

@@ -12,16 +12,16 @@ use steadfast::registry::{
 use super::fixture::{Fixture, GROUPS, NAMES, Setup, cluster_cases, nodes};
 
 cluster_cases! {
-    the_address_of_a_holder_elsewhere_is_not_local: nodes(2),
-    a_message_to_a_group_names_the_members_elsewhere: nodes(2),
-    indexes_equal_a_scan_through_split_and_heal: partitioned(),
+    address_of_a_remote_holder_fails_with_not_local: nodes(2),
+    dispatch_reports_remote_members: nodes(2),
+    indexes_match_a_scan_during_and_after_a_partition: partitioned(),
 }
 
 fn partitioned() -> Setup {
     nodes(3).split(&[1], &[2, 3], 15)
 }
 
-async fn the_address_of_a_holder_elsewhere_is_not_local(fixture: Fixture) {
+async fn address_of_a_remote_holder_fails_with_not_local(fixture: Fixture) {
     let process = fixture.register(2, "k").await.expect("free");
     fixture.converge_on("k", Some(process)).await;
     let registry = fixture.handles(1).registry;
@@ -34,7 +34,7 @@ async fn the_address_of_a_holder_elsewhere_is_not_local(fixture: Fixture) {
     );
 }
 
-async fn a_message_to_a_group_names_the_members_elsewhere(fixture: Fixture) {
+async fn dispatch_reports_remote_members(fixture: Fixture) {
     let far = fixture.process(2);
     let joined = fixture
         .register_with(2, Registration::new(GROUPS, "g", far))
@@ -107,7 +107,7 @@ fn assert_index_matches_scan(fixture: &Fixture) {
     fixture.audit();
 }
 
-async fn indexes_equal_a_scan_through_split_and_heal(fixture: Fixture) {
+async fn indexes_match_a_scan_during_and_after_a_partition(fixture: Fixture) {
     fixture.world.note("split");
     for step in 0..24_u32 {
         // Both sides register the same names with different tiers.

@@ -13,18 +13,18 @@ use steadfast_sim::fault::{Fault, Target};
 use super::fixture::{Fixture, GROUPS, NAMES, Setup, cluster_cases, nodes};
 
 cluster_cases! {
-    b01_others_see_a_name_its_metadata_and_one_change: nodes(2),
-    b15_links_that_fail_one_way_and_late_empty_nothing: one_way(),
-    b17_changes_of_one_owner_are_seen_in_its_order: nodes(2).lossy(),
-    b19_changes_that_overtake_a_snapshot_end_as_the_owner_has_it: reordering(),
-    b20_rows_of_a_scope_go_with_it_and_others_stay: nodes(2),
-    b21_leaving_a_scope_and_joining_again_are_seen_in_that_order: nodes(2).lossy(),
-    b22_what_was_queued_before_a_scope_was_left_cannot_fill_it_again: congested(),
-    b24_a_congested_link_stops_no_local_caller: congested(),
-    b27_what_was_not_sent_when_the_driver_crashed_is_sent_by_the_next: nodes(2),
-    b31_values_of_the_registry_are_seen_everywhere_and_so_is_their_end: nodes(3).lossy(),
-    b32_joining_again_and_joining_nobody_change_nothing: nodes(2),
-    b37_other_versions_and_garbage_are_refused_and_harm_nothing: nodes(2),
+    registration_is_replicated_once_with_its_metadata: nodes(2),
+    one_way_partition_loses_no_entries: one_way(),
+    changes_of_one_node_are_replicated_in_order: nodes(2).lossy(),
+    changes_that_overtake_a_snapshot_converge: reordering(),
+    closing_a_scope_removes_only_its_entries_on_peers: nodes(2),
+    close_and_reopen_of_a_scope_are_replicated_in_order: nodes(2).lossy(),
+    delayed_changes_do_not_refill_a_closed_scope: congested(),
+    congested_link_does_not_block_local_callers: congested(),
+    restarted_driver_sends_pending_changes: nodes(2),
+    registry_values_and_their_deletion_are_replicated: nodes(3).lossy(),
+    redundant_or_unreachable_joins_change_nothing: nodes(2),
+    malformed_and_incompatible_messages_are_counted_and_ignored: nodes(2),
 }
 
 fn one_way() -> Setup {
@@ -81,7 +81,7 @@ async fn next_changes(
     words
 }
 
-async fn b01_others_see_a_name_its_metadata_and_one_change(fixture: Fixture) {
+async fn registration_is_replicated_once_with_its_metadata(fixture: Fixture) {
     let mut watched = watch(&fixture, 2);
     let process = fixture.process(1);
     let metadata = Metadata::new().with("tier", 2);
@@ -98,7 +98,7 @@ async fn b01_others_see_a_name_its_metadata_and_one_change(fixture: Fixture) {
     assert_eq!(watched.try_next(), None, "nothing is told twice");
 }
 
-async fn b15_links_that_fail_one_way_and_late_empty_nothing(fixture: Fixture) {
+async fn one_way_partition_loses_no_entries(fixture: Fixture) {
     let mut held = Vec::new();
     for node in 1..=3 {
         let name = format!("k{node}");
@@ -111,7 +111,7 @@ async fn b15_links_that_fail_one_way_and_late_empty_nothing(fixture: Fixture) {
     }
 }
 
-async fn b17_changes_of_one_owner_are_seen_in_its_order(fixture: Fixture) {
+async fn changes_of_one_node_are_replicated_in_order(fixture: Fixture) {
     let mut watched = watch(&fixture, 2);
     for _ in 0..10 {
         fixture.register(1, "k").await.expect("free");
@@ -125,7 +125,7 @@ async fn b17_changes_of_one_owner_are_seen_in_its_order(fixture: Fixture) {
     }
 }
 
-async fn b19_changes_that_overtake_a_snapshot_end_as_the_owner_has_it(fixture: Fixture) {
+async fn changes_that_overtake_a_snapshot_converge(fixture: Fixture) {
     fixture.world.note("crash 2");
     for number in 0..200_u32 {
         fixture
@@ -148,7 +148,7 @@ async fn b19_changes_that_overtake_a_snapshot_end_as_the_owner_has_it(fixture: F
     }
 }
 
-async fn b20_rows_of_a_scope_go_with_it_and_others_stay(fixture: Fixture) {
+async fn closing_a_scope_removes_only_its_entries_on_peers(fixture: Fixture) {
     let process = fixture.register(1, "k").await.expect("free");
     let registration = Registration::new(GROUPS, "g", process);
     fixture
@@ -164,7 +164,7 @@ async fn b20_rows_of_a_scope_go_with_it_and_others_stay(fixture: Fixture) {
     assert_eq!(members.map(|all| all.len()), Ok(1));
 }
 
-async fn b21_leaving_a_scope_and_joining_again_are_seen_in_that_order(fixture: Fixture) {
+async fn close_and_reopen_of_a_scope_are_replicated_in_order(fixture: Fixture) {
     let process = fixture.register(1, "k").await.expect("free");
     fixture.converge_on("k", Some(process)).await;
     let mut watched = watch(&fixture, 2);
@@ -177,7 +177,7 @@ async fn b21_leaving_a_scope_and_joining_again_are_seen_in_that_order(fixture: F
     fixture.converge_on("k", Some(again)).await;
 }
 
-async fn b22_what_was_queued_before_a_scope_was_left_cannot_fill_it_again(fixture: Fixture) {
+async fn delayed_changes_do_not_refill_a_closed_scope(fixture: Fixture) {
     fixture.world.note("hold");
     fixture.register(1, "k").await.expect("free");
     fixture.sleep_secs(1).await;
@@ -189,7 +189,7 @@ async fn b22_what_was_queued_before_a_scope_was_left_cannot_fill_it_again(fixtur
     assert_eq!(stats.entries(), 0);
 }
 
-async fn b24_a_congested_link_stops_no_local_caller(fixture: Fixture) {
+async fn congested_link_does_not_block_local_callers(fixture: Fixture) {
     fixture.world.note("hold");
     let before = fixture.world.time();
     let mut held = Vec::new();
@@ -205,7 +205,7 @@ async fn b24_a_congested_link_stops_no_local_caller(fixture: Fixture) {
     }
 }
 
-async fn b27_what_was_not_sent_when_the_driver_crashed_is_sent_by_the_next(fixture: Fixture) {
+async fn restarted_driver_sends_pending_changes(fixture: Fixture) {
     let top = fixture.handles(1).top;
     for round in 0..5_u32 {
         let children = top.which_children().await.expect("the supervisor responds");
@@ -221,7 +221,7 @@ async fn b27_what_was_not_sent_when_the_driver_crashed_is_sent_by_the_next(fixtu
     }
 }
 
-async fn b31_values_of_the_registry_are_seen_everywhere_and_so_is_their_end(fixture: Fixture) {
+async fn registry_values_and_their_deletion_are_replicated(fixture: Fixture) {
     let all_see = |value: Option<i64>| {
         let fixture = fixture.clone();
         async move {
@@ -241,7 +241,7 @@ async fn b31_values_of_the_registry_are_seen_everywhere_and_so_is_their_end(fixt
     all_see(None).await;
 }
 
-async fn b32_joining_again_and_joining_nobody_change_nothing(fixture: Fixture) {
+async fn redundant_or_unreachable_joins_change_nothing(fixture: Fixture) {
     let process = fixture.register(1, "k").await.expect("free");
     fixture.converge_on("k", Some(process)).await;
     let mut watched = watch(&fixture, 2);
@@ -254,7 +254,7 @@ async fn b32_joining_again_and_joining_nobody_change_nothing(fixture: Fixture) {
     assert_eq!(watched.try_next(), None);
 }
 
-async fn b37_other_versions_and_garbage_are_refused_and_harm_nothing(fixture: Fixture) {
+async fn malformed_and_incompatible_messages_are_counted_and_ignored(fixture: Fixture) {
     let port = ReplicatedConfig::default().port;
     let node = fixture.node(1);
     let strange = [vec![], vec![1; 5], vec![9; 100], vec![1; 4_000]];

@@ -6,11 +6,11 @@ use super::coordination_cases;
 use super::fixture::{Fixture, LONG};
 
 coordination_cases! {
-    all_proposers_learn_one_value_that_one_of_them_proposed,
-    a_value_that_was_agreed_on_stays,
+    concurrent_proposers_decide_one_proposed_value,
+    decided_value_never_changes,
 }
 
-async fn all_proposers_learn_one_value_that_one_of_them_proposed(fixture: Fixture) {
+async fn concurrent_proposers_decide_one_proposed_value(fixture: Fixture) {
     let instance = Consensus::new(&fixture.coordinator, "plan");
     assert_eq!(instance.learn(LONG).await, Ok(None));
     let proposers = ["a", "b", "c", "d"].map(|value| {
@@ -28,7 +28,7 @@ async fn all_proposers_learn_one_value_that_one_of_them_proposed(fixture: Fixtur
     assert_eq!(instance.learn(LONG).await, Ok(Some(decisions.remove(0))));
 }
 
-async fn a_value_that_was_agreed_on_stays(fixture: Fixture) {
+async fn decided_value_never_changes(fixture: Fixture) {
     let instance = Consensus::new(&fixture.coordinator, "plan");
     let first = instance
         .propose("a", LONG)

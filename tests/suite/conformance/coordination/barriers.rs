@@ -7,11 +7,11 @@ use super::coordination_cases;
 use super::fixture::{Fixture, JoinHandle, LONG, TTL};
 
 coordination_cases! {
-    g01_those_who_wait_are_blocked_until_the_release_and_then_all_pass,
-    g01_a_holder_that_dies_blocks_nobody_longer_than_its_session_lasts,
-    g02_a_barrier_that_is_held_is_not_held_again,
-    g07_a_change_that_lifts_nothing_lets_nobody_pass,
-    g11_of_two_who_would_hold_it_one_does,
+    waiters_block_until_the_barrier_is_released,
+    crashed_holder_blocks_waiters_until_lease_expires,
+    held_barrier_cannot_be_held_again,
+    unrelated_writes_do_not_release_waiters,
+    one_of_two_concurrent_holds_succeeds,
 }
 
 /// Starts a waiter at the barrier.
@@ -20,7 +20,7 @@ async fn spawn_waiter(fixture: &Fixture) -> JoinHandle<Result<(), BarrierError>>
     fixture.spawn(async move { barrier.wait(LONG).await })
 }
 
-async fn g01_those_who_wait_are_blocked_until_the_release_and_then_all_pass(fixture: Fixture) {
+async fn waiters_block_until_the_barrier_is_released(fixture: Fixture) {
     let holder = fixture.session().await;
     let held = Barrier::new(&holder, "x").hold().await.expect("it is free");
     let waiting = [
@@ -42,7 +42,7 @@ async fn g01_those_who_wait_are_blocked_until_the_release_and_then_all_pass(fixt
     assert!(passed.iter().all(Result::is_ok), "{passed:?}");
 }
 
-async fn g01_a_holder_that_dies_blocks_nobody_longer_than_its_session_lasts(fixture: Fixture) {
+async fn crashed_holder_blocks_waiters_until_lease_expires(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = Barrier::new(&a, "x").hold().await.expect("it is free");
     a.orphan();
@@ -51,7 +51,7 @@ async fn g01_a_holder_that_dies_blocks_nobody_longer_than_its_session_lasts(fixt
     assert!(!held.is_held());
 }
 
-async fn g02_a_barrier_that_is_held_is_not_held_again(fixture: Fixture) {
+async fn held_barrier_cannot_be_held_again(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = Barrier::new(&a, "x").hold().await.expect("it is free");
     let barrier = "x".into();
@@ -63,7 +63,7 @@ async fn g02_a_barrier_that_is_held_is_not_held_again(fixture: Fixture) {
     assert!(Barrier::new(&b, "x").hold().await.is_ok());
 }
 
-async fn g07_a_change_that_lifts_nothing_lets_nobody_pass(fixture: Fixture) {
+async fn unrelated_writes_do_not_release_waiters(fixture: Fixture) {
     let holder = fixture.session().await;
     let held = Barrier::new(&holder, "x").hold().await.expect("it is free");
     let waiting = spawn_waiter(&fixture).await;
@@ -99,7 +99,7 @@ async fn g07_a_change_that_lifts_nothing_lets_nobody_pass(fixture: Fixture) {
     assert_eq!(fixture.join_all([waiting]).await, [Ok(())]);
 }
 
-async fn g11_of_two_who_would_hold_it_one_does(fixture: Fixture) {
+async fn one_of_two_concurrent_holds_succeeds(fixture: Fixture) {
     let holders = fixture.sessions::<2>().await.map(|session| {
         let barrier = Barrier::new(&session, "x");
         fixture.spawn(async move { barrier.hold().await })

@@ -12,11 +12,11 @@ use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
 
 coordination_cases! {
-    e10_a_request_that_is_dropped_delays_nobody_until_a_session_ends,
-    e11_a_request_that_nobody_drives_does_not_stay_as_a_ghost,
-    e10_a_wait_ends_by_its_limit_and_leaves_nothing,
-    f12_a_candidate_that_is_dropped_at_any_point_never_leads,
-    g12_one_who_is_dropped_at_any_point_is_not_counted,
+    dropped_lock_request_does_not_block_other_sessions,
+    unpolled_lock_request_expires_with_its_session,
+    timed_out_lock_request_leaves_no_key,
+    dropped_candidate_is_never_elected,
+    dropped_participant_is_not_counted,
 }
 
 /// Number of polls to try. The first ones send requests to the store.
@@ -34,7 +34,7 @@ async fn poll_then_drop<F: Future>(fixture: &Fixture, work: F, steps: usize) {
     }
 }
 
-async fn e10_a_request_that_is_dropped_delays_nobody_until_a_session_ends(fixture: Fixture) {
+async fn dropped_lock_request_does_not_block_other_sessions(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     for steps in 0..STEPS {
         let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
@@ -48,7 +48,7 @@ async fn e10_a_request_that_is_dropped_delays_nobody_until_a_session_ends(fixtur
     fixture.assert_no_keys().await;
 }
 
-async fn e11_a_request_that_nobody_drives_does_not_stay_as_a_ghost(fixture: Fixture) {
+async fn unpolled_lock_request_expires_with_its_session(fixture: Fixture) {
     for steps in 0..STEPS {
         let [stalled, next] = fixture.sessions().await;
         let lock = Mutex::new(&stalled, "x");
@@ -72,7 +72,7 @@ async fn e11_a_request_that_nobody_drives_does_not_stay_as_a_ghost(fixture: Fixt
     fixture.assert_no_keys().await;
 }
 
-async fn e10_a_wait_ends_by_its_limit_and_leaves_nothing(fixture: Fixture) {
+async fn timed_out_lock_request_leaves_no_key(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
     let within = Duration::from_millis(100);
@@ -85,7 +85,7 @@ async fn e10_a_wait_ends_by_its_limit_and_leaves_nothing(fixture: Fixture) {
     fixture.assert_no_keys().await;
 }
 
-async fn f12_a_candidate_that_is_dropped_at_any_point_never_leads(fixture: Fixture) {
+async fn dropped_candidate_is_never_elected(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     for steps in 0..STEPS {
         let first = Election::new(&a, "x").campaign("a", LONG).await;
@@ -111,7 +111,7 @@ async fn f12_a_candidate_that_is_dropped_at_any_point_never_leads(fixture: Fixtu
     assert_eq!(elected.count(), 2 * STEPS);
 }
 
-async fn g12_one_who_is_dropped_at_any_point_is_not_counted(fixture: Fixture) {
+async fn dropped_participant_is_not_counted(fixture: Fixture) {
     for steps in 0..STEPS {
         let [gone, a, b] = fixture.sessions().await;
         poll_then_drop(

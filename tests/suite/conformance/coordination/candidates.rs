@@ -14,16 +14,16 @@ use super::engines::Engine;
 use super::fixture::{Fixture, JoinHandle, LONG, TTL};
 
 coordination_cases! {
-    f02_the_next_in_line_follows_and_a_second_resignation_harms_nobody,
-    f05_a_candidate_that_comes_back_waits_for_its_former_self,
-    f16_of_candidates_that_come_and_go_none_is_stuck,
-    f17_those_ahead_may_go_while_one_looks_whom_to_wait_for,
-    f19_what_never_reached_a_store_ends_cleanly,
-    f20_elected_and_not_any_more_alternate,
-    f21_terms_grow_over_restarts_of_the_store,
+    next_candidate_is_elected_and_a_second_resign_has_no_effect,
+    restarted_candidate_waits_for_its_old_lease_to_expire,
+    competing_candidates_all_lead_with_increasing_terms,
+    candidate_is_elected_when_predecessors_close_concurrently,
+    session_on_an_unavailable_store_fails_cleanly,
+    election_events_never_show_two_leaders,
+    terms_increase_across_store_restarts,
 }
 
-async fn f02_the_next_in_line_follows_and_a_second_resignation_harms_nobody(fixture: Fixture) {
+async fn next_candidate_is_elected_and_a_second_resign_has_no_effect(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     let first = Election::new(&a, "x")
         .campaign("a", LONG)
@@ -47,7 +47,7 @@ async fn f02_the_next_in_line_follows_and_a_second_resignation_harms_nobody(fixt
     assert!(second.is_leading() && !waiting[1].is_done());
 }
 
-async fn f05_a_candidate_that_comes_back_waits_for_its_former_self(fixture: Fixture) {
+async fn restarted_candidate_waits_for_its_old_lease_to_expire(fixture: Fixture) {
     let [before, after] = fixture.sessions().await;
     let first = Election::new(&before, "x").campaign("me", LONG).await;
     let first = first.expect("there is no leader");
@@ -85,7 +85,7 @@ async fn take_turns(
     fixture.join_all(candidates).await
 }
 
-async fn f16_of_candidates_that_come_and_go_none_is_stuck(fixture: Fixture) {
+async fn competing_candidates_all_lead_with_increasing_terms(fixture: Fixture) {
     let sessions = fixture.sessions().await;
     let terms = take_turns(&fixture, sessions, 5).await;
     let mut all: Vec<_> = terms.iter().flatten().collect();
@@ -96,7 +96,7 @@ async fn f16_of_candidates_that_come_and_go_none_is_stuck(fixture: Fixture) {
     fixture.assert_no_keys().await;
 }
 
-async fn f17_those_ahead_may_go_while_one_looks_whom_to_wait_for(fixture: Fixture) {
+async fn candidate_is_elected_when_predecessors_close_concurrently(fixture: Fixture) {
     for _ in 0..3 {
         let [a, b, last] = fixture.sessions().await;
         let ahead = [&a, &b].map(|session| {
@@ -121,7 +121,7 @@ async fn f17_those_ahead_may_go_while_one_looks_whom_to_wait_for(fixture: Fixtur
     }
 }
 
-async fn f19_what_never_reached_a_store_ends_cleanly(fixture: Fixture) {
+async fn session_on_an_unavailable_store_fails_cleanly(fixture: Fixture) {
     // A second store that is never started.
     let (_never_started, store) = Engine::Local.store(&fixture.bench);
     let node = fixture.bench.node();
@@ -151,7 +151,7 @@ pub(super) fn coordination_events(fixture: &Fixture) -> Vec<CoordinationEvent> {
     })
 }
 
-async fn f20_elected_and_not_any_more_alternate(fixture: Fixture) {
+async fn election_events_never_show_two_leaders(fixture: Fixture) {
     let sessions = fixture.sessions().await;
     take_turns(&fixture, sessions, 3).await;
     let [dying, next] = fixture.sessions().await;
@@ -198,7 +198,7 @@ async fn f20_elected_and_not_any_more_alternate(fixture: Fixture) {
     assert_eq!((elected, leading.len()), (11, 0));
 }
 
-async fn f21_terms_grow_over_restarts_of_the_store(fixture: Fixture) {
+async fn terms_increase_across_store_restarts(fixture: Fixture) {
     let mut terms = Vec::new();
     for _ in 0..3 {
         let session = fixture.session().await;

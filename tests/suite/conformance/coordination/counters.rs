@@ -8,16 +8,16 @@ use super::coordination_cases;
 use super::fixture::{Fixture, LONG};
 
 coordination_cases! {
-    g15_every_increment_of_many_clients_counts_once,
-    g16_a_value_is_set_only_if_it_is_the_expected_one_and_stored_in_any_case,
-    g17_what_is_no_number_and_what_does_not_fit_are_errors,
+    concurrent_increments_each_count_once,
+    compare_and_set_is_conditional_and_store_is_not,
+    overflow_and_corrupt_values_are_errors,
 }
 
 fn hits(fixture: &Fixture) -> Counter {
     Counter::new(&fixture.coordinator, "hits")
 }
 
-async fn g15_every_increment_of_many_clients_counts_once(fixture: Fixture) {
+async fn concurrent_increments_each_count_once(fixture: Fixture) {
     let clients = [(); 4].map(|()| {
         let counter = hits(&fixture);
         fixture.spawn(async move {
@@ -36,9 +36,7 @@ async fn g15_every_increment_of_many_clients_counts_once(fixture: Fixture) {
     assert_eq!(hits(&fixture).load(LONG).await, Ok(20));
 }
 
-async fn g16_a_value_is_set_only_if_it_is_the_expected_one_and_stored_in_any_case(
-    fixture: Fixture,
-) {
+async fn compare_and_set_is_conditional_and_store_is_not(fixture: Fixture) {
     let counter = hits(&fixture);
     let early = counter.compare_and_set(5, 6, LONG).await;
     let (name, expected, found) = ("hits".into(), 5, 0);
@@ -71,7 +69,7 @@ async fn g16_a_value_is_set_only_if_it_is_the_expected_one_and_stored_in_any_cas
     );
 }
 
-async fn g17_what_is_no_number_and_what_does_not_fit_are_errors(fixture: Fixture) {
+async fn overflow_and_corrupt_values_are_errors(fixture: Fixture) {
     let counter = hits(&fixture);
     assert_eq!(counter.store(i64::MAX, LONG).await, Ok(None));
     let full = counter.add(1, LONG).await;

@@ -8,16 +8,16 @@ use super::coordination_cases;
 use super::fixture::{Fixture, JoinHandle, LONG, TTL};
 
 coordination_cases! {
-    g04_none_enters_before_all_are_there,
-    g04_none_leaves_before_all_want_to,
-    g05_one_too_many_is_refused_and_leaves_no_key,
-    g06_one_who_dies_before_all_are_there_is_not_counted,
-    g06_one_who_dies_inside_holds_the_others_no_longer_than_its_session_lasts,
-    g09_a_barrier_that_is_used_again_at_once_counts_afresh,
-    g10_a_reset_answers_those_who_wait,
-    g11_of_two_who_begin_at_once_both_are_in_one_generation,
-    g12_one_whose_time_has_run_out_is_not_counted,
-    those_who_expect_another_number_are_refused,
+    enter_blocks_until_all_participants_arrive,
+    leave_blocks_until_all_participants_leave,
+    extra_participant_is_rejected_and_leaves_no_key,
+    participant_that_crashes_while_waiting_is_not_counted,
+    crashed_participant_blocks_peers_until_lease_expires,
+    reused_barrier_starts_a_new_generation,
+    reset_fails_all_waiters,
+    concurrent_first_participants_share_a_generation,
+    timed_out_participant_is_not_counted,
+    mismatched_or_invalid_participant_count_is_rejected,
 }
 
 type Entered = Result<DoubleBarrierGuard, BarrierError>;
@@ -45,7 +45,7 @@ fn spawn_leave(
     fixture.spawn(async move { inside.leave(LONG).await })
 }
 
-async fn g04_none_enters_before_all_are_there(fixture: Fixture) {
+async fn enter_blocks_until_all_participants_arrive(fixture: Fixture) {
     let waiting = [
         spawn_enter(&fixture, 3).await,
         spawn_enter(&fixture, 3).await,
@@ -64,7 +64,7 @@ async fn g04_none_enters_before_all_are_there(fixture: Fixture) {
     assert_eq!(generations.len(), 1);
 }
 
-async fn g04_none_leaves_before_all_want_to(fixture: Fixture) {
+async fn leave_blocks_until_all_participants_leave(fixture: Fixture) {
     let mut all = all_inside(&fixture, 3).await;
     let stays = all.pop().expect("three are inside");
     let waiting: Vec<_> = all
@@ -79,7 +79,7 @@ async fn g04_none_leaves_before_all_want_to(fixture: Fixture) {
     fixture.assert_no_keys().await;
 }
 
-async fn g05_one_too_many_is_refused_and_leaves_no_key(fixture: Fixture) {
+async fn extra_participant_is_rejected_and_leaves_no_key(fixture: Fixture) {
     let inside = all_inside(&fixture, 2).await;
     let keys = fixture.keys().await;
     let extra = DoubleBarrier::new(&fixture.session().await, "x", 2);
@@ -91,7 +91,7 @@ async fn g05_one_too_many_is_refused_and_leaves_no_key(fixture: Fixture) {
     drop(inside);
 }
 
-async fn g06_one_who_dies_before_all_are_there_is_not_counted(fixture: Fixture) {
+async fn participant_that_crashes_while_waiting_is_not_counted(fixture: Fixture) {
     let dying = fixture.session().await;
     let barrier = DoubleBarrier::new(&dying, "x", 3);
     let dead = fixture.spawn(async move { barrier.enter(LONG).await });
@@ -112,9 +112,7 @@ async fn g06_one_who_dies_before_all_are_there_is_not_counted(fixture: Fixture) 
     assert!(entered.iter().all(Result::is_ok));
 }
 
-async fn g06_one_who_dies_inside_holds_the_others_no_longer_than_its_session_lasts(
-    fixture: Fixture,
-) {
+async fn crashed_participant_blocks_peers_until_lease_expires(fixture: Fixture) {
     let mut all = all_inside(&fixture, 3).await;
     let dead = all.pop().expect("three are inside");
     dead.session().orphan();
@@ -134,7 +132,7 @@ async fn g06_one_who_dies_inside_holds_the_others_no_longer_than_its_session_las
     fixture.assert_no_keys().await;
 }
 
-async fn g09_a_barrier_that_is_used_again_at_once_counts_afresh(fixture: Fixture) {
+async fn reused_barrier_starts_a_new_generation(fixture: Fixture) {
     let mut clients = Vec::new();
     for session in fixture.sessions::<3>().await {
         let barrier = DoubleBarrier::new(&session, "x", 3);
@@ -154,7 +152,7 @@ async fn g09_a_barrier_that_is_used_again_at_once_counts_afresh(fixture: Fixture
     fixture.assert_no_keys().await;
 }
 
-async fn g10_a_reset_answers_those_who_wait(fixture: Fixture) {
+async fn reset_fails_all_waiters(fixture: Fixture) {
     let operator = DoubleBarrier::new(&fixture.session().await, "x", 3);
     assert_eq!(operator.reset().await, Ok(None));
     let waiting = [
@@ -180,7 +178,7 @@ async fn g10_a_reset_answers_those_who_wait(fixture: Fixture) {
     assert!(entered.iter().all(Result::is_ok));
 }
 
-async fn g11_of_two_who_begin_at_once_both_are_in_one_generation(fixture: Fixture) {
+async fn concurrent_first_participants_share_a_generation(fixture: Fixture) {
     let both = fixture.sessions::<2>().await.map(|session| {
         let barrier = DoubleBarrier::new(&session, "x", 2);
         fixture.spawn(async move { barrier.enter(LONG).await })
@@ -190,7 +188,7 @@ async fn g11_of_two_who_begin_at_once_both_are_in_one_generation(fixture: Fixtur
     assert_eq!(both[0].generation(), both[1].generation());
 }
 
-async fn g12_one_whose_time_has_run_out_is_not_counted(fixture: Fixture) {
+async fn timed_out_participant_is_not_counted(fixture: Fixture) {
     let impatient = DoubleBarrier::new(&fixture.session().await, "x", 3);
     let waiting = spawn_enter(&fixture, 3).await;
     fixture.settle().await;
@@ -213,7 +211,7 @@ async fn g12_one_whose_time_has_run_out_is_not_counted(fixture: Fixture) {
     assert!(entered.iter().all(Result::is_ok));
 }
 
-async fn those_who_expect_another_number_are_refused(fixture: Fixture) {
+async fn mismatched_or_invalid_participant_count_is_rejected(fixture: Fixture) {
     let waiting = spawn_enter(&fixture, 3).await;
     fixture.settle().await;
     let keys = fixture.keys().await;

@@ -8,17 +8,17 @@ use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
 
 coordination_cases! {
-    f01_of_many_candidates_one_leads_and_all_agree_who,
-    f04_a_leader_that_campaigns_again_says_something_new_in_the_same_term,
-    f06_a_leadership_that_was_saved_goes_on_under_another_session,
-    f07_an_observer_sees_the_leader_of_now_and_every_change_in_order,
-    f09_without_a_leader_there_is_none_to_be_told,
-    f10_whoever_does_not_lead_cannot_proclaim,
-    f11_elections_of_which_one_name_begins_with_the_other_are_independent,
-    f14_a_leadership_ends_with_its_session_and_its_leader_is_told,
+    one_candidate_is_elected_and_all_sessions_agree,
+    leader_that_campaigns_again_updates_its_value_in_the_same_term,
+    recorded_leadership_resumes_under_another_session,
+    observer_sees_the_current_leader_and_each_change_in_order,
+    leader_query_without_a_leader_fails,
+    former_leader_cannot_proclaim,
+    elections_with_a_common_name_prefix_are_independent,
+    leader_detects_the_loss_of_its_session_before_a_successor_is_elected,
 }
 
-async fn f01_of_many_candidates_one_leads_and_all_agree_who(fixture: Fixture) {
+async fn one_candidate_is_elected_and_all_sessions_agree(fixture: Fixture) {
     let sessions = fixture.sessions::<3>().await;
     let mut campaigns = Vec::new();
     for (number, session) in sessions.iter().enumerate() {
@@ -49,7 +49,7 @@ async fn f01_of_many_candidates_one_leads_and_all_agree_who(fixture: Fixture) {
     }
 }
 
-async fn f04_a_leader_that_campaigns_again_says_something_new_in_the_same_term(fixture: Fixture) {
+async fn leader_that_campaigns_again_updates_its_value_in_the_same_term(fixture: Fixture) {
     let session = fixture.session().await;
     let election = Election::new(&session, "x");
     let first = election
@@ -71,7 +71,7 @@ async fn f04_a_leader_that_campaigns_again_says_something_new_in_the_same_term(f
     assert!(next.is_ok(), "{next:?}");
 }
 
-async fn f06_a_leadership_that_was_saved_goes_on_under_another_session(fixture: Fixture) {
+async fn recorded_leadership_resumes_under_another_session(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     let first = Election::new(&a, "x")
         .campaign("a", LONG)
@@ -96,7 +96,7 @@ async fn f06_a_leadership_that_was_saved_goes_on_under_another_session(fixture: 
     fixture.assert_no_keys().await;
 }
 
-async fn f07_an_observer_sees_the_leader_of_now_and_every_change_in_order(fixture: Fixture) {
+async fn observer_sees_the_current_leader_and_each_change_in_order(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     let mut early = Election::new(&c, "x").observe();
     assert_eq!(early.next().await.expect("the store responds").leader, None);
@@ -129,7 +129,7 @@ async fn f07_an_observer_sees_the_leader_of_now_and_every_change_in_order(fixtur
     }
 }
 
-async fn f09_without_a_leader_there_is_none_to_be_told(fixture: Fixture) {
+async fn leader_query_without_a_leader_fails(fixture: Fixture) {
     let election = Election::new(&fixture.session().await, "x");
     let none = election.leader().await;
     assert!(
@@ -148,7 +148,7 @@ async fn f09_without_a_leader_there_is_none_to_be_told(fixture: Fixture) {
     );
 }
 
-async fn f10_whoever_does_not_lead_cannot_proclaim(fixture: Fixture) {
+async fn former_leader_cannot_proclaim(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let first = Election::new(&a, "x")
         .campaign("a", LONG)
@@ -166,7 +166,7 @@ async fn f10_whoever_does_not_lead_cannot_proclaim(fixture: Fixture) {
     assert_eq!((leader.term, leader.value), (second.term(), "b".into()));
 }
 
-async fn f11_elections_of_which_one_name_begins_with_the_other_are_independent(fixture: Fixture) {
+async fn elections_with_a_common_name_prefix_are_independent(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let mut leaders = Vec::new();
     for (session, name) in [(&a, "x"), (&b, "x/"), (&b, "x/1"), (&a, "xy")] {
@@ -182,7 +182,7 @@ async fn f11_elections_of_which_one_name_begins_with_the_other_are_independent(f
     }
 }
 
-async fn f14_a_leadership_ends_with_its_session_and_its_leader_is_told(fixture: Fixture) {
+async fn leader_detects_the_loss_of_its_session_before_a_successor_is_elected(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let first = Election::new(&a, "x")
         .campaign("a", LONG)

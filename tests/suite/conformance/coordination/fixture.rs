@@ -117,7 +117,7 @@ impl Fixture {
     }
 
     /// Runs `work` in a separate process.
-    pub(super) fn beside<T, F>(&self, work: F) -> JoinHandle<T>
+    pub(super) fn spawn<T, F>(&self, work: F) -> JoinHandle<T>
     where
         T: Send + 'static,
         F: Future<Output = T> + Send + 'static,

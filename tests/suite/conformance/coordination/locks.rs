@@ -12,20 +12,20 @@ use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
 
 coordination_cases! {
-    e01_of_many_who_come_and_go_one_holds_at_a_time_and_all_finish,
-    e02_trying_a_lock_that_is_held_answers_at_once_and_leaves_nothing,
-    e03_a_session_that_would_wait_for_itself_is_told,
-    e04_one_who_gives_up_lets_nobody_past_the_holder,
-    e05_a_session_that_ends_while_it_waits_has_no_lock,
-    e06_a_lock_is_released_once,
-    e07_a_release_that_comes_late_takes_nothing_from_the_successor,
-    e09_those_who_wait_are_let_in_as_they_came,
-    e14_names_of_which_one_begins_with_the_other_are_independent,
-    e15_locks_of_different_names_are_held_at_once,
-    e19_a_holder_that_is_asked_to_let_go_learns_that_and_may,
+    contended_lock_is_exclusive_and_all_clients_finish,
+    try_lock_on_a_held_lock_fails_and_leaves_no_key,
+    reentrant_lock_fails_with_would_deadlock,
+    closed_waiter_does_not_let_its_successor_overtake_the_holder,
+    waiter_whose_session_ends_does_not_get_the_lock,
+    second_release_fails_with_not_held,
+    late_release_does_not_affect_the_next_holder,
+    waiters_acquire_in_fifo_order,
+    locks_with_a_common_name_prefix_are_independent,
+    locks_with_different_names_are_held_concurrently,
+    revocation_request_notifies_only_the_current_holder,
 }
 
-async fn e01_of_many_who_come_and_go_one_holds_at_a_time_and_all_finish(fixture: Fixture) {
+async fn contended_lock_is_exclusive_and_all_clients_finish(fixture: Fixture) {
     let inside = Arc::new(AtomicUsize::new(0));
     let mut clients = Vec::new();
     for session in fixture.sessions::<3>().await {
@@ -52,7 +52,7 @@ async fn e01_of_many_who_come_and_go_one_holds_at_a_time_and_all_finish(fixture:
     fixture.assert_no_keys().await;
 }
 
-async fn e02_trying_a_lock_that_is_held_answers_at_once_and_leaves_nothing(fixture: Fixture) {
+async fn try_lock_on_a_held_lock_fails_and_leaves_no_key(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
     let rejected = Mutex::new(&b, "x").try_lock().await;
@@ -64,7 +64,7 @@ async fn e02_trying_a_lock_that_is_held_answers_at_once_and_leaves_nothing(fixtu
     assert!(had.is_ok(), "{had:?}");
 }
 
-async fn e03_a_session_that_would_wait_for_itself_is_told(fixture: Fixture) {
+async fn reentrant_lock_fails_with_would_deadlock(fixture: Fixture) {
     let session = fixture.session().await;
     let held = Mutex::new(&session, "x")
         .lock(LONG)
@@ -79,7 +79,7 @@ async fn e03_a_session_that_would_wait_for_itself_is_told(fixture: Fixture) {
     assert!(again.is_ok(), "{again:?}");
 }
 
-async fn e04_one_who_gives_up_lets_nobody_past_the_holder(fixture: Fixture) {
+async fn closed_waiter_does_not_let_its_successor_overtake_the_holder(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
     let (on_b, on_c) = (Mutex::new(&b, "x"), Mutex::new(&c, "x"));
@@ -97,7 +97,7 @@ async fn e04_one_who_gives_up_lets_nobody_past_the_holder(fixture: Fixture) {
     assert!(next.expect("its turn has come").is_held());
 }
 
-async fn e05_a_session_that_ends_while_it_waits_has_no_lock(fixture: Fixture) {
+async fn waiter_whose_session_ends_does_not_get_the_lock(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
     let on_b = Mutex::new(&b, "x");
@@ -119,7 +119,7 @@ async fn e05_a_session_that_ends_while_it_waits_has_no_lock(fixture: Fixture) {
     fixture.assert_no_keys().await;
 }
 
-async fn e06_a_lock_is_released_once(fixture: Fixture) {
+async fn second_release_fails_with_not_held(fixture: Fixture) {
     let session = fixture.session().await;
     let held = Mutex::new(&session, "x")
         .lock(LONG)
@@ -130,7 +130,7 @@ async fn e06_a_lock_is_released_once(fixture: Fixture) {
     assert!(!held.is_held());
 }
 
-async fn e07_a_release_that_comes_late_takes_nothing_from_the_successor(fixture: Fixture) {
+async fn late_release_does_not_affect_the_next_holder(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
     a.orphan();
@@ -148,7 +148,7 @@ async fn e07_a_release_that_comes_late_takes_nothing_from_the_successor(fixture:
     assert!(third.is_err(), "{third:?}");
 }
 
-async fn e09_those_who_wait_are_let_in_as_they_came(fixture: Fixture) {
+async fn waiters_acquire_in_fifo_order(fixture: Fixture) {
     let order = Arc::new(std::sync::Mutex::new(Vec::new()));
     let first = Mutex::new(&fixture.session().await, "x").lock(LONG).await;
     let first = first.expect("it is free");
@@ -178,7 +178,7 @@ async fn e09_those_who_wait_are_let_in_as_they_came(fixture: Fixture) {
     );
 }
 
-async fn e14_names_of_which_one_begins_with_the_other_are_independent(fixture: Fixture) {
+async fn locks_with_a_common_name_prefix_are_independent(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let mut held = Vec::new();
     for (session, name) in [(&a, "x"), (&b, "x/"), (&b, "x/1"), (&a, "xy")] {
@@ -188,7 +188,7 @@ async fn e14_names_of_which_one_begins_with_the_other_are_independent(fixture: F
     assert_eq!(fixture.keys().await.len(), 4);
 }
 
-async fn e15_locks_of_different_names_are_held_at_once(fixture: Fixture) {
+async fn locks_with_different_names_are_held_concurrently(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let first = Mutex::new(&a, "r1").try_lock().await.expect("it is free");
     let second = Mutex::new(&b, "r2")
@@ -205,7 +205,7 @@ async fn e15_locks_of_different_names_are_held_at_once(fixture: Fixture) {
     }
 }
 
-async fn e19_a_holder_that_is_asked_to_let_go_learns_that_and_may(fixture: Fixture) {
+async fn revocation_request_notifies_only_the_current_holder(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let other = Mutex::new(&b, "x");
     assert_eq!(other.request_revocation().await, Ok(0));

@@ -8,11 +8,11 @@ use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
 
 coordination_cases! {
-    g14_permits_are_had_all_or_none,
-    g14_whoever_closes_or_dies_gives_its_permits_back,
+    permits_are_acquired_atomically,
+    closed_or_expired_session_returns_its_permits,
 }
 
-async fn g14_permits_are_had_all_or_none(fixture: Fixture) {
+async fn permits_are_acquired_atomically(fixture: Fixture) {
     let [a, b] = fixture
         .sessions()
         .await
@@ -54,7 +54,7 @@ async fn g14_permits_are_had_all_or_none(fixture: Fixture) {
     assert!(more.is_ok(), "{more:?}");
 }
 
-async fn g14_whoever_closes_or_dies_gives_its_permits_back(fixture: Fixture) {
+async fn closed_or_expired_session_returns_its_permits(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     let closing = Semaphore::new(&a, "x", 3).acquire(2, LONG).await;
     let dying = Semaphore::new(&b, "x", 3).acquire(1, LONG).await;

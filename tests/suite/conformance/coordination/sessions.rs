@@ -8,15 +8,13 @@ use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
 
 coordination_cases! {
-    e30_a_closed_session_is_gone_at_once_and_an_orphan_when_its_time_has_run_out,
-    e20_a_session_that_is_renewed_outlives_its_time,
-    e31_nobody_is_let_in_for_a_while_after_a_holder_had_to_give_up,
-    a_session_is_closed_when_nobody_uses_it_any_more,
+    close_releases_keys_immediately_and_orphan_at_expiry,
+    renewed_session_outlives_its_ttl,
+    lock_delay_blocks_successors_after_a_lost_session,
+    session_closes_when_its_last_handle_is_dropped,
 }
 
-async fn e30_a_closed_session_is_gone_at_once_and_an_orphan_when_its_time_has_run_out(
-    fixture: Fixture,
-) {
+async fn close_releases_keys_immediately_and_orphan_at_expiry(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = (
         Mutex::new(&a, "a").lock(LONG).await.expect("it is free"),
@@ -35,7 +33,7 @@ async fn e30_a_closed_session_is_gone_at_once_and_an_orphan_when_its_time_has_ru
     assert!(!held.0.is_held() && !held.1.is_held());
 }
 
-async fn e20_a_session_that_is_renewed_outlives_its_time(fixture: Fixture) {
+async fn renewed_session_outlives_its_ttl(fixture: Fixture) {
     let session = fixture.session().await;
     let held = Mutex::new(&session, "x")
         .lock(LONG)
@@ -46,7 +44,7 @@ async fn e20_a_session_that_is_renewed_outlives_its_time(fixture: Fixture) {
     assert_eq!(held.release().await, Ok(()));
 }
 
-async fn e31_nobody_is_let_in_for_a_while_after_a_holder_had_to_give_up(fixture: Fixture) {
+async fn lock_delay_blocks_successors_after_a_lost_session(fixture: Fixture) {
     let options = SessionOptions::ttl(TTL).delay(TTL);
     let a = fixture.coordinator.session(options).await;
     let a = a.expect("the session opens");
@@ -62,7 +60,7 @@ async fn e31_nobody_is_let_in_for_a_while_after_a_holder_had_to_give_up(fixture:
     assert!(had.is_ok(), "{had:?}");
 }
 
-async fn a_session_is_closed_when_nobody_uses_it_any_more(fixture: Fixture) {
+async fn session_closes_when_its_last_handle_is_dropped(fixture: Fixture) {
     let session = fixture.coordinator.session(SessionOptions::ttl(LONG)).await;
     let session = session.expect("the session opens");
     let held = Mutex::new(&session, "x")

@@ -8,14 +8,14 @@ use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
 
 coordination_cases! {
-    e16_readers_share_and_a_writer_excludes,
-    e16_a_writer_that_waits_is_not_passed_by_later_readers,
-    e17_a_reader_cannot_upgrade,
-    e17_a_writer_that_downgrades_lets_readers_in_and_writers_not,
-    several_locks_are_had_at_once_or_not_at_all,
+    readers_share_and_a_writer_excludes,
+    later_readers_do_not_overtake_a_waiting_writer,
+    reader_cannot_upgrade,
+    downgrade_admits_readers_but_not_writers,
+    multi_lock_is_acquired_atomically,
 }
 
-async fn e16_readers_share_and_a_writer_excludes(fixture: Fixture) {
+async fn readers_share_and_a_writer_excludes(fixture: Fixture) {
     let locks = fixture
         .sessions::<3>()
         .await
@@ -36,7 +36,7 @@ async fn e16_readers_share_and_a_writer_excludes(fixture: Fixture) {
     fixture.assert_no_keys().await;
 }
 
-async fn e16_a_writer_that_waits_is_not_passed_by_later_readers(fixture: Fixture) {
+async fn later_readers_do_not_overtake_a_waiting_writer(fixture: Fixture) {
     let locks = fixture
         .sessions::<3>()
         .await
@@ -61,7 +61,7 @@ async fn e16_a_writer_that_waits_is_not_passed_by_later_readers(fixture: Fixture
     assert!(fixture.join_all([reads]).await.remove(0).is_ok());
 }
 
-async fn e17_a_reader_cannot_upgrade(fixture: Fixture) {
+async fn reader_cannot_upgrade(fixture: Fixture) {
     let lock = ReadWriteLock::new(&fixture.session().await, "x");
     let reading = lock.read(LONG).await.expect("there is no writer");
     for upgraded in [lock.write(LONG).await, lock.try_write().await] {
@@ -71,7 +71,7 @@ async fn e17_a_reader_cannot_upgrade(fixture: Fixture) {
     assert!(reading.is_held());
 }
 
-async fn e17_a_writer_that_downgrades_lets_readers_in_and_writers_not(fixture: Fixture) {
+async fn downgrade_admits_readers_but_not_writers(fixture: Fixture) {
     let locks = fixture
         .sessions::<3>()
         .await
@@ -95,7 +95,7 @@ async fn e17_a_writer_that_downgrades_lets_readers_in_and_writers_not(fixture: F
     );
 }
 
-async fn several_locks_are_had_at_once_or_not_at_all(fixture: Fixture) {
+async fn multi_lock_is_acquired_atomically(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = Mutex::new(&a, "y").lock(LONG).await.expect("it is free");
     let all = MultiLock::new(&b, ["z", "y", "x"]);

@@ -103,7 +103,7 @@ impl Bench {
     }
 
     /// Runs `body` as a process, which must exit normally.
-    pub(crate) async fn perform<B, F>(&self, body: B)
+    pub(crate) async fn run_process<B, F>(&self, body: B)
     where
         B: FnOnce(Context) -> F,
         F: Future<Output = ()> + Send + 'static,

@@ -7,10 +7,10 @@ use super::fixture::{Fixture, GROUPS};
 use super::registry_cases;
 
 registry_cases! {
-    a17_each_join_is_listed_and_one_leave_ends_one,
-    a49_concurrent_joins_and_leaves_leave_no_row_twice,
-    a55_who_is_no_member_cannot_leave,
-    b41_a_group_without_members_leaves_no_shell,
+    each_join_adds_one_entry_and_each_leave_removes_one,
+    concurrent_joins_and_leaves_leave_no_entry,
+    leave_without_a_join_fails,
+    empty_group_uses_no_memory,
 }
 
 fn members(fixture: &Fixture, group: &str) -> Vec<ProcessId> {
@@ -24,7 +24,7 @@ async fn leave(fixture: &Fixture, group: &str, process: ProcessId) -> Option<Reg
     fixture.registry.unregister(removal).await.err()
 }
 
-async fn a17_each_join_is_listed_and_one_leave_ends_one(fixture: Fixture) {
+async fn each_join_adds_one_entry_and_each_leave_removes_one(fixture: Fixture) {
     let (p, q) = (fixture.process("p"), fixture.process("q"));
     fixture.join("g", p).await;
     fixture.join("g", q).await;
@@ -51,7 +51,7 @@ async fn a17_each_join_is_listed_and_one_leave_ends_one(fixture: Fixture) {
     fixture.assert_consistent();
 }
 
-async fn a49_concurrent_joins_and_leaves_leave_no_row_twice(fixture: Fixture) {
+async fn concurrent_joins_and_leaves_leave_no_entry(fixture: Fixture) {
     let p = fixture.process("p");
     let results = fixture
         .race(20, move |_context: Context, registry| async move {
@@ -68,7 +68,7 @@ async fn a49_concurrent_joins_and_leaves_leave_no_row_twice(fixture: Fixture) {
     fixture.assert_no_entries(p);
 }
 
-async fn a55_who_is_no_member_cannot_leave(fixture: Fixture) {
+async fn leave_without_a_join_fails(fixture: Fixture) {
     let (p, q) = (fixture.process("p"), fixture.process("q"));
     fixture.join("g", p).await;
     fixture.join("g", p).await;
@@ -85,7 +85,7 @@ async fn a55_who_is_no_member_cannot_leave(fixture: Fixture) {
     fixture.assert_no_entries(p);
 }
 
-async fn b41_a_group_without_members_leaves_no_shell(fixture: Fixture) {
+async fn empty_group_uses_no_memory(fixture: Fixture) {
     let empty = fixture.registry.stats();
     let p = fixture.process("p");
     fixture.join("g", p).await;

@@ -12,13 +12,13 @@ use super::registry_cases;
 use crate::conformance::harness::LONG;
 
 registry_cases! {
-    a36_a_member_that_is_full_or_gone_keeps_nothing_from_the_others,
-    a36_an_act_that_panics_for_one_member_goes_on_with_the_rest,
-    a37_a_name_without_a_holder_is_an_error_and_not_silence,
-    a37_a_name_is_looked_up_at_each_use,
-    a39_a_group_is_no_name_to_send_to,
-    a42_a_key_is_locked_by_one_at_a_time_and_other_keys_are_free,
-    a44_a_waiter_that_goes_away_lets_the_next_one_in,
+    dispatch_continues_past_full_or_closed_members,
+    dispatch_continues_past_a_panic,
+    send_to_an_unregistered_name_fails,
+    via_resolves_the_name_on_each_send,
+    send_to_a_group_by_name_is_unsupported,
+    name_lock_is_exclusive_per_key,
+    killed_waiter_does_not_block_a_name_lock,
 }
 
 /// A process with a mailbox that holds one message, and what it registers with.
@@ -34,7 +34,7 @@ fn receiver(
     (process, mailbox, registration)
 }
 
-async fn a36_a_member_that_is_full_or_gone_keeps_nothing_from_the_others(fixture: Fixture) {
+async fn dispatch_continues_past_full_or_closed_members(fixture: Fixture) {
     let (full, mut full_mailbox, registration) = receiver(&fixture, "full", GROUPS, "g");
     assert!(fixture.registry.register(registration).await.is_ok());
     assert_eq!(
@@ -81,7 +81,7 @@ impl Clone for PanicsOnClone {
     }
 }
 
-async fn a36_an_act_that_panics_for_one_member_goes_on_with_the_rest(fixture: Fixture) {
+async fn dispatch_continues_past_a_panic(fixture: Fixture) {
     let members = [
         fixture.process("a"),
         fixture.process("b"),
@@ -111,7 +111,7 @@ async fn a36_an_act_that_panics_for_one_member_goes_on_with_the_rest(fixture: Fi
     assert_eq!(outcome, Outcome::Panicked("no clone".into()));
 }
 
-async fn a37_a_name_without_a_holder_is_an_error_and_not_silence(fixture: Fixture) {
+async fn send_to_an_unregistered_name_fails(fixture: Fixture) {
     let via = fixture.registry.via::<u32>(NAMES, "k");
     let nobody = RegistryError::NotRegistered {
         key: RegistryKey::new(NAMES, "k"),
@@ -134,7 +134,7 @@ async fn a37_a_name_without_a_holder_is_an_error_and_not_silence(fixture: Fixtur
     );
 }
 
-async fn a37_a_name_is_looked_up_at_each_use(fixture: Fixture) {
+async fn via_resolves_the_name_on_each_send(fixture: Fixture) {
     let via = fixture.registry.via::<u32>(NAMES, "k");
     let (p, mut first, registration) = receiver(&fixture, "p", NAMES, "k");
     assert!(fixture.registry.register(registration).await.is_ok());
@@ -149,7 +149,7 @@ async fn a37_a_name_is_looked_up_at_each_use(fixture: Fixture) {
     assert_eq!(first.try_receive(), None);
 }
 
-async fn a39_a_group_is_no_name_to_send_to(fixture: Fixture) {
+async fn send_to_a_group_by_name_is_unsupported(fixture: Fixture) {
     let (_p, mut mailbox, registration) = receiver(&fixture, "p", GROUPS, "g");
     assert!(fixture.registry.register(registration).await.is_ok());
     let rejected = fixture.registry.via::<u32>(GROUPS, "g").try_send(1);
@@ -164,7 +164,7 @@ async fn a39_a_group_is_no_name_to_send_to(fixture: Fixture) {
     assert_eq!(mailbox.try_receive(), None);
 }
 
-async fn a42_a_key_is_locked_by_one_at_a_time_and_other_keys_are_free(fixture: Fixture) {
+async fn name_lock_is_exclusive_per_key(fixture: Fixture) {
     let inside = Arc::new(Mutex::new(0_u32));
     let start = fixture.bench.now();
     let hold = Duration::from_secs(1);
@@ -203,7 +203,7 @@ async fn a42_a_key_is_locked_by_one_at_a_time_and_other_keys_are_free(fixture: F
     assert!(fixture.bench.now().since(start) < hold * 2);
 }
 
-async fn a44_a_waiter_that_goes_away_lets_the_next_one_in(fixture: Fixture) {
+async fn killed_waiter_does_not_block_a_name_lock(fixture: Fixture) {
     let first = fixture
         .registry
         .lock(NAMES, "k", LONG)

@@ -14,22 +14,22 @@ use super::registry_cases;
 use crate::conformance::harness::Command;
 
 registry_cases! {
-    a01_who_registers_a_free_name_holds_it,
-    a02_a_name_that_is_held_is_refused_and_nothing_changes,
-    a04_of_many_racers_exactly_one_wins_and_all_others_learn_who,
-    a05_a_dead_holder_never_blocks_a_successor,
-    a06_refusals_leave_nothing_behind,
-    a07_nothing_is_left_of_a_process_however_it_ends,
-    a09_a_process_that_is_killed_right_after_it_registered_leaves_nothing,
-    a10_a_process_that_is_ending_is_refused,
-    a10_a_process_that_has_ended_is_refused,
-    a11_a_process_that_gives_up_on_a_taken_name_is_in_no_table,
-    a46_entries_outlive_the_process_that_first_used_the_registry,
-    a54_a_process_may_let_go_while_it_is_ending,
-    a_process_that_registers_its_name_again_replaces_its_metadata,
+    registering_a_free_name_succeeds,
+    registering_a_held_name_fails_without_effect,
+    one_concurrent_registration_wins_and_the_rest_see_the_holder,
+    name_is_free_once_the_exit_of_its_holder_is_observable,
+    rejected_registrations_use_no_memory,
+    every_exit_reason_removes_all_entries,
+    kill_right_after_registration_leaves_no_entry,
+    exiting_process_cannot_register,
+    dead_process_cannot_register,
+    rejected_process_leaves_no_entry_when_it_exits,
+    entries_outlive_the_first_user_of_the_registry,
+    unregister_racing_with_an_exit_removes_the_name_once,
+    registering_again_replaces_metadata,
 }
 
-async fn a01_who_registers_a_free_name_holds_it(fixture: Fixture) {
+async fn registering_a_free_name_succeeds(fixture: Fixture) {
     let p = fixture.process("p");
     let registration = Registration::new(NAMES, "k", p);
     let result = fixture
@@ -44,7 +44,7 @@ async fn a01_who_registers_a_free_name_holds_it(fixture: Fixture) {
     fixture.assert_consistent();
 }
 
-async fn a02_a_name_that_is_held_is_refused_and_nothing_changes(fixture: Fixture) {
+async fn registering_a_held_name_fails_without_effect(fixture: Fixture) {
     let (p, q) = (fixture.process("p"), fixture.process("q"));
     fixture
         .register_with("k", p, Metadata::new().with("of", "p"))
@@ -56,7 +56,7 @@ async fn a02_a_name_that_is_held_is_refused_and_nothing_changes(fixture: Fixture
     fixture.assert_no_entries(q);
 }
 
-async fn a04_of_many_racers_exactly_one_wins_and_all_others_learn_who(fixture: Fixture) {
+async fn one_concurrent_registration_wins_and_the_rest_see_the_holder(fixture: Fixture) {
     let stay = Arc::new(Mutex::new(Vec::new()));
     let mut racers = Vec::new();
     for _ in 0..20 {
@@ -91,7 +91,7 @@ async fn a04_of_many_racers_exactly_one_wins_and_all_others_learn_who(fixture: F
     assert_eq!(fixture.holder("k"), Some(*winner));
 }
 
-async fn a05_a_dead_holder_never_blocks_a_successor(fixture: Fixture) {
+async fn name_is_free_once_the_exit_of_its_holder_is_observable(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.register("k", p).await;
     let registry = fixture.registry.clone();
@@ -116,7 +116,7 @@ async fn a05_a_dead_holder_never_blocks_a_successor(fixture: Fixture) {
     fixture.assert_no_entries(p);
 }
 
-async fn a06_refusals_leave_nothing_behind(fixture: Fixture) {
+async fn rejected_registrations_use_no_memory(fixture: Fixture) {
     let (p, q) = (fixture.process("p"), fixture.process("q"));
     fixture.register("k", p).await;
     let before = fixture.registry.stats();
@@ -130,7 +130,7 @@ async fn a06_refusals_leave_nothing_behind(fixture: Fixture) {
     fixture.assert_no_entries(q);
 }
 
-async fn a07_nothing_is_left_of_a_process_however_it_ends(fixture: Fixture) {
+async fn every_exit_reason_removes_all_entries(fixture: Fixture) {
     let bystander = fixture.process("bystander");
     fixture
         .register_with("other", bystander, Metadata::new().with("tier", 1))
@@ -169,7 +169,7 @@ async fn register_many(fixture: &Fixture) -> ProcessId {
     p
 }
 
-async fn a09_a_process_that_is_killed_right_after_it_registered_leaves_nothing(fixture: Fixture) {
+async fn kill_right_after_registration_leaves_no_entry(fixture: Fixture) {
     for number in 0..50 {
         let registry = fixture.registry.clone();
         let p = fixture
@@ -217,7 +217,7 @@ fn now<T>(future: impl Future<Output = T>) -> Option<T> {
     }
 }
 
-async fn a10_a_process_that_is_ending_is_refused(fixture: Fixture) {
+async fn exiting_process_cannot_register(fixture: Fixture) {
     let result = Arc::new(Mutex::new(None));
     let guard = (fixture.registry.clone(), result.clone());
     let p = fixture
@@ -245,7 +245,7 @@ async fn a10_a_process_that_is_ending_is_refused(fixture: Fixture) {
     assert_eq!(fixture.holder("late"), None);
 }
 
-async fn a10_a_process_that_has_ended_is_refused(fixture: Fixture) {
+async fn dead_process_cannot_register(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.exit("p", p, ExitReason::Normal).await;
     for scope in [NAMES, GROUPS] {
@@ -258,7 +258,7 @@ async fn a10_a_process_that_has_ended_is_refused(fixture: Fixture) {
     fixture.assert_no_entries(p);
 }
 
-async fn a11_a_process_that_gives_up_on_a_taken_name_is_in_no_table(fixture: Fixture) {
+async fn rejected_process_leaves_no_entry_when_it_exits(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.register("k", p).await;
     let rejected = fixture
@@ -275,7 +275,7 @@ async fn a11_a_process_that_gives_up_on_a_taken_name_is_in_no_table(fixture: Fix
     assert_eq!(fixture.holder("k"), Some(p));
 }
 
-async fn a46_entries_outlive_the_process_that_first_used_the_registry(fixture: Fixture) {
+async fn entries_outlive_the_first_user_of_the_registry(fixture: Fixture) {
     let first = fixture.process("first");
     fixture.open("young", Keys::Unique).await;
     let registration = Registration::new("young", "first", first);
@@ -293,7 +293,7 @@ async fn a46_entries_outlive_the_process_that_first_used_the_registry(fixture: F
     fixture.assert_no_entries(first);
 }
 
-async fn a54_a_process_may_let_go_while_it_is_ending(fixture: Fixture) {
+async fn unregister_racing_with_an_exit_removes_the_name_once(fixture: Fixture) {
     let mark = fixture.bench.mark();
     for _ in 0..20 {
         let registry = fixture.registry.clone();
@@ -326,7 +326,7 @@ async fn a54_a_process_may_let_go_while_it_is_ending(fixture: Fixture) {
     assert_eq!(gone, 20);
 }
 
-async fn a_process_that_registers_its_name_again_replaces_its_metadata(fixture: Fixture) {
+async fn registering_again_replaces_metadata(fixture: Fixture) {
     let p = fixture.process("p");
     fixture
         .register_with("k", p, Metadata::new().with("old", 1))

@@ -11,15 +11,15 @@ use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
 
 registry_cases! {
-    a19_no_character_of_a_name_has_a_meaning_of_its_own,
-    a20_exactly_what_passes_all_tests_is_found,
-    a21_a_count_is_the_length_of_the_list,
-    a22_only_own_entries_that_match_are_taken_away,
-    a25_a_query_that_makes_no_sense_is_a_typed_error,
-    a26_a_prefix_has_one_limit_for_all_partitions,
-    a40_every_call_names_the_scope_that_is_not_there,
-    a51_statistics_count_what_is_there_whatever_the_keys,
-    an_index_answers_what_a_scan_would,
+    special_characters_in_names_are_literal,
+    select_returns_the_entries_that_match_all_conditions,
+    count_equals_the_length_of_select,
+    unregister_matching_removes_only_matching_own_entries,
+    invalid_query_is_rejected,
+    prefix_limit_applies_across_partitions,
+    every_call_rejects_an_unknown_scope,
+    statistics_count_entries_with_any_name,
+    indexed_query_matches_a_full_scan,
 }
 
 /// A process with names that differ in tier and roles.
@@ -42,7 +42,7 @@ async fn register_workers(fixture: &Fixture) -> steadfast::process::ProcessId {
     p
 }
 
-async fn a19_no_character_of_a_name_has_a_meaning_of_its_own(fixture: Fixture) {
+async fn special_characters_in_names_are_literal(fixture: Fixture) {
     let p = fixture.process("p");
     let names = [
         "*", "_", "$1", "%", ".*", "a b", "[a]", "\\", "ä", "names:k",
@@ -60,7 +60,7 @@ async fn a19_no_character_of_a_name_has_a_meaning_of_its_own(fixture: Fixture) {
     }
 }
 
-async fn a20_exactly_what_passes_all_tests_is_found(fixture: Fixture) {
+async fn select_returns_the_entries_that_match_all_conditions(fixture: Fixture) {
     let p = register_workers(&fixture).await;
     let all = fixture.entries();
     assert_eq!(all.len(), 40);
@@ -94,7 +94,7 @@ async fn a20_exactly_what_passes_all_tests_is_found(fixture: Fixture) {
     }
 }
 
-async fn a21_a_count_is_the_length_of_the_list(fixture: Fixture) {
+async fn count_equals_the_length_of_select(fixture: Fixture) {
     let p = register_workers(&fixture).await;
     for limit in [1, 7, 40, 100] {
         // `select` also compares the count with the list.
@@ -110,7 +110,7 @@ async fn a21_a_count_is_the_length_of_the_list(fixture: Fixture) {
     assert_eq!(count, Ok(2));
 }
 
-async fn a22_only_own_entries_that_match_are_taken_away(fixture: Fixture) {
+async fn unregister_matching_removes_only_matching_own_entries(fixture: Fixture) {
     let p = register_workers(&fixture).await;
     let q = fixture.process("q");
     fixture
@@ -138,7 +138,7 @@ async fn a22_only_own_entries_that_match_are_taken_away(fixture: Fixture) {
     );
 }
 
-async fn a25_a_query_that_makes_no_sense_is_a_typed_error(fixture: Fixture) {
+async fn invalid_query_is_rejected(fixture: Fixture) {
     let p = register_workers(&fixture).await;
     let nonsense = [
         Query::all().limit(0),
@@ -166,7 +166,7 @@ async fn a25_a_query_that_makes_no_sense_is_a_typed_error(fixture: Fixture) {
     assert_eq!(fixture.entries().len(), 40);
 }
 
-async fn a26_a_prefix_has_one_limit_for_all_partitions(fixture: Fixture) {
+async fn prefix_limit_applies_across_partitions(fixture: Fixture) {
     register_workers(&fixture).await;
     let p = fixture.process("other");
     for name in ["w", "w0", "v/1", "x/1"] {
@@ -180,7 +180,7 @@ async fn a26_a_prefix_has_one_limit_for_all_partitions(fixture: Fixture) {
     assert_eq!(fixture.select(&Query::all().prefix("nothing/")), []);
 }
 
-async fn a40_every_call_names_the_scope_that_is_not_there(fixture: Fixture) {
+async fn every_call_rejects_an_unknown_scope(fixture: Fixture) {
     let p = fixture.process("p");
     let registry = &fixture.registry;
     let all = Query::all();
@@ -219,7 +219,7 @@ async fn a40_every_call_names_the_scope_that_is_not_there(fixture: Fixture) {
     );
 }
 
-async fn a51_statistics_count_what_is_there_whatever_the_keys(fixture: Fixture) {
+async fn statistics_count_entries_with_any_name(fixture: Fixture) {
     let p = register_workers(&fixture).await;
     for name in ["*", "ä", "a b", "0"] {
         fixture.register(name, p).await;
@@ -246,7 +246,7 @@ async fn a51_statistics_count_what_is_there_whatever_the_keys(fixture: Fixture) 
     assert_eq!(removed, 52);
 }
 
-async fn an_index_answers_what_a_scan_would(fixture: Fixture) {
+async fn indexed_query_matches_a_full_scan(fixture: Fixture) {
     let p = register_workers(&fixture).await;
     for number in (0..40).step_by(2) {
         let name = format!("w/{number:02}");

@@ -9,12 +9,12 @@ use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
 
 registry_cases! {
-    a47_rows_are_registered_all_or_not_at_all,
-    a50_a_scope_is_cleared_within_its_bound_and_no_other_is_touched,
-    a_closed_scope_takes_its_entries_along,
+    batch_registration_is_atomic,
+    clear_scope_meets_its_timeout_and_spares_other_scopes,
+    closing_a_scope_removes_its_entries,
 }
 
-async fn a47_rows_are_registered_all_or_not_at_all(fixture: Fixture) {
+async fn batch_registration_is_atomic(fixture: Fixture) {
     let (p, q) = (fixture.process("p"), fixture.process("q"));
     fixture.register("taken", q).await;
     let before = fixture.entries();
@@ -54,7 +54,7 @@ async fn a47_rows_are_registered_all_or_not_at_all(fixture: Fixture) {
     assert!(matches!(too_many, Err(RegisterAllError::Whole(_))));
 }
 
-async fn a50_a_scope_is_cleared_within_its_bound_and_no_other_is_touched(fixture: Fixture) {
+async fn clear_scope_meets_its_timeout_and_spares_other_scopes(fixture: Fixture) {
     let bystander = fixture.process("bystander");
     fixture.register("kept", bystander).await;
     fixture.open("test", Keys::Unique).await;
@@ -105,7 +105,7 @@ async fn a50_a_scope_is_cleared_within_its_bound_and_no_other_is_touched(fixture
     }
 }
 
-async fn a_closed_scope_takes_its_entries_along(fixture: Fixture) {
+async fn closing_a_scope_removes_its_entries(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.open("test", Keys::Duplicate).await;
     for _ in 0..3 {

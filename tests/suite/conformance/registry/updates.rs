@@ -13,24 +13,24 @@ use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
 
 registry_cases! {
-    a14_only_the_owner_may_take_away_or_change,
-    a14_without_owner_only_mode_anyone_may,
-    a15_a_function_is_called_once_and_both_old_and_new_are_answered,
-    a15_a_function_that_panics_changes_nothing,
-    a15_concurrent_functions_lose_no_update,
-    a15_compare_and_set_changes_only_what_was_expected,
-    a16_a_group_has_no_metadata_of_its_own,
-    a27_a_name_never_ends_like_a_prefix,
-    a24_a_name_that_was_let_go_or_replaced_is_never_seen_again,
-    a45_what_is_absent_is_not_null,
-    bounds_of_keys_and_metadata_are_checked_before_anything_changes,
+    owner_only_mode_rejects_changes_by_others,
+    default_mode_allows_changes_by_others,
+    update_function_runs_once_and_returns_old_and_new_metadata,
+    panicking_update_function_changes_nothing,
+    concurrent_update_functions_lose_no_update,
+    compare_and_set_fails_on_unexpected_metadata,
+    update_and_whereis_on_a_group_are_unsupported,
+    every_write_rejects_an_invalid_key,
+    unregistered_holder_is_never_returned_again,
+    absent_registry_value_differs_from_null,
+    oversized_keys_and_metadata_are_rejected_without_effect,
 }
 
 fn tier(tier: i64) -> Metadata {
     Metadata::new().with("tier", tier)
 }
 
-async fn a14_only_the_owner_may_take_away_or_change(fixture: Fixture) {
+async fn owner_only_mode_rejects_changes_by_others(fixture: Fixture) {
     let fixture = fixture.owner_only().await;
     let (p, q) = (fixture.process("p"), fixture.process("q"));
     fixture.register_with("k", p, tier(1)).await;
@@ -69,7 +69,7 @@ async fn a14_only_the_owner_may_take_away_or_change(fixture: Fixture) {
     assert_eq!(gone.map(|entry| entry.metadata.clone()), Ok(tier(2)));
 }
 
-async fn a14_without_owner_only_mode_anyone_may(fixture: Fixture) {
+async fn default_mode_allows_changes_by_others(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.register_with("k", p, tier(1)).await;
     let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2)));
@@ -85,7 +85,7 @@ async fn a14_without_owner_only_mode_anyone_may(fixture: Fixture) {
     assert_eq!(again, Err(nobody));
 }
 
-async fn a15_a_function_is_called_once_and_both_old_and_new_are_answered(fixture: Fixture) {
+async fn update_function_runs_once_and_returns_old_and_new_metadata(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.register_with("k", p, tier(1)).await;
     let calls = Arc::new(AtomicU64::new(0));
@@ -105,7 +105,7 @@ async fn a15_a_function_is_called_once_and_both_old_and_new_are_answered(fixture
     fixture.assert_consistent();
 }
 
-async fn a15_a_function_that_panics_changes_nothing(fixture: Fixture) {
+async fn panicking_update_function_changes_nothing(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.register_with("k", p, tier(1)).await;
     let before = fixture.entries();
@@ -135,7 +135,7 @@ async fn a15_a_function_that_panics_changes_nothing(fixture: Fixture) {
     fixture.assert_consistent();
 }
 
-async fn a15_concurrent_functions_lose_no_update(fixture: Fixture) {
+async fn concurrent_update_functions_lose_no_update(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.register_with("k", p, tier(0)).await;
     let results = fixture
@@ -153,7 +153,7 @@ async fn a15_concurrent_functions_lose_no_update(fixture: Fixture) {
     assert_eq!(fixture.entries()[0].metadata, tier(20));
 }
 
-async fn a15_compare_and_set_changes_only_what_was_expected(fixture: Fixture) {
+async fn compare_and_set_fails_on_unexpected_metadata(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.register_with("k", p, tier(1)).await;
     let set = |from, to| Update::compare_and_set(NAMES, "k", tier(from), tier(to));
@@ -168,7 +168,7 @@ async fn a15_compare_and_set_changes_only_what_was_expected(fixture: Fixture) {
     assert_eq!(fixture.entries()[0].metadata, tier(2));
 }
 
-async fn a16_a_group_has_no_metadata_of_its_own(fixture: Fixture) {
+async fn update_and_whereis_on_a_group_are_unsupported(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.join("g", p).await;
     let result = fixture
@@ -186,7 +186,7 @@ async fn a16_a_group_has_no_metadata_of_its_own(fixture: Fixture) {
     );
 }
 
-async fn a24_a_name_that_was_let_go_or_replaced_is_never_seen_again(fixture: Fixture) {
+async fn unregistered_holder_is_never_returned_again(fixture: Fixture) {
     let (p, q) = (fixture.process("p"), fixture.process("q"));
     for _ in 0..20 {
         fixture.register("k", p).await;
@@ -211,7 +211,7 @@ async fn a24_a_name_that_was_let_go_or_replaced_is_never_seen_again(fixture: Fix
     assert_eq!(fixture.holder("k"), None);
 }
 
-async fn a45_what_is_absent_is_not_null(fixture: Fixture) {
+async fn absent_registry_value_differs_from_null(fixture: Fixture) {
     assert_eq!(fixture.registry.meta("field"), None);
     let put = fixture
         .registry
@@ -236,7 +236,7 @@ async fn a45_what_is_absent_is_not_null(fixture: Fixture) {
     );
 }
 
-async fn a27_a_name_never_ends_like_a_prefix(fixture: Fixture) {
+async fn every_write_rejects_an_invalid_key(fixture: Fixture) {
     let p = fixture.process("p");
     let registry = &fixture.registry;
     for (scope, name) in [(NAMES, "a/"), (GROUPS, "a/"), (NAMES, ""), ("", "a")] {
@@ -264,7 +264,7 @@ async fn a27_a_name_never_ends_like_a_prefix(fixture: Fixture) {
     assert_eq!(fixture.select(&Query::all().prefix("a/")).len(), 1);
 }
 
-async fn bounds_of_keys_and_metadata_are_checked_before_anything_changes(fixture: Fixture) {
+async fn oversized_keys_and_metadata_are_rejected_without_effect(fixture: Fixture) {
     let p = fixture.process("p");
     let long = "x".repeat(RegistryKey::LEN_MAX + 1);
     for name in ["", "prefix/", &long] {

@@ -14,15 +14,15 @@ use super::registry_cases;
 use crate::conformance::harness::LONG;
 
 registry_cases! {
-    a12_letting_go_is_told_once_with_the_last_metadata,
-    a29_every_change_is_told_in_order_with_name_holder_and_metadata,
-    a30_filters_that_overlap_tell_a_change_once,
-    a31_a_filter_added_twice_is_taken_away_once,
-    a32_a_process_is_told_of_its_own_registration,
-    a34_the_end_of_a_process_is_one_batch_per_partition,
-    a35_one_change_is_a_batch_of_one,
-    a52_waiting_for_a_name_ends_when_it_comes_or_at_the_limit,
-    a_snapshot_and_what_follows_have_no_gap_and_nothing_twice,
+    unregistration_is_delivered_once_with_the_last_metadata,
+    changes_are_delivered_in_order_with_holder_and_metadata,
+    overlapping_filters_deliver_a_change_once,
+    duplicate_filter_is_removed_by_one_call,
+    subscriber_receives_its_own_registration,
+    exit_is_delivered_as_one_batch_per_partition,
+    single_change_is_a_batch_of_one,
+    await_registered_returns_on_registration_or_timeout,
+    snapshot_and_changes_have_no_gap_or_duplicate,
 }
 
 /// Returns the pending changes, by batch.
@@ -78,7 +78,7 @@ fn tier(tier: i64) -> Metadata {
     Metadata::new().with("tier", tier)
 }
 
-async fn a12_letting_go_is_told_once_with_the_last_metadata(fixture: Fixture) {
+async fn unregistration_is_delivered_once_with_the_last_metadata(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.register_with("k", p, tier(1)).await;
     let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2)));
@@ -100,7 +100,7 @@ async fn a12_letting_go_is_told_once_with_the_last_metadata(fixture: Fixture) {
     assert_eq!(batches(&mut subscription), received);
 }
 
-async fn a29_every_change_is_told_in_order_with_name_holder_and_metadata(fixture: Fixture) {
+async fn changes_are_delivered_in_order_with_holder_and_metadata(fixture: Fixture) {
     let mut subscription = watch(&fixture);
     let (p, q) = (fixture.process("p"), fixture.process("q"));
     fixture.register_with("a", p, tier(1)).await;
@@ -143,7 +143,7 @@ async fn a29_every_change_is_told_in_order_with_name_holder_and_metadata(fixture
     );
 }
 
-async fn a30_filters_that_overlap_tell_a_change_once(fixture: Fixture) {
+async fn overlapping_filters_deliver_a_change_once(fixture: Fixture) {
     let mut subscription = watch(&fixture);
     for query in [
         Query::all().name("k"),
@@ -168,7 +168,7 @@ async fn a30_filters_that_overlap_tell_a_change_once(fixture: Fixture) {
     assert_eq!(words(&batches(&mut subscription)), ["held k {}"; 2]);
 }
 
-async fn a31_a_filter_added_twice_is_taken_away_once(fixture: Fixture) {
+async fn duplicate_filter_is_removed_by_one_call(fixture: Fixture) {
     let mut subscription = watch(&fixture);
     assert_eq!(subscription.add(NAMES, Query::all()), Ok(()));
     assert!(subscription.try_next().is_none());
@@ -181,7 +181,7 @@ async fn a31_a_filter_added_twice_is_taken_away_once(fixture: Fixture) {
     assert_eq!(batches(&mut subscription), []);
 }
 
-async fn a32_a_process_is_told_of_its_own_registration(fixture: Fixture) {
+async fn subscriber_receives_its_own_registration(fixture: Fixture) {
     let results = fixture
         .race(1, |context: Context, registry| async move {
             let mut subscription = registry.watch(NAMES, Query::all()).expect("it is open");
@@ -196,7 +196,7 @@ async fn a32_a_process_is_told_of_its_own_registration(fixture: Fixture) {
     }
 }
 
-async fn a34_the_end_of_a_process_is_one_batch_per_partition(fixture: Fixture) {
+async fn exit_is_delivered_as_one_batch_per_partition(fixture: Fixture) {
     let p = fixture.process("p");
     for number in 0..30 {
         fixture.register(&format!("k{number:02}"), p).await;
@@ -218,7 +218,7 @@ async fn a34_the_end_of_a_process_is_one_batch_per_partition(fixture: Fixture) {
     assert_eq!(left, expected);
 }
 
-async fn a35_one_change_is_a_batch_of_one(fixture: Fixture) {
+async fn single_change_is_a_batch_of_one(fixture: Fixture) {
     let mut subscription = watch(&fixture);
     let p = fixture.process("p");
     for number in 0..10 {
@@ -234,7 +234,7 @@ async fn a35_one_change_is_a_batch_of_one(fixture: Fixture) {
     assert_eq!(sizes, [1; 10]);
 }
 
-async fn a52_waiting_for_a_name_ends_when_it_comes_or_at_the_limit(fixture: Fixture) {
+async fn await_registered_returns_on_registration_or_timeout(fixture: Fixture) {
     let limit = Duration::from_secs(3);
     // Measure the backend's background work in that time, such as polling its peers.
     let polls = fixture.bench.polls();
@@ -276,7 +276,7 @@ async fn a52_waiting_for_a_name_ends_when_it_comes_or_at_the_limit(fixture: Fixt
     assert_eq!(there.map(|entry| entry.process), Ok(p));
 }
 
-async fn a_snapshot_and_what_follows_have_no_gap_and_nothing_twice(fixture: Fixture) {
+async fn snapshot_and_changes_have_no_gap_or_duplicate(fixture: Fixture) {
     let received = fixture
         .race(12, |context: Context, registry| async move {
             let name = format!("k{}", context.id().local);

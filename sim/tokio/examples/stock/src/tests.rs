@@ -86,7 +86,7 @@ async fn order_teas() -> Result<(), TestError> {
 }
 
 /// Runs the service with a bug until a seed fails, then reruns that seed.
-fn is_found(name: &'static str, mended: Mended) {
+fn assert_detected(name: &'static str, mended: Mended) {
     let found = |seeds| {
         let panic = catch_unwind(|| service(name, mended).seeds(seeds).run_programs());
         let text = panic.expect_err("a seed fails").downcast::<String>();
@@ -112,25 +112,25 @@ fn is_found(name: &'static str, mended: Mended) {
 }
 
 #[test]
-fn a_request_that_is_done_twice_is_found() {
+fn duplicated_request_is_detected() {
     let mended = Mended {
         retries: false,
         cache: true,
     };
-    is_found("a_request_that_is_done_twice_is_found", mended);
+    assert_detected("a_request_that_is_done_twice_is_found", mended);
 }
 
 #[test]
-fn a_cache_that_outlives_its_connection_is_found() {
+fn stale_cache_after_reconnect_is_detected() {
     let mended = Mended {
         retries: true,
         cache: false,
     };
-    is_found("a_cache_that_outlives_its_connection_is_found", mended);
+    assert_detected("a_cache_that_outlives_its_connection_is_found", mended);
 }
 
 #[test]
-fn the_mended_service_counts_right() {
+fn fixed_service_counts_correctly() {
     let mended = Mended {
         retries: true,
         cache: true,

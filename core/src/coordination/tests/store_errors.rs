@@ -50,8 +50,8 @@ impl Between for Broken {
     fn read(&self, read: Read, limit: Duration) -> Pending<'_, Reading, ReadError> {
         if self.faults.forbidden.load(Ordering::Acquire) {
             let reason = "permission denied".to_owned();
-            let refused = ReadError::from(Unavailable::Failed { reason });
-            return Box::pin(std::future::ready(Err(refused)));
+            let rejected = ReadError::from(Unavailable::Failed { reason });
+            return Box::pin(std::future::ready(Err(rejected)));
         }
         self.inner.read(read, limit)
     }
@@ -87,7 +87,7 @@ impl Between for Broken {
 }
 
 /// Runs a test on a store whose faults the test controls.
-fn story<F: Future<Output = ()>>(story: impl Fn(Fixture, Arc<Faults>) -> F) {
+fn for_all_seeds<F: Future<Output = ()>>(body: impl Fn(Fixture, Arc<Faults>) -> F) {
     for seed in 0..10 {
         run(seed, async |node| {
             let faults = Arc::new(Faults::default());
@@ -97,34 +97,34 @@ fn story<F: Future<Output = ()>>(story: impl Fn(Fixture, Arc<Faults>) -> F) {
                 Store::new(Arc::new(Broken { inner, faults: own }))
             };
             let fixture = Fixture::over(node, CoordinatorOptions::default(), through).await;
-            story(fixture, faults).await;
+            body(fixture, faults).await;
         });
     }
 }
 
 #[test]
-fn the_end_of_a_session_is_waited_for_as_long_as_its_lease_may_live() {
-    story(async |fixture, faults| {
+fn close_waits_for_an_unresponsive_store_until_the_lease_expires() {
+    for_all_seeds(async |fixture, faults| {
         let session = fixture.session().await;
-        let began = fixture.node.runtime().now();
+        let started_at = fixture.node.runtime().now();
         faults.silent.store(true, Ordering::Release);
         let closed = session.close().await;
         let unconfirmed = matches!(closed, Err(CloseError::Unconfirmed(LeaseError::Unknown(_))));
         assert!(unconfirmed, "{closed:?}");
-        assert!(fixture.node.runtime().now().since(began) > TTL / 2);
+        assert!(fixture.node.runtime().now().since(started_at) > TTL / 2);
         fixture.finish().await;
     });
 }
 
 #[test]
-fn a_release_that_the_end_of_the_session_overtakes_is_not_confirmed() {
-    story(async |fixture, faults| {
+fn release_is_unconfirmed_if_the_session_ends_first() {
+    for_all_seeds(async |fixture, faults| {
         let session = fixture.session().await;
         let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
         faults.silent.store(true, Ordering::Release);
         let ends = session.clone();
         let runtime = fixture.node.runtime().clone();
-        fixture.beside(async move {
+        fixture.spawn(async move {
             runtime.sleep(Duration::from_millis(10)).await;
             ends.orphan();
         });
@@ -133,14 +133,14 @@ fn a_release_that_the_end_of_the_session_overtakes_is_not_confirmed() {
             held.release().await,
             Err(ReleaseError::SessionEnded { end })
         );
-        assert_eq!(fixture.places().await.len(), 1);
+        assert_eq!(fixture.keys().await.len(), 1);
         fixture.finish().await;
     });
 }
 
 #[test]
-fn what_the_store_forbids_is_an_error_and_not_a_wait() {
-    story(async |fixture, faults| {
+fn permanent_read_error_fails_instead_of_waiting() {
+    for_all_seeds(async |fixture, faults| {
         let (a, b) = (fixture.session().await, fixture.session().await);
         let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
         faults.forbidden.store(true, Ordering::Release);
@@ -159,7 +159,7 @@ fn what_the_store_forbids_is_an_error_and_not_a_wait() {
         );
         // A waiter reads again once the preceding queue entry is deleted.
         let runtime = runtime.clone();
-        fixture.beside(async move {
+        fixture.spawn(async move {
             runtime.sleep(Duration::from_millis(10)).await;
             held.release().await.unwrap();
         });
@@ -173,36 +173,36 @@ fn what_the_store_forbids_is_an_error_and_not_a_wait() {
 }
 
 #[test]
-fn a_store_without_room_refuses_a_place_at_once_unless_it_has_made_it() {
-    story(async |fixture, faults| {
+fn full_store_rejects_a_request_unless_its_key_was_written() {
+    for_all_seeds(async |fixture, faults| {
         let session = fixture.session().await;
         faults.full.store(true, Ordering::Release);
-        let began = fixture.node.runtime().now();
+        let started_at = fixture.node.runtime().now();
         let locked = Mutex::new(&session, "x").lock(LONG).await.map(drop);
-        let refused = matches!(
+        let rejected = matches!(
             locked,
             Err(LockError::Refused {
                 source: TransactError::Unknown(Unknown::Full { .. }),
                 ..
             })
         );
-        assert!(refused, "{locked:?}");
+        assert!(rejected, "{locked:?}");
         let entered = DoubleBarrier::new(&session, "x", 1).enter(LONG).await;
-        let refused = matches!(entered, Err(BarrierError::Refused { .. }));
-        assert!(refused, "{entered:?}");
-        assert_eq!(fixture.places().await, Vec::<String>::new());
+        let rejected = matches!(entered, Err(BarrierError::Refused { .. }));
+        assert!(rejected, "{entered:?}");
+        assert_eq!(fixture.keys().await, Vec::<String>::new());
         faults.lying.store(true, Ordering::Release);
         let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
         held.release().await.unwrap();
-        assert_eq!(fixture.places().await, Vec::<String>::new());
-        assert_eq!(fixture.node.runtime().now(), began);
+        assert_eq!(fixture.keys().await, Vec::<String>::new());
+        assert_eq!(fixture.node.runtime().now(), started_at);
         fixture.finish().await;
     });
 }
 
 #[test]
-fn a_place_that_may_yet_be_made_holds_up_no_other_withdrawal() {
-    story(async |fixture, faults| {
+fn indeterminate_request_does_not_block_other_withdrawals() {
+    for_all_seeds(async |fixture, faults| {
         let session = fixture.session().await;
         let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
         faults.silent.store(true, Ordering::Release);
@@ -213,11 +213,11 @@ fn a_place_that_may_yet_be_made_holds_up_no_other_withdrawal() {
             "{locked:?}"
         );
         // The withdrawal has started and is waiting for a response that never arrives.
-        fixture.quiet().await;
+        fixture.settle().await;
         faults.silent.store(false, Ordering::Release);
         drop(held);
-        fixture.quiet().await;
-        assert_eq!(fixture.places().await, Vec::<String>::new());
+        fixture.settle().await;
+        assert_eq!(fixture.keys().await, Vec::<String>::new());
         fixture.finish().await;
     });
 }

@@ -7,31 +7,31 @@ use crate::event::{CoordinationEvent, ElectionEvent, LockEvent};
 use crate::label::Label;
 use crate::store::LeaseId;
 
-type Who = (LeaseId, FencingToken);
+type Holder = (LeaseId, FencingToken);
 
 /// The holders of all locks and leaderships, by the events so far.
 #[derive(Default)]
-pub(super) struct Ledger {
-    locks: BTreeMap<Label, BTreeMap<Who, LockKind>>,
-    leaders: BTreeMap<Label, BTreeMap<Who, ()>>,
+pub(super) struct Holders {
+    locks: BTreeMap<Label, BTreeMap<Holder, LockKind>>,
+    leaders: BTreeMap<Label, BTreeMap<Holder, ()>>,
     highest: BTreeMap<(&'static str, Label), FencingToken>,
     pub(super) granted: usize,
     pub(super) withdrawn: usize,
 }
 
-impl Ledger {
+impl Holders {
     /// Reads all events.
     ///
     /// # Panics
     ///
     /// Panics if a capacity was exceeded, two leaders overlapped, or a token did not
     /// increase.
-    pub(super) fn read(facts: &[CoordinationEvent]) -> Self {
+    pub(super) fn read(events: &[CoordinationEvent]) -> Self {
         let mut ledger = Self::default();
-        for fact in facts {
-            match fact {
-                CoordinationEvent::Lock(fact) => ledger.lock(fact),
-                CoordinationEvent::Election(fact) => ledger.election(fact),
+        for event in events {
+            match event {
+                CoordinationEvent::Lock(event) => ledger.lock(event),
+                CoordinationEvent::Election(event) => ledger.election(event),
                 CoordinationEvent::Session(_)
                 | CoordinationEvent::Barrier(_)
                 | CoordinationEvent::Counter(_)
@@ -41,8 +41,8 @@ impl Ledger {
         ledger
     }
 
-    fn lock(&mut self, fact: &LockEvent) {
-        match fact {
+    fn lock(&mut self, event: &LockEvent) {
+        match event {
             LockEvent::Granted {
                 lock,
                 kind,
@@ -84,7 +84,7 @@ impl Ledger {
             } => {
                 let holders = self.locks.entry(lock.clone()).or_default();
                 let before = holders.remove(&(*session, *token));
-                assert!(before.is_some(), "{lock} was not held: {fact:?}");
+                assert!(before.is_some(), "{lock} was not held: {event:?}");
             }
             LockEvent::Withdrawn { .. } => self.withdrawn += 1,
             LockEvent::Requested { .. }
@@ -95,8 +95,8 @@ impl Ledger {
         }
     }
 
-    fn election(&mut self, fact: &ElectionEvent) {
-        match fact {
+    fn election(&mut self, event: &ElectionEvent) {
+        match event {
             ElectionEvent::Elected {
                 election,
                 session,
@@ -123,7 +123,7 @@ impl Ledger {
             } => {
                 let leaders = self.leaders.entry(election.clone()).or_default();
                 let before = leaders.remove(&(*session, *term));
-                assert!(before.is_some(), "{election} was not led: {fact:?}");
+                assert!(before.is_some(), "{election} was not led: {event:?}");
             }
             ElectionEvent::Withdrawn { .. } => self.withdrawn += 1,
             ElectionEvent::Campaigned { .. }

@@ -4,8 +4,11 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use super::fixture::{Fixture, LONG, TTL, far_story};
-use super::participants::{Known, Later, all_inside, check_facts, comes, leaves, others, plays};
+use super::fixture::{Fixture, LONG, TTL, for_all_seeds_remote};
+use super::participants::{
+    JoinHandle, Known, all_inside, check_events, participant_keys, participate, spawn_enter,
+    spawn_leave,
+};
 use crate::coordination::{BarrierError, DoubleBarrier, DoubleBarrierGuard};
 use crate::runtime::timeout;
 
@@ -13,20 +16,21 @@ use crate::runtime::timeout;
 const SETTLED: Duration = Duration::from_secs(5);
 
 #[test]
-fn g05_of_many_who_come_at_once_from_afar_only_so_many_enter() {
+fn concurrent_arrivals_admit_only_the_expected_count() {
     for lost in [0, 20] {
-        far_story(lost, async |fixture| {
+        for_all_seeds_remote(lost, async |fixture| {
             let mut all = Vec::new();
             for _ in 0..7 {
-                all.push(comes(&fixture, 3).await);
+                all.push(spawn_enter(&fixture, 3).await);
             }
-            fixture.pass(SETTLED).await;
+            fixture.sleep(SETTLED).await;
             let outcomes: Vec<_> = all.iter().map(|one| one.take().unwrap()).collect();
-            let (inside, refused): (Vec<_>, Vec<_>) = outcomes.into_iter().partition(Result::is_ok);
-            let refused: Vec<_> = refused.into_iter().filter_map(Result::err).collect();
+            let (inside, rejected): (Vec<_>, Vec<_>) =
+                outcomes.into_iter().partition(Result::is_ok);
+            let rejected: Vec<_> = rejected.into_iter().filter_map(Result::err).collect();
             let too_many = |error: &BarrierError| matches!(error, BarrierError::TooMany { .. });
-            assert!(refused.iter().all(too_many), "{refused:?}");
-            assert_eq!((inside.len(), others(&fixture).await), (3, 3));
+            assert!(rejected.iter().all(too_many), "{rejected:?}");
+            assert_eq!((inside.len(), participant_keys(&fixture).await), (3, 3));
             let mut generations = inside.iter().flatten().map(DoubleBarrierGuard::generation);
             let first = generations.next();
             assert!(generations.all(|generation| Some(generation) == first));
@@ -36,25 +40,28 @@ fn g05_of_many_who_come_at_once_from_afar_only_so_many_enter() {
 }
 
 #[test]
-fn g11_of_several_who_begin_at_once_from_afar_all_are_in_one_generation() {
+fn concurrent_first_participants_share_a_generation() {
     for lost in [0, 20] {
-        far_story(lost, async |fixture| {
+        for_all_seeds_remote(lost, async |fixture| {
             let all = all_inside(&fixture, 6, SETTLED).await;
             let first = all[0].generation();
             assert!(all.iter().all(|one| one.generation() == first));
-            let left: Vec<_> = all.into_iter().map(|one| leaves(&fixture, one)).collect();
-            fixture.pass(SETTLED).await;
+            let left: Vec<_> = all
+                .into_iter()
+                .map(|one| spawn_leave(&fixture, one))
+                .collect();
+            fixture.sleep(SETTLED).await;
             assert!(left.iter().all(|one| one.take() == Some(Ok(()))));
-            assert_eq!(others(&fixture).await, 0);
+            assert_eq!(participant_keys(&fixture).await, 0);
             fixture.finish().await;
         });
     }
 }
 
 #[test]
-fn one_that_is_dropped_at_any_moment_is_not_counted() {
+fn participant_dropped_at_any_time_is_not_counted() {
     for lost in [0, 30] {
-        far_story(lost, async |fixture| {
+        for_all_seeds_remote(lost, async |fixture| {
             let clock = fixture.node.runtime().clone();
             let session = fixture.session().await;
             let dropped = DoubleBarrier::new(&session, "x", 2);
@@ -65,11 +72,11 @@ fn one_that_is_dropped_at_any_moment_is_not_counted() {
                 if let Ok(inside) = timeout(&clock, moment, alone.enter(LONG)).await {
                     drop(timeout(&clock, moment / 2, inside.unwrap().leave(LONG)).await);
                 }
-                fixture.pass(SETTLED).await;
-                assert_eq!(others(&fixture).await, 0, "after {moment:?}");
+                fixture.sleep(SETTLED).await;
+                assert_eq!(participant_keys(&fixture).await, 0, "after {moment:?}");
             }
-            let waiting = comes(&fixture, 2).await;
-            fixture.pass(SETTLED).await;
+            let waiting = spawn_enter(&fixture, 2).await;
+            fixture.sleep(SETTLED).await;
             assert!(!waiting.is_done());
             fixture.finish().await;
         });
@@ -77,15 +84,15 @@ fn one_that_is_dropped_at_any_moment_is_not_counted() {
 }
 
 #[test]
-fn g12_whoever_runs_out_of_time_far_away_is_not_counted_afterwards() {
+fn timeout_admits_both_participants_or_neither() {
     for lost in [0, 15] {
-        far_story(lost, async |fixture| {
+        for_all_seeds_remote(lost, async |fixture| {
             let (a, b) = (fixture.session().await, fixture.session().await);
             for micros in (0..20_000).step_by(500) {
                 let within = Duration::from_micros(micros);
                 let short = DoubleBarrier::new(&a, "x", 2);
                 let long = DoubleBarrier::new(&b, "x", 2);
-                let long = Later::of(&fixture, async move {
+                let long = JoinHandle::of(&fixture, async move {
                     long.enter(Duration::from_millis(30)).await
                 });
                 let short = short.enter(within).await;
@@ -93,7 +100,7 @@ fn g12_whoever_runs_out_of_time_far_away_is_not_counted_afterwards() {
                     let incomplete = matches!(error, BarrierError::Incomplete { .. });
                     assert!(incomplete, "{error:?}");
                 }
-                fixture.pass(Duration::from_secs(1)).await;
+                fixture.sleep(Duration::from_secs(1)).await;
                 let long = long.take().unwrap();
                 assert_eq!(
                     short.is_ok(),
@@ -101,24 +108,24 @@ fn g12_whoever_runs_out_of_time_far_away_is_not_counted_afterwards() {
                     "{within:?}: {short:?} {long:?}"
                 );
                 drop((short, long));
-                fixture.pass(SETTLED).await;
+                fixture.sleep(SETTLED).await;
             }
             fixture.finish().await;
         });
     }
 }
 
-fn players_play(lost: u64, impatience: u32) {
-    far_story(lost, async |fixture: Fixture| {
+fn run_participants(lost: u64, timeout_scale: u32) {
+    for_all_seeds_remote(lost, async |fixture: Fixture| {
         let all = Arc::new(Mutex::new(std::collections::BTreeMap::<_, Known>::new()));
-        let mut players = Vec::new();
+        let mut clients = Vec::new();
         for number in 0..5 {
             let (session, clock) = (fixture.session().await, fixture.node.runtime().clone());
-            let play = plays(session, clock, number, impatience, all.clone());
-            players.push(Later::of(&fixture, play));
+            let work = participate(session, clock, number, timeout_scale, all.clone());
+            clients.push(JoinHandle::of(&fixture, work));
         }
-        fixture.pass(TTL * 4).await;
-        assert!(players.iter().all(Later::is_done));
+        fixture.sleep(TTL * 4).await;
+        assert!(clients.iter().all(JoinHandle::is_done));
         let left = all
             .lock()
             .unwrap()
@@ -126,19 +133,19 @@ fn players_play(lost: u64, impatience: u32) {
             .filter(|known| known.left > 0)
             .count();
         assert!(left > 0, "{} were inside", all.lock().unwrap().len());
-        check_facts(&fixture, 3);
-        assert_eq!(others(&fixture).await, 0);
+        check_events(&fixture, 3);
+        assert_eq!(participant_keys(&fixture).await, 0);
         drop(all_inside(&fixture, 3, SETTLED).await);
         fixture.finish().await;
     });
 }
 
 #[test]
-fn players_far_away_never_see_too_many_or_one_who_left_early() {
-    players_play(0, 10);
+fn latency_preserves_the_barrier_invariants() {
+    run_participants(0, 10);
 }
 
 #[test]
-fn players_whose_changes_get_lost_never_see_too_many_or_one_who_left_early() {
-    players_play(15, 25);
+fn lost_writes_preserve_the_barrier_invariants() {
+    run_participants(15, 25);
 }
