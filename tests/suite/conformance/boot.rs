@@ -122,7 +122,7 @@ async fn services_start_in_dependency_order_and_stop_in_reverse(bench: Bench) {
         let mark = bench.mark();
         let boot = Boot::start(bench.node(), "shop", shop(&bench)).await;
         let boot = boot.expect("it starts");
-        assert_eq!(boot.plan().order(), ORDER.map(Into::into).to_vec());
+        assert_eq!(boot.plan().order(), ORDER);
         let started = "+mail +disk +store +clock +orders +search +web";
         assert_eq!(script(&bench, mark), words(started));
 

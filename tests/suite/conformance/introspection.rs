@@ -174,13 +174,13 @@ async fn which_child_never_returns_the_old_process_after_a_restart(bench: Bench)
             let mut last = None;
             while !over.load(Ordering::Relaxed) {
                 let mark = observer.mark();
-                let answered = top.which_child("a").await.expect("it is there").process;
+                let returned = top.which_child("a").await.expect("it is there").process;
                 let known = last_start(&observer, mark, "a");
                 // Later processes have higher numbers.
-                assert!(answered.is_none() || answered >= known, "{answered:?}");
-                if answered != last {
-                    results.write(answered);
-                    last = answered;
+                assert!(returned.is_none() || returned >= known, "{returned:?}");
+                if returned != last {
+                    results.write(returned);
+                    last = returned;
                 }
             }
         });
@@ -195,7 +195,7 @@ async fn which_child_never_returns_the_old_process_after_a_restart(bench: Bench)
     }
     // The queries overlapped with the restarts.
     let results: BTreeSet<_> = results.take().into_iter().flatten().collect();
-    assert!(results.len() > 1, "only {results:?} was ever answered");
+    assert!(results.len() > 1, "only {results:?} was ever returned");
 }
 
 async fn which_child_returns_the_new_process_after_a_restart(bench: Bench) {

@@ -51,7 +51,7 @@ fn limits() -> RequestLimits {
 type Response = (Result<Vec<u8>, RequestError>, Timestamp);
 
 /// Asserts that the next probe detected the loss, long before the request's timeout.
-fn assert_detected(bench: &Bench, result: &Response, expected: RequestError, lost: Timestamp) {
+fn assert_detected(result: &Response, expected: RequestError, lost: Timestamp) {
     assert_eq!(result.0, Err(expected));
     let took = result.1.since(lost);
     assert!(result.1 >= lost && took <= SECOND + STEP, "{took:?}");
@@ -77,7 +77,7 @@ async fn request_to_a_lost_peer_fails_with_no_connection(bench: Bench, peer: Pee
     let reason = bench.exit_of(caller).await;
     assert_eq!(reason, ExitReason::Normal);
     let expected = RequestError::NoConnection { peer: id };
-    assert_detected(&bench, &results.take_one(), expected, lost);
+    assert_detected(&results.take_one(), expected, lost);
 }
 
 async fn task_awaiting_a_lost_peer_returns_no_connection(bench: Bench, peer: Peer) {
@@ -104,7 +104,7 @@ async fn task_awaiting_a_lost_peer_returns_no_connection(bench: Bench, peer: Pee
     let reason = bench.exit_of(caller).await;
     assert_eq!(reason, ExitReason::Normal);
     let expected = RequestError::NoConnection { peer: id };
-    assert_detected(&bench, &results.take_one(), expected, lost);
+    assert_detected(&results.take_one(), expected, lost);
     assert_eq!(counted.task_count(), 0);
 }
 

@@ -8,7 +8,6 @@ use super::fixture::{Fixture, LONG, TTL, for_all_seeds, for_all_seeds_remote};
 use crate::coordination::{Barrier, BarrierError, SessionEnd};
 use crate::event::{BarrierEvent, CoordinationEvent};
 use crate::runtime::{Clock as _, timeout};
-use crate::store::{KeyRange, Operation, Read, Transaction};
 
 fn events(fixture: &Fixture) -> Vec<BarrierEvent> {
     let events = fixture.events().into_iter();

@@ -9,7 +9,6 @@ use crate::coordination::{Counter, CounterError};
 use crate::event::{CoordinationEvent, CounterEvent, Event, FailureEvent};
 use crate::failure::Severity;
 use crate::runtime::{Clock as _, timeout};
-use crate::store::KeyRange;
 use crate::testing::TestRuntime;
 
 fn counter(fixture: &Fixture) -> Counter<TestRuntime> {

@@ -6,7 +6,7 @@ use super::participants::{
     JoinHandle, Known, SETTLE, all_inside, check_events, participant_keys, participate,
     spawn_enter, spawn_enter_with, spawn_leave,
 };
-use crate::coordination::{BarrierError, DoubleBarrier, DoubleBarrierGuard};
+use crate::coordination::{BarrierError, DoubleBarrier};
 use crate::runtime::Clock as _;
 use crate::store::{Operation, Transaction};
 use std::collections::BTreeMap;

@@ -1,12 +1,7 @@
 //! Tests of elections that look at events, keys or time.
 
-use std::time::Duration;
-
 use super::fixture::{LONG, TTL, for_all_seeds};
-use crate::coordination::{
-    Election, ElectionError, FencingToken, LossCause, ReleaseError, SessionEnd,
-};
-use crate::event::{CoordinationEvent, ElectionEvent};
+use crate::coordination::{Election, ElectionError, LossCause};
 use crate::runtime::timeout;
 
 #[test]

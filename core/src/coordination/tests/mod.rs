@@ -11,7 +11,6 @@ mod elections;
 mod faulty_store;
 mod fixture;
 mod holders;
-mod locks;
 mod participants;
 mod revoked;
 mod sessions;

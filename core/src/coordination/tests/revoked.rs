@@ -1,10 +1,10 @@
-//! Tests of sessions whose lease is revoked directly in the store.
+//! Tests of holders whose lease or key is removed directly in the store.
 
 use super::fixture::{Fixture, LONG, TTL, for_all_seeds};
 use super::participants::{SETTLE, all_inside};
 use crate::coordination::{
-    Barrier, Coordinator, CoordinatorOptions, Election, Mutex, ReadWriteLock, Semaphore, Session,
-    SessionEnd, SessionOptions,
+    Barrier, Coordinator, CoordinatorOptions, Election, LossCause, Mutex, ReadWriteLock, Semaphore,
+    Session, SessionEnd, SessionOptions,
 };
 use crate::runtime::Clock as _;
 use crate::testing::TestRuntime;
@@ -96,6 +96,25 @@ fn remote_holder_detects_revocation_before_its_next_renewal() {
         fixture.settle().await;
         assert!(second.is_held() && !first.is_held());
         assert_eq!(a.end(), Some(SessionEnd::Gone));
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn deleting_the_key_takes_the_lock_from_its_holder() {
+    for_all_seeds(async |fixture| {
+        let session = fixture.session().await;
+        let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
+        let place = fixture.keys().await.remove(0);
+        let store = fixture.store.clone();
+        fixture.spawn(async move {
+            store
+                .delete(crate::store::KeyRange::key(place))
+                .await
+                .unwrap();
+        });
+        assert_eq!(held.lost().await, LossCause::Removed);
+        assert!(!held.is_held());
         fixture.finish().await;
     });
 }

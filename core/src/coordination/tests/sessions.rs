@@ -5,9 +5,8 @@ use std::time::Duration;
 use super::fixture::{Fixture, LONG, TTL, for_all_seeds};
 use crate::coordination::{
     Barrier, Consensus, CoordinatorOptions, Counter, DoubleBarrier, Election, LockError, Mutex,
-    Semaphore, SessionEnd, SessionError, SessionOptions,
+    Semaphore, SessionError, SessionOptions,
 };
-use crate::event::{CoordinationEvent, SessionEvent};
 use crate::process::Node;
 use crate::runtime::Clock as _;
 use crate::store::{Invalid, LeaseError};

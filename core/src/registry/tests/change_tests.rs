@@ -1,17 +1,11 @@
 //! Tests of writes through the facade.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use super::faulty_backend::FaultyBackend;
 use super::fixture::{LIMIT, for_all_backends, on_faulty_backend};
+use crate::process::ProcessSpec;
 use crate::registry::facade::Operation;
-use crate::registry::metadata::Value;
-use crate::registry::{
-    Keys, Metadata, MetadataUpdate, Query, RegisterAllError, Registration, Registry, RegistryError,
-    Removal, Update,
-};
+use crate::registry::{Keys, Registration, RegistryError};
 use crate::runtime::Clock;
 
 #[test]
@@ -48,5 +42,35 @@ fn local_backend_cannot_be_drained() {
         let rejected = fixture.registry.drain().await;
         assert!(matches!(rejected, Err(RegistryError::Unsupported { .. })));
         assert_eq!(fixture.registry.whereis("names", "a"), Ok(Some(process)));
+    });
+}
+
+#[test]
+fn clear_scope_finishes_despite_concurrent_registrations() {
+    for_all_backends(|fixture| async move {
+        let registry = fixture.registry.clone();
+        registry.open_scope("test", Keys::Duplicate).await.unwrap();
+        let (node, own) = (fixture.node.clone(), registry.clone());
+        let busy = fixture.spawn(async move {
+            let mut processes = Vec::new();
+            loop {
+                let body = |_context| std::future::pending::<()>();
+                let process = node.start(ProcessSpec::new("late"), body).unwrap();
+                let registration = Registration::new("test", "late", process);
+                match own.register(registration).await {
+                    Ok(_) => processes.push(process),
+                    Err(_) => return processes,
+                }
+                node.runtime().sleep(Duration::from_millis(1)).await;
+            }
+        });
+        let runtime = fixture.node.runtime().clone();
+        runtime.sleep(Duration::from_millis(10)).await;
+        let started_at = runtime.now();
+        registry.clear_scope("test", LIMIT).await.unwrap();
+        assert!(runtime.now().since(started_at) <= LIMIT);
+        for process in busy.result().await.unwrap() {
+            assert!(!fixture.node.is_alive(process), "{process} was left");
+        }
     });
 }

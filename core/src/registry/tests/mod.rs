@@ -3,7 +3,6 @@
 mod against_model;
 mod await_tests;
 mod change_tests;
-mod clearing_tests;
 mod config_tests;
 mod driver_tests;
 mod every_backend;

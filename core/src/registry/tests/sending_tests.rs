@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::fixture::{Fixture, LIMIT, for_all_backends};
-use crate::process::{Address, FullPolicy, Mailbox, ProcessId, Reply, mailbox};
-use crate::registry::{Outcome, Registration, RegistryError, Removal, ViaCallError, ViaError};
+use crate::process::{FullPolicy, ProcessId, Reply, mailbox};
+use crate::registry::{Registration, RegistryError, Removal, ViaCallError, ViaError};
 
 type Request = (u32, Reply<u32>);
 

@@ -9,12 +9,10 @@ use super::fixture::{Fixture, Kind, LIMIT, drain, follow, for_all_backends, on_f
 use crate::Label;
 use crate::event::RegistryEvent;
 use crate::process::{FullPolicy, mailbox};
-use crate::registry::change::Change;
-use crate::registry::entry::Entry;
 use crate::registry::metadata::Value;
 use crate::registry::replicated::{Replicated, ReplicatedConfig};
 use crate::registry::{
-    BackendSpec, Keys, Metadata, Notice, Query, Registration, Registry, RegistryError, Removal,
+    BackendSpec, Keys, Metadata, Query, Registration, Registry, RegistryError, Removal,
     SwitchError, SwitchOptions,
 };
 use crate::runtime::{Clock, timeout};

@@ -12,10 +12,9 @@ use super::faulty_backend::{Faults, FaultyBackend};
 use super::fixture::{Fixture, Kind, LIMIT, drain, follow, for_seeds};
 use crate::Label;
 use crate::process::{ExitHook as _, ProcessId};
-use crate::registry::change::Change;
 use crate::registry::entry::Entry;
 use crate::registry::watch::Subscription;
-use crate::registry::{BackendSpec, Notice, Query, Registration, Registry, Removal, SwitchOptions};
+use crate::registry::{BackendSpec, Query, Registration, Registry, Removal, SwitchOptions};
 use crate::testing::TestRuntime;
 
 struct Unpark(Thread);

@@ -7,7 +7,7 @@ use crate::registry::entry::Entry;
 use crate::registry::key::Key;
 use crate::registry::watch::Subscription;
 use crate::registry::{
-    Cause, Keys, Metadata, MetadataUpdate, Notice, Query, Registration, Removal, Update,
+    Keys, Metadata, MetadataUpdate, Notice, Query, Registration, Removal, Update,
 };
 use crate::runtime::timeout;
 

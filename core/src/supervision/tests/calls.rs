@@ -4,9 +4,8 @@ use super::fixture::*;
 use crate::process::{Context, ExitReason};
 use crate::supervision::error::CallError;
 use crate::supervision::{
-    AutoShutdown, Backoff, ChildKind, ChildSpec, ChildStatus, DeleteChildError,
-    DynamicSupervisorSpec, Restart, RestartChildError, SpecError, StartChildError, Strategy,
-    SupervisorFlags, SupervisorSpec, TerminateChildError, WhichChildError,
+    Backoff, ChildKind, ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisorSpec,
+    RestartChildError, StartChildError, Strategy, SupervisorFlags, SupervisorSpec, WhichChildError,
 };
 
 fn one_for_one() -> SupervisorSpec<Rt> {

@@ -1,17 +1,13 @@
 //! Dynamic supervisors.
 
-use std::sync::Mutex;
-use std::sync::{Arc, Weak};
-
 use super::fixture::*;
 use crate::event::{Event, ProcessEvent, SupervisionEvent};
-use crate::process::{Context, ExitReason, Node};
+use crate::process::{ExitReason, Node};
 use crate::runtime::Clock;
 use crate::supervision::error::CallError;
 use crate::supervision::{
-    Backoff, ChildSpec, ChildStatus, DynamicSupervisor, DynamicSupervisorFlags,
-    DynamicSupervisorRef, DynamicSupervisorSpec, Restart, ShutdownPolicy, SpecError,
-    StartChildError, TerminateChildError,
+    Backoff, DynamicSupervisor, DynamicSupervisorRef, DynamicSupervisorSpec, Restart, SpecError,
+    StartChildError,
 };
 
 async fn pool(node: &Node<Rt>, spec: DynamicSupervisorSpec<Rt>) -> DynamicSupervisorRef<Rt> {

@@ -96,8 +96,6 @@ pub(super) struct Starts(Arc<Mutex<BTreeMap<String, Vec<Start>>>>);
 pub(super) enum Start {
     /// Acknowledged after this time.
     Ready(Duration),
-    /// The child declines to start.
-    Ignore,
     /// The child exits with an error.
     Fail,
     /// The child panics.
@@ -122,7 +120,6 @@ impl Starts {
             async move {
                 match starts.next(&name) {
                     Start::Ready(after) => context.runtime().sleep(after).await,
-                    Start::Ignore => return context.ignore(),
                     Start::Fail => return ExitReason::failed("no start"),
                     Start::Panic => panic!("no start"),
                     Start::Hang => std::future::pending().await,

@@ -5,8 +5,8 @@ use crate::event::{Event, SupervisionEvent};
 use crate::failure::Severity;
 use crate::process::{ExitReason, Node};
 use crate::supervision::{
-    AutoShutdown, Backoff, ChildSpec, ChildStatus, DynamicSupervisor, DynamicSupervisorSpec,
-    Restart, RestartLimit, ShutdownPolicy, Strategy, SupervisorSpec,
+    AutoShutdown, Backoff, ChildStatus, DynamicSupervisor, DynamicSupervisorSpec, Restart,
+    RestartLimit, ShutdownPolicy, Strategy, SupervisorSpec,
 };
 
 fn delays(node: &Node<Rt>) -> Vec<std::time::Duration> {

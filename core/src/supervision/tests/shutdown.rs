@@ -1,13 +1,11 @@
 //! Tests of stopping supervisors and children.
 
 use super::fixture::*;
-use crate::event::{Event, SupervisionEvent};
-use crate::failure::Severity;
 use crate::process::{Context, ExitReason};
 use crate::runtime::Clock;
 use crate::supervision::error::CallError;
 use crate::supervision::{
-    Backoff, ChildSpec, ShutdownPolicy, StopError, Strategy, Supervisor, SupervisorSpec,
+    ChildSpec, ShutdownPolicy, StopError, Strategy, Supervisor, SupervisorSpec,
 };
 
 fn one_for_one() -> SupervisorSpec<Rt> {

@@ -4,9 +4,8 @@ use super::fixture::*;
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason};
 use crate::supervision::{
-    AutoShutdown, Backoff, ChildSpec, DynamicSupervisor, DynamicSupervisorSpec, Restart,
-    RestartLimit, ShutdownPolicy, SpecError, StartError, Strategy, Supervisor, SupervisorInit,
-    SupervisorSpec,
+    ChildSpec, DynamicSupervisor, DynamicSupervisorSpec, SpecError, StartError, Strategy,
+    Supervisor, SupervisorSpec,
 };
 
 fn empty() -> SupervisorSpec<Rt> {

@@ -121,7 +121,7 @@ async fn exit_of_the_loser_does_not_affect_the_winner(fixture: Fixture) {
     let loser = both.into_iter().find(|it| *it != winner).expect("two");
     assert!(
         fixture.node(loser.node.0).is_alive(loser),
-        "it was only told"
+        "it was only notified"
     );
     fixture.node(loser.node.0).kill(loser);
     fixture.sleep_secs(3).await;

@@ -100,7 +100,7 @@ fn registration_is_replicated_once_with_its_metadata() {
         assert_eq!(entry.process, process);
         assert_eq!(entry.metadata, Metadata::new().with("of", 1_i64));
         let Some(Notice::Changes(changes)) = watch.try_next() else {
-            panic!("nothing was told");
+            panic!("nothing was delivered");
         };
         assert!(
             matches!(&changes[..], [RegistryChange::Registered(received)] if *received == entry)

@@ -92,10 +92,10 @@ async fn registration_is_replicated_once_with_its_metadata(fixture: Fixture) {
         ["registered"]
     );
     let seen = fixture.handles(2).registry.lookup(NAMES, "k");
-    let seen = seen.expect("the scope is open").expect("it was told");
+    let seen = seen.expect("the scope is open").expect("it was delivered");
     assert_eq!((seen.process, seen.metadata.clone()), (process, metadata));
     fixture.sleep_secs(5).await;
-    assert_eq!(watched.try_next(), None, "nothing is told twice");
+    assert_eq!(watched.try_next(), None, "nothing is delivered twice");
 }
 
 async fn one_way_partition_loses_no_entries(fixture: Fixture) {

@@ -199,9 +199,9 @@ struct RegisterOnDrop {
 impl Drop for RegisterOnDrop {
     fn drop(&mut self) {
         let registration = Registration::new(NAMES, "late", self.parent);
-        let answer = now(self.registry.register(registration));
-        let rejected = answer.and_then(Result::err);
-        *self.answer.lock().expect("no holder panics") = rejected;
+        let result = now(self.registry.register(registration));
+        let rejected = result.and_then(Result::err);
+        *self.result.lock().expect("no holder panics") = rejected;
     }
 }
 

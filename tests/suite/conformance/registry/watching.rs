@@ -178,7 +178,7 @@ async fn duplicate_filter_is_removed_by_one_call(fixture: Fixture) {
     assert!(subscription.remove(NAMES, &Query::all()));
     assert!(!subscription.remove(NAMES, &Query::all()));
     fixture.register("b", p).await;
-    assert_eq!(batches(&mut subscription), []);
+    assert!(batches(&mut subscription).is_empty());
 }
 
 async fn subscriber_receives_its_own_registration(fixture: Fixture) {
@@ -292,12 +292,12 @@ async fn snapshot_and_changes_have_no_gap_or_duplicate(fixture: Fixture) {
             for change in batches(&mut subscription).into_iter().flatten() {
                 match change {
                     RegistryChange::Registered(entry) => {
-                        assert!(!seen.contains(&entry), "{entry:?} was told twice");
+                        assert!(!seen.contains(&entry), "{entry:?} was delivered twice");
                         seen.push(entry);
                     }
                     RegistryChange::Unregistered { entry, .. } => {
                         let known = seen.iter().position(|seen| *seen == entry);
-                        seen.remove(known.expect("only what was told can go"));
+                        seen.remove(known.expect("only what was delivered can go"));
                     }
                     RegistryChange::Updated { entry, .. } => panic!("nobody updated {entry:?}"),
                 }
