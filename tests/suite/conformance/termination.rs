@@ -134,6 +134,7 @@ async fn killing_a_supervisor_kills_all_descendants(bench: Bench) {
     let (top, _) = start_tree(&bench).await;
     let (mark, started_at) = (bench.mark(), bench.now());
     bench.node().kill(top.id());
+    assert_eq!(top.ended().await, ExitReason::Killed);
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::Killed);
     // No descendant outlives it, not even those that are slow to stop.
     assert_eq!(bench.node().process_count(), 0);
@@ -144,7 +145,6 @@ async fn killing_a_supervisor_kills_all_descendants(bench: Bench) {
     assert_eq!(last, Some(top.id()));
     let killed = ends.iter().all(|(_, why)| *why == ExitReason::Killed);
     assert!(killed, "{ends:?}");
-    assert_eq!(top.ended().await, ExitReason::Killed);
     assert_eq!(top.count_children().await, Err(SupervisorCallError::Gone));
 }
 
