@@ -178,13 +178,13 @@ async fn panicking_destructor_does_not_block_shutdown(bench: Bench) {
 fn records_drop(
     bench: &Bench,
     name: &'static str,
-    writer: &SharedLog<(ProcessId, bool)>,
+    drops: &SharedLog<(ProcessId, bool)>,
 ) -> ChildSpec {
-    let (bench, writer) = (bench.clone(), writer.clone());
+    let (bench, drops) = (bench.clone(), drops.clone());
     ChildSpec::worker(name, move |context: Context| {
-        let (bench, writer, process) = (bench.clone(), writer.clone(), context.id());
+        let (bench, drops, process) = (bench.clone(), drops.clone(), context.id());
         async move {
-            let guard = OnDrop(move || writer.write((process, bench.exit_time(process).is_some())));
+            let guard = OnDrop(move || drops.write((process, bench.exit_time(process).is_some())));
             std::future::pending::<()>().await;
             drop(guard);
         }
@@ -192,13 +192,13 @@ fn records_drop(
 }
 
 async fn destructors_run_before_the_exit_is_published(bench: Bench) {
-    let writer = SharedLog::default();
+    let drops = SharedLog::default();
     for shutdown in [
         ShutdownPolicy::Brutal,
         ShutdownPolicy::Timeout(Duration::from_secs(1)),
         ShutdownPolicy::Infinite,
     ] {
-        let child = records_drop(&bench, "a", &writer).shutdown(shutdown);
+        let child = records_drop(&bench, "a", &drops).shutdown(shutdown);
         let top = bench
             .supervise(SupervisorSpec::new(Strategy::OneForOne).child(child.clone()))
             .await;
@@ -206,28 +206,28 @@ async fn destructors_run_before_the_exit_is_published(bench: Bench) {
         let ended = top.which_child("a").await.expect("it is there").process;
         assert_eq!(top.terminate_child("a").await, Ok(()));
         let ended = ended.expect("it runs");
-        assert_eq!(writer.take(), [(ended, false)]);
+        assert_eq!(drops.take(), [(ended, false)]);
 
         // A child that ignores its stop request is killed and still dropped.
         let deaf = top
-            .start_child(records_drop(&bench, "deaf", &writer).trap_exit(true))
+            .start_child(records_drop(&bench, "deaf", &drops).trap_exit(true))
             .await;
         let deaf = deaf.expect("it starts").process;
         bench.settle().await;
         assert_eq!(top.terminate_child("deaf").await, Ok(()));
-        assert_eq!(writer.take(), [(deaf, false)]);
+        assert_eq!(drops.take(), [(deaf, false)]);
 
         let again = top.restart_child("a").await.expect("it starts").process;
         bench.settle().await;
         bench.node().kill(top.id());
         bench.exit_of(top.id()).await;
-        assert_eq!(writer.take(), [(again, false)]);
+        assert_eq!(drops.take(), [(again, false)]);
     }
 }
 
 async fn process_killed_repeatedly_exits_once(bench: Bench) {
-    let writer = SharedLog::default();
-    let child = records_drop(&bench, "a", &writer).restart(Restart::Temporary);
+    let drops = SharedLog::default();
+    let child = records_drop(&bench, "a", &drops).restart(Restart::Temporary);
     let top = bench
         .supervise(SupervisorSpec::new(Strategy::OneForOne).child(child))
         .await;
@@ -241,7 +241,7 @@ async fn process_killed_repeatedly_exits_once(bench: Bench) {
     bench.exit_of(process).await;
     bench.node().kill(process);
     bench.settle().await;
-    assert_eq!(writer.take(), [(process, false)]);
+    assert_eq!(drops.take(), [(process, false)]);
     assert_eq!(bench.exits(mark), [(process, ExitReason::Killed)]);
     let once = vec![(top.id(), ExitReason::Killed)];
     assert_eq!(bench.observed_exits(process), once);

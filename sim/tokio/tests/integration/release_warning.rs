@@ -1,10 +1,7 @@
 //! The build script's warning about a release build that links the simulator.
 
-#[expect(
-    dead_code,
-    clippy::print_stdout,
-    reason = "only Cargo calls the script's `main`"
-)]
+#[expect(dead_code, reason = "only Cargo calls the script's `main`")]
+#[allow(clippy::print_stdout, reason = "a build script prints its directives")]
 #[path = "../../build.rs"]
 mod build_script;
 
