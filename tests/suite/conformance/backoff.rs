@@ -4,23 +4,23 @@ use std::time::Duration;
 
 use steadfast::event::SupervisionEvent;
 use steadfast::process::ExitReason;
-use steadfast::runtime::{Runtime, Timestamp};
+use steadfast::runtime::Timestamp;
 use steadfast::supervision::{
     Backoff, DynamicSupervisorSpec, RestartChildError, Strategy, SupervisorRef, SupervisorSpec,
 };
 
-use super::harness::{Cue, Fact, LONG, LONG_BACKOFF, Mark, Opening, STOP_LIMIT, same};
+use super::harness::{Command, JournalEntry, LONG, LONG_BACKOFF, Mark, OnStart, STOP_LIMIT};
 use super::{Bench, cases};
 
 cases! {
-    c62_waits_grow_by_the_factor_up_to_the_cap,
-    c62_waits_of_factor_one_and_zero,
-    c62_jitter_takes_off_a_part_and_never_adds,
-    c62_a_failed_start_waits_longer_and_a_healthy_time_resets,
-    c62_a_healthy_time_just_too_short_does_not_reset,
-    c62_a_childs_own_back_off_goes_before_its_supervisors,
-    c62_a_stop_interrupts_a_wait_at_once,
-    c62_a_child_that_waits_can_be_terminated_at_once,
+    delay_grows_by_the_factor_up_to_the_cap,
+    factor_one_keeps_the_delay_and_factor_zero_removes_it,
+    jitter_only_shortens_the_delay,
+    failed_start_increases_the_delay_and_uptime_resets_it,
+    uptime_below_the_threshold_does_not_reset_the_delay,
+    child_backoff_overrides_supervisor_backoff,
+    stop_interrupts_backoff_immediately,
+    child_in_backoff_is_terminated_immediately,
 }
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -37,23 +37,24 @@ fn growing(factor: f64, jitter: f64) -> Backoff {
     }
 }
 
-fn patient<R: Runtime>(backoff: Backoff) -> SupervisorSpec<R> {
+fn with_backoff(backoff: Backoff) -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne)
         .intensity(1000, LONG)
         .backoff(backoff)
 }
 
 /// Returns the next start time of `a` after `mark`, and the delay scheduled before it.
-async fn next_start<R: Runtime>(bench: &Bench<R>, mark: Mark) -> (Timestamp, Duration) {
+async fn next_start(bench: &Bench, mark: Mark) -> (Timestamp, Duration) {
     bench
-        .until_since(mark, "the restart", |facts| {
+        .until_since(mark, "the restart", |entries| {
             let mut announced = Duration::ZERO;
-            for fact in facts {
-                if let Some(SupervisionEvent::RestartScheduled { delay, .. }) = fact.supervision() {
+            for entry in entries {
+                if let Some(SupervisionEvent::RestartScheduled { delay, .. }) = entry.supervision()
+                {
                     announced = *delay;
                 }
-                if let Some(SupervisionEvent::ChildStarted { .. }) = fact.supervision() {
-                    return Some((fact.at, announced));
+                if let Some(SupervisionEvent::ChildStarted { .. }) = entry.supervision() {
+                    return Some((entry.at, announced));
                 }
             }
             None
@@ -62,11 +63,11 @@ async fn next_start<R: Runtime>(bench: &Bench<R>, mark: Mark) -> (Timestamp, Dur
 }
 
 /// Makes `a` crash at once and measures the wait until it is up again.
-async fn wait_of<R: Runtime>(bench: &Bench<R>) -> Duration {
-    let (mark, began) = (bench.mark(), bench.now());
-    bench.cue("a", Cue::Panic("boom"));
+async fn crash_and_measure_delay(bench: &Bench) -> Duration {
+    let (mark, started_at) = (bench.mark(), bench.now());
+    bench.command("a", Command::Panic("boom"));
     let (started, announced) = next_start(bench, mark).await;
-    let waited = started.since(began);
+    let waited = started.since(started_at);
     // The actual delay matches the scheduled one.
     assert!(
         waited >= announced && waited < announced + STEP,
@@ -75,33 +76,33 @@ async fn wait_of<R: Runtime>(bench: &Bench<R>) -> Duration {
     announced
 }
 
-async fn waits<R: Runtime>(bench: &Bench<R>, backoff: Backoff, times: usize) -> Vec<Duration> {
-    let spec = patient(backoff).child(bench.worker("a"));
+async fn waits(bench: &Bench, backoff: Backoff, times: usize) -> Vec<Duration> {
+    let spec = with_backoff(backoff).child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let mut waits = Vec::new();
     for _ in 0..times {
-        waits.push(wait_of(bench).await);
+        waits.push(crash_and_measure_delay(bench).await);
     }
     let stopped = top.stop(STOP_LIMIT).await;
-    same(bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
     waits
 }
 
-async fn c62_waits_grow_by_the_factor_up_to_the_cap<R: Runtime>(bench: Bench<R>) {
+async fn delay_grows_by_the_factor_up_to_the_cap(bench: Bench) {
     let waits = waits(&bench, growing(2.0, 0.0), 6).await;
     let expected = [1, 2, 4, 8, 8, 8].map(|seconds| seconds * SECOND);
-    same(&bench, &waits, &expected.to_vec());
+    assert_eq!(waits, expected.to_vec());
 }
 
-async fn c62_waits_of_factor_one_and_zero<R: Runtime>(bench: Bench<R>) {
+async fn factor_one_keeps_the_delay_and_factor_zero_removes_it(bench: Bench) {
     let constant = waits(&bench, growing(1.0, 0.0), 4).await;
-    same(&bench, &constant, &vec![SECOND; 4]);
+    assert_eq!(constant, [SECOND; 4]);
     let once = waits(&bench, growing(0.0, 0.0), 4).await;
     let zero = Duration::ZERO;
-    same(&bench, &once, &vec![SECOND, zero, zero, zero]);
+    assert_eq!(once, [SECOND, zero, zero, zero]);
 }
 
-async fn c62_jitter_takes_off_a_part_and_never_adds<R: Runtime>(bench: Bench<R>) {
+async fn jitter_only_shortens_the_delay(bench: Bench) {
     let waits = waits(&bench, growing(1.0, 0.5), 40).await;
     for wait in &waits {
         assert!(*wait >= SECOND / 2 && *wait <= SECOND, "{wait:?}");
@@ -110,61 +111,61 @@ async fn c62_jitter_takes_off_a_part_and_never_adds<R: Runtime>(bench: Bench<R>)
     assert!(waits.iter().any(|wait| *wait != waits[0]), "{waits:?}");
 }
 
-async fn c62_a_failed_start_waits_longer_and_a_healthy_time_resets<R: Runtime>(bench: Bench<R>) {
-    let spec = patient(growing(2.0, 0.0)).child(bench.worker("a"));
+async fn failed_start_increases_the_delay_and_uptime_resets_it(bench: Bench) {
+    let spec = with_backoff(growing(2.0, 0.0)).child(bench.worker("a"));
     bench.supervise(spec).await;
-    bench.next_openings("a", [Opening::Fail("no"), Opening::Fail("no")]);
-    let (mark, began) = (bench.mark(), bench.now());
-    bench.cue("a", Cue::Panic("boom"));
+    bench.script_starts("a", [OnStart::Fail("no"), OnStart::Fail("no")]);
+    let (mark, started_at) = (bench.mark(), bench.now());
+    bench.command("a", Command::Panic("boom"));
     let (started, last) = next_start(&bench, mark).await;
-    same(&bench, &last, &(4 * SECOND));
-    let waited = started.since(began);
+    assert_eq!(last, 4 * SECOND);
+    let waited = started.since(started_at);
     assert!(
         waited >= 7 * SECOND && waited < 7 * SECOND + STEP,
         "{waited:?}"
     );
-    bench.pass(60 * SECOND).await;
-    same(&bench, &wait_of(&bench).await, &SECOND);
-    same(&bench, &wait_of(&bench).await, &(2 * SECOND));
+    bench.sleep(60 * SECOND).await;
+    assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
+    assert_eq!(crash_and_measure_delay(&bench).await, 2 * SECOND);
 }
 
-async fn c62_a_healthy_time_just_too_short_does_not_reset<R: Runtime>(bench: Bench<R>) {
-    let spec = patient(growing(2.0, 0.0)).child(bench.worker("a"));
+async fn uptime_below_the_threshold_does_not_reset_the_delay(bench: Bench) {
+    let spec = with_backoff(growing(2.0, 0.0)).child(bench.worker("a"));
     bench.supervise(spec).await;
-    same(&bench, &wait_of(&bench).await, &SECOND);
-    bench.pass(60 * SECOND - STEP).await;
-    same(&bench, &wait_of(&bench).await, &(2 * SECOND));
-    bench.pass(60 * SECOND).await;
-    same(&bench, &wait_of(&bench).await, &SECOND);
+    assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
+    bench.sleep(60 * SECOND - STEP).await;
+    assert_eq!(crash_and_measure_delay(&bench).await, 2 * SECOND);
+    bench.sleep(60 * SECOND).await;
+    assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
 }
 
-async fn c62_a_childs_own_back_off_goes_before_its_supervisors<R: Runtime>(bench: Bench<R>) {
+async fn child_backoff_overrides_supervisor_backoff(bench: Bench) {
     let own = growing(2.0, 0.0);
-    let spec = patient(LONG_BACKOFF).child(bench.worker("a").backoff(own));
+    let spec = with_backoff(LONG_BACKOFF).child(bench.worker("a").backoff(own));
     bench.supervise(spec).await;
-    same(&bench, &wait_of(&bench).await, &SECOND);
+    assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
 }
 
 /// Waits until a restart is scheduled after `mark`.
-async fn held_off<R: Runtime>(bench: &Bench<R>, mark: Mark) {
-    let scheduled = |fact: &Fact| {
-        let event = fact.supervision();
+async fn restart_scheduled(bench: &Bench, mark: Mark) {
+    let scheduled = |entry: &JournalEntry| {
+        let event = entry.supervision();
         matches!(event, Some(SupervisionEvent::RestartScheduled { .. }))
     };
-    let look = |facts: &[Fact]| facts.iter().any(scheduled).then_some(());
+    let look = |entries: &[JournalEntry]| entries.iter().any(scheduled).then_some(());
     bench.until_since(mark, "the wait", look).await;
-    bench.quiet().await;
+    bench.settle().await;
 }
 
-async fn stopped_at_once<R: Runtime>(bench: &Bench<R>, top: &SupervisorRef<R>) {
-    let began = bench.now();
+async fn assert_stops_immediately(bench: &Bench, top: &SupervisorRef) {
+    let started_at = bench.now();
     let stopped = top.stop(STOP_LIMIT).await;
-    same(bench, &stopped, &Ok(ExitReason::SHUTDOWN));
-    assert!(bench.now().since(began) < STEP);
-    same(bench, &bench.node().process_count(), &0);
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert!(bench.now().since(started_at) < STEP);
+    assert_eq!(bench.node().process_count(), 0);
 }
 
-async fn c62_a_stop_interrupts_a_wait_at_once<R: Runtime>(bench: Bench<R>) {
+async fn stop_interrupts_backoff_immediately(bench: Bench) {
     for strategy in [
         Strategy::OneForOne,
         Strategy::OneForAll,
@@ -176,37 +177,40 @@ async fn c62_a_stop_interrupts_a_wait_at_once<R: Runtime>(bench: Bench<R>) {
             .child(bench.worker("b"));
         let top = bench.supervise(spec).await;
         let mark = bench.mark();
-        bench.cue("a", Cue::Panic("boom"));
-        held_off(&bench, mark).await;
-        stopped_at_once(&bench, &top).await;
+        bench.command("a", Command::Panic("boom"));
+        restart_scheduled(&bench, mark).await;
+        assert_stops_immediately(&bench, &top).await;
     }
     let spec = DynamicSupervisorSpec::new().backoff(LONG_BACKOFF);
     let top = bench.supervise_dynamic(spec).await;
     top.start_child(bench.worker("a")).await.expect("it starts");
     let mark = bench.mark();
-    bench.cue("a", Cue::Panic("boom"));
-    held_off(&bench, mark).await;
-    let began = bench.now();
+    bench.command("a", Command::Panic("boom"));
+    restart_scheduled(&bench, mark).await;
+    let started_at = bench.now();
     let stopped = top.stop(STOP_LIMIT).await;
-    same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
-    assert!(bench.now().since(began) < STEP);
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert!(bench.now().since(started_at) < STEP);
 }
 
-async fn c62_a_child_that_waits_can_be_terminated_at_once<R: Runtime>(bench: Bench<R>) {
+async fn child_in_backoff_is_terminated_immediately(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .backoff(LONG_BACKOFF)
         .child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
-    bench.cue("a", Cue::Panic("boom"));
-    held_off(&bench, mark).await;
-    let began = bench.now();
-    let refused = top.restart_child("a").await;
-    same(&bench, &refused.err(), &Some(RestartChildError::Restarting));
-    same(&bench, &top.terminate_child("a").await, &Ok(()));
-    assert!(bench.now().since(began) < STEP);
+    bench.command("a", Command::Panic("boom"));
+    restart_scheduled(&bench, mark).await;
+    let started_at = bench.now();
+    let rejected = top.restart_child("a").await;
+    assert_eq!(rejected.err(), Some(RestartChildError::Restarting));
+    assert_eq!(top.terminate_child("a").await, Ok(()));
+    assert!(bench.now().since(started_at) < STEP);
     // It stays stopped after the backoff would have elapsed.
-    bench.pass(2 * LONG).await;
-    bench.told(top.id(), mark, &["exit a: panic: boom"]).await;
+    bench.sleep(2 * LONG).await;
+    bench
+        .assert_log(top.id(), mark, &["exit a: panic: boom"])
+        .await;
+    assert_eq!(bench.summary(mark), "!a ~a ^a");
     top.restart_child("a").await.expect("it starts");
 }

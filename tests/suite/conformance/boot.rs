@@ -3,33 +3,32 @@
 use steadfast::boot::{Boot, BootError, BootSpec, PlanError, ServiceSpec};
 use steadfast::event::{BootEvent, Event};
 use steadfast::process::ExitReason;
-use steadfast::runtime::Runtime;
 
-use super::harness::{Cue, LONG, Mark, Opening, STOP_LIMIT, same};
+use super::harness::{Command, LONG, Mark, OnStart, STOP_LIMIT};
 use super::{Bench, cases};
 
 cases! {
-    c65_a_cycle_is_refused_and_named,
-    c65_an_unknown_dependency_is_refused_and_named,
-    c65_a_dependency_on_a_later_phase_is_refused_and_named,
-    c65_services_start_after_what_they_need_and_stop_before_it,
-    c65_the_order_is_that_of_the_declaration_where_nothing_else_decides,
-    c65_a_service_that_fails_to_start_stops_those_before_it_in_reverse,
-    c65_a_service_is_restarted_with_those_that_need_it_and_no_others,
+    dependency_cycle_is_rejected_with_its_path,
+    unknown_dependency_is_rejected,
+    dependency_on_a_later_phase_is_rejected,
+    services_start_in_dependency_order_and_stop_in_reverse,
+    independent_services_start_in_declaration_order,
+    failed_service_start_stops_earlier_services_in_reverse,
+    crashed_service_restarts_only_with_its_dependents,
 }
 
 /// Returns a scripted service in `phase`.
-fn service<R: Runtime>(
-    bench: &Bench<R>,
+fn service(
+    bench: &Bench,
     name: &'static str,
     phase: &'static str,
     needs: &[&'static str],
-) -> ServiceSpec<R> {
+) -> ServiceSpec {
     ServiceSpec::new(phase, bench.worker(name)).depends_on(needs.iter().copied())
 }
 
 /// Declares the services out of order, so that only their dependencies can order them.
-fn shop<R: Runtime>(bench: &Bench<R>) -> BootSpec<R> {
+fn shop(bench: &Bench) -> BootSpec {
     BootSpec::new(["base", "front"])
         .intensity(10, LONG)
         .service(service(bench, "web", "front", &["search", "orders"]))
@@ -45,10 +44,10 @@ fn shop<R: Runtime>(bench: &Bench<R>) -> BootSpec<R> {
 const ORDER: [&str; 7] = ["mail", "disk", "store", "clock", "orders", "search", "web"];
 
 /// Returns the boot events since `mark`: `+a` for a start, `-a` for a stop.
-fn script<R: Runtime>(bench: &Bench<R>, mark: Mark) -> Vec<String> {
-    bench.since(mark, |facts| {
-        let words = facts.iter().filter_map(|fact| {
-            let Event::Boot(event) = &fact.event else {
+fn script(bench: &Bench, mark: Mark) -> Vec<String> {
+    bench.since(mark, |entries| {
+        let words = entries.iter().filter_map(|entry| {
+            let Event::Boot(event) = &entry.event else {
                 return None;
             };
             match event {
@@ -71,15 +70,15 @@ fn words(text: &str) -> Vec<String> {
 }
 
 /// Asserts that the spec is rejected with this error before anything starts.
-async fn refused<R: Runtime>(bench: &Bench<R>, spec: BootSpec<R>, error: PlanError, text: &str) {
-    same(bench, &error.to_string().as_str(), &text);
-    let answer = Boot::start(bench.node(), "shop", spec).await;
+async fn assert_rejected(bench: &Bench, spec: BootSpec, error: PlanError, text: &str) {
+    assert_eq!(error.to_string().as_str(), text);
+    let result = Boot::start(bench.node(), "shop", spec).await;
     let expected = BootError::Invalid(error.into());
-    same(bench, &answer.err(), &Some(expected));
-    same(bench, &bench.since(Mark::default(), <[_]>::len), &0);
+    assert_eq!(result.err(), Some(expected));
+    assert_eq!(bench.since(Mark::default(), <[_]>::len), 0);
 }
 
-async fn c65_a_cycle_is_refused_and_named<R: Runtime>(bench: Bench<R>) {
+async fn dependency_cycle_is_rejected_with_its_path(bench: Bench) {
     let spec = BootSpec::new(["base"])
         .service(service(&bench, "a", "base", &[]))
         .service(service(&bench, "b", "base", &["a", "d"]))
@@ -87,25 +86,25 @@ async fn c65_a_cycle_is_refused_and_named<R: Runtime>(bench: Bench<R>) {
         .service(service(&bench, "d", "base", &["c"]));
     let path = ["b", "d", "c", "b"].map(Into::into).to_vec();
     let error = PlanError::Cycle { path };
-    refused(&bench, spec, error, "dependency cycle: b -> d -> c -> b").await;
+    assert_rejected(&bench, spec, error, "dependency cycle: b -> d -> c -> b").await;
 
     let spec = BootSpec::new(["base"]).service(service(&bench, "a", "base", &["a"]));
     let path = ["a", "a"].map(Into::into).to_vec();
     let error = PlanError::Cycle { path };
-    refused(&bench, spec, error, "dependency cycle: a -> a").await;
+    assert_rejected(&bench, spec, error, "dependency cycle: a -> a").await;
 }
 
-async fn c65_an_unknown_dependency_is_refused_and_named<R: Runtime>(bench: Bench<R>) {
+async fn unknown_dependency_is_rejected(bench: Bench) {
     let spec = shop(&bench).service(service(&bench, "extra", "base", &["disk", "printer"]));
     let error = PlanError::UnknownDependency {
         service: "extra".into(),
         dependency: "printer".into(),
     };
     let text = "service `extra` depends on the unknown service `printer`";
-    refused(&bench, spec, error, text).await;
+    assert_rejected(&bench, spec, error, text).await;
 }
 
-async fn c65_a_dependency_on_a_later_phase_is_refused_and_named<R: Runtime>(bench: Bench<R>) {
+async fn dependency_on_a_later_phase_is_rejected(bench: Bench) {
     let spec = shop(&bench).service(service(&bench, "extra", "base", &["web"]));
     let error = PlanError::LaterPhase {
         service: "extra".into(),
@@ -114,35 +113,29 @@ async fn c65_a_dependency_on_a_later_phase_is_refused_and_named<R: Runtime>(benc
         dependency_phase: "front".into(),
     };
     let text = "service `extra` of phase `base` depends on `web` of the later phase `front`";
-    refused(&bench, spec, error, text).await;
+    assert_rejected(&bench, spec, error, text).await;
 }
 
-async fn c65_services_start_after_what_they_need_and_stop_before_it<R: Runtime>(bench: Bench<R>) {
+async fn services_start_in_dependency_order_and_stop_in_reverse(bench: Bench) {
     // The order is deterministic for a given declaration.
     for _ in 0..3 {
         let mark = bench.mark();
         let boot = Boot::start(bench.node(), "shop", shop(&bench)).await;
         let boot = boot.expect("it starts");
-        same(
-            &bench,
-            &boot.plan().order(),
-            &ORDER.map(Into::into).to_vec(),
-        );
+        assert_eq!(boot.plan().order(), ORDER);
         let started = "+mail +disk +store +clock +orders +search +web";
-        same(&bench, &script(&bench, mark), &words(started));
+        assert_eq!(script(&bench, mark), words(started));
 
         let mark = bench.mark();
         let stopped = boot.stop(STOP_LIMIT).await;
-        same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+        assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
         let stopped = "-web -search -orders -clock -store -disk -mail";
-        same(&bench, &script(&bench, mark), &words(stopped));
-        same(&bench, &bench.node().process_count(), &0);
+        assert_eq!(script(&bench, mark), words(stopped));
+        assert_eq!(bench.node().process_count(), 0);
     }
 }
 
-async fn c65_the_order_is_that_of_the_declaration_where_nothing_else_decides<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn independent_services_start_in_declaration_order(bench: Bench) {
     let names = ["z", "b", "y", "a", "x", "c"];
     for turn in 0..names.len() {
         let mut declared = names;
@@ -155,39 +148,35 @@ async fn c65_the_order_is_that_of_the_declaration_where_nothing_else_decides<R: 
         let boot = Boot::start(bench.node(), "flat", spec).await;
         let boot = boot.expect("it starts");
         let started = declared.map(|name| format!("+{name}")).to_vec();
-        same(&bench, &script(&bench, mark), &started);
+        assert_eq!(script(&bench, mark), started);
         let mark = bench.mark();
         boot.stop(STOP_LIMIT).await.expect("it stops");
         declared.reverse();
         let stopped = declared.map(|name| format!("-{name}")).to_vec();
-        same(&bench, &script(&bench, mark), &stopped);
+        assert_eq!(script(&bench, mark), stopped);
     }
 }
 
-async fn c65_a_service_that_fails_to_start_stops_those_before_it_in_reverse<R: Runtime>(
-    bench: Bench<R>,
-) {
-    bench.next_openings("orders", [Opening::Fail("no room")]);
-    let answer = Boot::start(bench.node(), "shop", shop(&bench)).await;
+async fn failed_service_start_stops_earlier_services_in_reverse(bench: Bench) {
+    bench.script_starts("orders", [OnStart::Fail("no room")]);
+    let result = Boot::start(bench.node(), "shop", shop(&bench)).await;
     let expected = BootError::ServiceFailed {
         service: "orders".into(),
         reason: ExitReason::failed("no room"),
     };
-    same(&bench, &answer.err(), &Some(expected));
-    let story = "+mail +disk +store +clock -clock -store -disk -mail";
-    same(&bench, &script(&bench, Mark::default()), &words(story));
-    same(&bench, &bench.node().process_count(), &0);
+    assert_eq!(result.err(), Some(expected));
+    let expected_log = "+mail +disk +store +clock -clock -store -disk -mail";
+    assert_eq!(script(&bench, Mark::default()), words(expected_log));
+    assert_eq!(bench.node().process_count(), 0);
 }
 
-async fn c65_a_service_is_restarted_with_those_that_need_it_and_no_others<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn crashed_service_restarts_only_with_its_dependents(bench: Bench) {
     let boot = Boot::start(bench.node(), "shop", shop(&bench)).await;
     let boot = boot.expect("it starts");
     let mark = bench.mark();
-    bench.cue("store", Cue::Panic("boom"));
-    bench.quiet().await;
-    let story = "-store -web -search -orders +store +orders +search +web";
-    same(&bench, &script(&bench, mark), &words(story));
+    bench.command("store", Command::Panic("boom"));
+    bench.settle().await;
+    let expected = "-store -web -search -orders +store +orders +search +web";
+    assert_eq!(script(&bench, mark), words(expected));
     boot.stop(STOP_LIMIT).await.expect("it stops");
 }

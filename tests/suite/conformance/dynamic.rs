@@ -5,25 +5,24 @@ use std::time::Duration;
 
 use steadfast::event::SupervisionEvent;
 use steadfast::process::{Context, ExitReason};
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{
     ChildCount, ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, StartChildError, Strategy,
     SupervisorSpec,
 };
 
-use super::harness::{Cue, LONG, LONG_BACKOFF, Opening, same};
+use super::harness::{Command, LONG, LONG_BACKOFF, OnStart};
 use super::{Bench, cases};
 
 cases! {
-    c34_the_counts_of_children_add_up,
-    c34_the_counts_of_dynamic_children_add_up,
-    c35_what_a_temporary_child_was_started_with_is_not_kept,
-    c37_no_more_children_than_the_maximum_alive_or_restarting,
-    c39_a_dynamic_child_that_ignores_its_restart_is_dropped,
+    child_counts_track_exits_and_restarts,
+    dynamic_child_counts_track_exits_and_restarts,
+    temporary_child_start_arguments_are_not_retained,
+    max_children_counts_running_and_restarting_children,
+    dynamic_child_that_ignores_its_restart_is_removed,
     dynamic_child_can_be_stopped_in_every_backoff,
 }
 
-async fn c34_the_counts_of_children_add_up<R: Runtime>(bench: Bench<R>) {
+async fn child_counts_track_exits_and_restarts(bench: Bench) {
     let inner = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("deep"));
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("a"))
@@ -31,42 +30,42 @@ async fn c34_the_counts_of_children_add_up<R: Runtime>(bench: Bench<R>) {
         .child(bench.worker("t").restart(Restart::Temporary))
         .child(ChildSpec::supervisor("inner", inner));
     let top = bench.supervise(spec).await;
-    let count = async || top.count_children().await.expect("it answers");
+    let count = async || top.count_children().await.expect("the supervisor responds");
     let whole = ChildCount {
         specs: 4,
         active: 4,
         supervisors: 1,
         workers: 3,
     };
-    same(&bench, &count().await, &whole);
+    assert_eq!(count().await, whole);
 
     // A restarted child counts as before, one that stopped is no longer active, and
     // a temporary one is gone.
-    bench.cue("a", Cue::Panic("boom"));
-    bench.quiet().await;
-    same(&bench, &count().await, &whole);
-    bench.cue("b", Cue::End(ExitReason::Normal));
-    bench.quiet().await;
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
+    assert_eq!(count().await, whole);
+    bench.command("b", Command::Exit(ExitReason::Normal));
+    bench.settle().await;
     let active = 3;
-    same(&bench, &count().await, &ChildCount { active, ..whole });
-    bench.cue("t", Cue::Panic("boom"));
-    bench.quiet().await;
+    assert_eq!(count().await, ChildCount { active, ..whole });
+    bench.command("t", Command::Panic("boom"));
+    bench.settle().await;
     let rest = ChildCount {
         specs: 3,
         active: 2,
         supervisors: 1,
         workers: 2,
     };
-    same(&bench, &count().await, &rest);
+    assert_eq!(count().await, rest);
     top.terminate_child("inner").await.expect("it stops");
     let active = 1;
-    same(&bench, &count().await, &ChildCount { active, ..rest });
+    assert_eq!(count().await, ChildCount { active, ..rest });
 }
 
-async fn c34_the_counts_of_dynamic_children_add_up<R: Runtime>(bench: Bench<R>) {
+async fn dynamic_child_counts_track_exits_and_restarts(bench: Bench) {
     let spec = DynamicSupervisorSpec::new().backoff(LONG_BACKOFF);
     let top = bench.supervise_dynamic(spec).await;
-    let count = async || top.count_children().await.expect("it answers");
+    let count = async || top.count_children().await.expect("the supervisor responds");
     let inner = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("deep"));
     for child in [
         bench.worker("a"),
@@ -81,34 +80,34 @@ async fn c34_the_counts_of_dynamic_children_add_up<R: Runtime>(bench: Bench<R>) 
         supervisors: 1,
         workers: 2,
     };
-    same(&bench, &count().await, &whole);
-    bench.cue("a", Cue::Panic("boom"));
-    bench.quiet().await;
+    assert_eq!(count().await, whole);
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
     let active = 2;
-    same(&bench, &count().await, &ChildCount { active, ..whole });
-    bench.cue("t", Cue::End(ExitReason::Normal));
-    bench.quiet().await;
+    assert_eq!(count().await, ChildCount { active, ..whole });
+    bench.command("t", Command::Exit(ExitReason::Normal));
+    bench.settle().await;
     let rest = ChildCount {
         specs: 2,
         active: 1,
         supervisors: 1,
         workers: 1,
     };
-    same(&bench, &count().await, &rest);
-    bench.pass(LONG).await;
+    assert_eq!(count().await, rest);
+    bench.sleep(LONG).await;
     let active = 2;
-    same(&bench, &count().await, &ChildCount { active, ..rest });
+    assert_eq!(count().await, ChildCount { active, ..rest });
 }
 
 /// A child that was started with `argument`, which it does not need once it is up.
-fn started_with<R: Runtime>(argument: Arc<()>) -> ChildSpec<R> {
-    ChildSpec::worker("a", move |context: Context<R>| {
+fn started_with(argument: Arc<()>) -> ChildSpec {
+    ChildSpec::worker("a", move |context: Context| {
         assert!(Arc::strong_count(&argument) > 0);
         async move { context.exit_requested().await }
     })
 }
 
-async fn c35_what_a_temporary_child_was_started_with_is_not_kept<R: Runtime>(bench: Bench<R>) {
+async fn temporary_child_start_arguments_are_not_retained(bench: Bench) {
     let top = bench
         .supervise(SupervisorSpec::new(Strategy::OneForOne))
         .await;
@@ -122,17 +121,17 @@ async fn c35_what_a_temporary_child_was_started_with_is_not_kept<R: Runtime>(ben
         };
         top.start_child(child()).await.expect("it starts");
         dynamic.start_child(child()).await.expect("it starts");
-        bench.quiet().await;
+        bench.settle().await;
         // Ours, and one for each child that may be started again.
         let holders = if kept { 3 } else { 1 };
-        same(&bench, &Arc::strong_count(&argument), &holders);
+        assert_eq!(Arc::strong_count(&argument), holders);
         if restart == Restart::Temporary {
             top.terminate_child("a").await.expect("it stops");
         }
     }
 }
 
-async fn c37_no_more_children_than_the_maximum_alive_or_restarting<R: Runtime>(bench: Bench<R>) {
+async fn max_children_counts_running_and_restarting_children(bench: Bench) {
     let spec = DynamicSupervisorSpec::new()
         .max_children(2)
         .intensity(10, LONG)
@@ -144,18 +143,18 @@ async fn c37_no_more_children_than_the_maximum_alive_or_restarting<R: Runtime>(b
             .await
             .expect("there is room");
     }
-    let refused = top.start_child(bench.worker("c")).await.err();
-    same(&bench, &refused, &full);
+    let rejected = top.start_child(bench.worker("c")).await.err();
+    assert_eq!(rejected, full);
 
     // One that is being restarted takes its place still.
-    bench.cue("a", Cue::Panic("boom"));
-    bench.quiet().await;
-    let children = top.which_children().await.expect("it answers");
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
+    let children = top.which_children().await.expect("the supervisor responds");
     let restarting = |status| status == ChildStatus::Restarting;
     let waiting = children.iter().filter(|child| restarting(child.status));
-    same(&bench, &waiting.count(), &1);
-    let refused = top.start_child(bench.worker("c")).await.err();
-    same(&bench, &refused, &full);
+    assert_eq!(waiting.count(), 1);
+    let rejected = top.start_child(bench.worker("c")).await.err();
+    assert_eq!(rejected, full);
 
     // One that has ended for good does not.
     let process = children.iter().find_map(|child| child.process);
@@ -164,33 +163,34 @@ async fn c37_no_more_children_than_the_maximum_alive_or_restarting<R: Runtime>(b
     top.start_child(bench.worker("c"))
         .await
         .expect("there is room");
-    let refused = top.start_child(bench.worker("d")).await.err();
-    same(&bench, &refused, &full);
+    let rejected = top.start_child(bench.worker("d")).await.err();
+    assert_eq!(rejected, full);
 }
 
-async fn c39_a_dynamic_child_that_ignores_its_restart_is_dropped<R: Runtime>(bench: Bench<R>) {
+async fn dynamic_child_that_ignores_its_restart_is_removed(bench: Bench) {
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     top.start_child(bench.worker("a")).await.expect("it starts");
     top.start_child(bench.worker("b")).await.expect("it starts");
     let mark = bench.mark();
-    bench.next_openings("a", [Opening::Ignore]);
-    bench.cue("a", Cue::Panic("boom"));
-    let removed = bench.until_since(mark, "the removal", |facts| {
-        facts.iter().find_map(|fact| {
-            let SupervisionEvent::ChildRemoved { child, .. } = fact.supervision()? else {
+    bench.script_starts("a", [OnStart::Ignore]);
+    bench.command("a", Command::Panic("boom"));
+    let removed = bench.until_since(mark, "the removal", |entries| {
+        entries.iter().find_map(|entry| {
+            let SupervisionEvent::ChildRemoved { child, .. } = entry.supervision()? else {
                 return None;
             };
             Some(child.clone())
         })
     });
     let removed = removed.await;
-    bench.pass(Duration::from_secs(60)).await;
-    let children = top.which_children().await.expect("it answers");
-    same(&bench, &children.len(), &1);
+    bench.sleep(Duration::from_secs(60)).await;
+    let children = top.which_children().await.expect("the supervisor responds");
+    assert_eq!(children.len(), 1);
     assert!(children[0].id != removed && children[0].status == ChildStatus::Running);
+    assert_eq!(bench.summary(mark), "!a#1 ~a#1 -a#1 oa#1 ]a#1");
 }
 
-async fn dynamic_child_can_be_stopped_in_every_backoff<R: Runtime>(bench: Bench<R>) {
+async fn dynamic_child_can_be_stopped_in_every_backoff(bench: Bench) {
     let spec = DynamicSupervisorSpec::new()
         .intensity(100, LONG)
         .backoff(LONG_BACKOFF);
@@ -199,21 +199,21 @@ async fn dynamic_child_can_be_stopped_in_every_backoff<R: Runtime>(bench: Bench<
         let started = top.start_child(bench.worker("a")).await.expect("it starts");
         for backoff in 0..backoffs {
             if backoff > 0 {
-                bench.pass(LONG + Duration::from_secs(1)).await;
+                bench.sleep(LONG + Duration::from_secs(1)).await;
             }
-            bench.cue("a", Cue::Panic("boom"));
-            bench.quiet().await;
+            bench.command("a", Command::Panic("boom"));
+            bench.settle().await;
         }
         let listed = top.which_children().await.expect("it responds").remove(0);
-        same(&bench, &listed.status, &ChildStatus::Restarting);
-        same(&bench, &listed.starts, &backoffs);
+        assert_eq!(listed.status, ChildStatus::Restarting);
+        assert_eq!(listed.starts, backoffs);
         let stopped = if by_id {
             top.terminate_child_by_id(listed.id).await
         } else {
             top.terminate_child(started.process).await
         };
-        same(&bench, &stopped, &Ok(()));
-        bench.pass(LONG * 2).await;
-        same(&bench, &top.which_children().await, &Ok(Vec::new()));
+        assert_eq!(stopped, Ok(()));
+        bench.sleep(LONG * 2).await;
+        assert_eq!(top.which_children().await, Ok(Vec::new()));
     }
 }

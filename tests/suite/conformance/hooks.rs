@@ -2,25 +2,25 @@
 
 use std::time::Duration;
 
+use steadfast::failure::Severity;
 use steadfast::process::{Context, ExitReason, ProcessId};
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{
     ChildSpec, Restart, ShutdownPolicy, StartChildError, StartError, Strategy, Supervisor,
     SupervisorSpec,
 };
 
-use super::harness::{Cue, LONG, Ledger, Manner, Opening, STOP_LIMIT, same};
+use super::harness::{Command, LONG, Mark, OnStart, OnStop, STOP_LIMIT, SharedLog};
 use super::{Bench, cases};
 
 cases! {
-    c54_a_panic_in_the_first_start_ends_the_start_of_the_supervisor,
-    c54_a_panic_before_the_first_step_is_a_panic_of_the_child,
-    c54_panics_in_restarts_use_up_the_intensity_and_nothing_hangs,
-    c54_panics_while_stopping_hold_up_nobody,
-    c54_a_destructor_that_panics_holds_up_nobody,
-    c60_destructors_have_run_before_an_end_is_told,
-    c60_a_process_killed_twice_ends_once,
-    c60_a_kill_overrides_a_stop_in_progress,
+    panic_in_first_start_fails_the_supervisor_start,
+    panic_before_first_poll_is_a_child_panic,
+    panics_during_restarts_exhaust_the_intensity,
+    panics_during_stop_do_not_block_shutdown,
+    panicking_destructor_does_not_block_shutdown,
+    destructors_run_before_the_exit_is_published,
+    process_killed_repeatedly_exits_once,
+    kill_overrides_a_stop_in_progress,
 }
 
 /// Tolerance for the simulated time that polling takes.
@@ -30,28 +30,31 @@ fn panicked(text: &'static str) -> ExitReason {
     ExitReason::Panic(text.into())
 }
 
-async fn c54_a_panic_in_the_first_start_ends_the_start_of_the_supervisor<R: Runtime>(
-    bench: Bench<R>,
-) {
-    bench.next_openings("b", [Opening::Panic("no luck")]);
+async fn panic_in_first_start_fails_the_supervisor_start(bench: Bench) {
+    bench.script_starts("b", [OnStart::Panic("no luck")]);
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("a"))
         .child(bench.worker("b"))
         .child(bench.worker("c"));
-    let began = bench.now();
+    let started_at = bench.now();
     let started = Supervisor::start(bench.node(), "top", spec).await;
     let failed = StartError::ChildFailed {
         child: "b".into(),
         reason: panicked("no luck"),
     };
-    same(&bench, &started.err(), &Some(failed));
-    same(&bench, &bench.node().process_count(), &0);
-    assert!(bench.now().since(began) < STEP);
+    assert_eq!(started.err(), Some(failed));
+    assert_eq!(bench.node().process_count(), 0);
+    assert!(bench.now().since(started_at) < STEP);
+    assert_eq!(
+        bench.summary(Mark::default()),
+        "supervisor [a [b [c +a !b xb stopping .a -a stopped"
+    );
+    assert_eq!(bench.incidents(Mark::default()), []);
 }
 
-async fn c54_a_panic_before_the_first_step_is_a_panic_of_the_child<R: Runtime>(bench: Bench<R>) {
+async fn panic_before_first_poll_is_a_child_panic(bench: Bench) {
     /// Panics when it is called rather than when it is run.
-    fn body<R: Runtime>(_: Context<R>) -> std::future::Pending<()> {
+    fn body(_: Context) -> std::future::Pending<()> {
         panic!("no body")
     }
     let top = bench
@@ -60,44 +63,38 @@ async fn c54_a_panic_before_the_first_step_is_a_panic_of_the_child<R: Runtime>(b
     let child = ChildSpec::worker("a", body).acknowledged(LONG);
     let failed = top.start_child(child).await.err();
     let expected = StartChildError::Failed(panicked("no body"));
-    same(&bench, &failed, &Some(expected));
+    assert_eq!(failed, Some(expected));
     // Without an acknowledgement it is up once its process exists.
     let child = ChildSpec::worker("a", body).restart(Restart::Temporary);
     let process = top.start_child(child).await.expect("it starts").process;
-    same(&bench, &bench.exit_of(process).await, &panicked("no body"));
-    bench.quiet().await;
-    let count = top.count_children().await.expect("it answers");
-    same(&bench, &count.specs, &0);
+    assert_eq!(bench.exit_of(process).await, panicked("no body"));
+    bench.settle().await;
+    let count = top.count_children().await.expect("the supervisor responds");
+    assert_eq!(count.specs, 0);
 }
 
-async fn c54_panics_in_restarts_use_up_the_intensity_and_nothing_hangs<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn panics_during_restarts_exhaust_the_intensity(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForAll)
         .intensity(5, LONG)
         .child(bench.worker("a"))
         .child(bench.worker("b"));
     let top = bench.supervise(spec).await;
-    bench.next_openings("b", (0..5).map(|_| Opening::Panic("no luck")));
-    let (mark, began) = (bench.mark(), bench.now());
-    bench.cue("b", Cue::Panic("boom"));
-    same(
-        &bench,
-        &bench.exit_of(top.id()).await,
-        &ExitReason::SHUTDOWN,
-    );
-    assert!(bench.now().since(began) < STEP);
-    let mut story = vec!["exit b: panic: boom", "exit a: shutdown"];
+    bench.script_starts("b", (0..5).map(|_| OnStart::Panic("no luck")));
+    let (mark, started_at) = (bench.mark(), bench.now());
+    bench.command("b", Command::Panic("boom"));
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
+    assert!(bench.now().since(started_at) < STEP);
+    let mut expected = vec!["exit b: panic: boom", "exit a: shutdown"];
     for _ in 0..5 {
-        story.extend(["start a", "fail b: panic: no luck", "exit a: shutdown"]);
+        expected.extend(["start a", "fail b: panic: no luck", "exit a: shutdown"]);
     }
-    bench.told(top.id(), mark, &story).await;
-    same(&bench, &bench.node().process_count(), &0);
+    bench.assert_log(top.id(), mark, &expected).await;
+    assert_eq!(bench.node().process_count(), 0);
 }
 
-async fn c54_panics_while_stopping_hold_up_nobody<R: Runtime>(bench: Bench<R>) {
-    let rude = |name: &'static str| {
-        let body = |context: Context<R>| async move {
+async fn panics_during_stop_do_not_block_shutdown(bench: Bench) {
+    let panics_on_stop = |name: &'static str| {
+        let body = |context: Context| async move {
             let reason = context.exit_requested().await;
             assert!(reason.is_abnormal(), "not now");
         };
@@ -105,43 +102,43 @@ async fn c54_panics_while_stopping_hold_up_nobody<R: Runtime>(bench: Bench<R>) {
         child.shutdown(ShutdownPolicy::Infinite)
     };
     let inner = SupervisorSpec::new(Strategy::OneForOne)
-        .child(rude("deep"))
-        .child(rude("deeper"));
+        .child(panics_on_stop("deep"))
+        .child(panics_on_stop("deeper"));
     let spec = SupervisorSpec::new(Strategy::OneForOne)
-        .child(rude("a"))
+        .child(panics_on_stop("a"))
         .child(bench.worker("b"))
         .child(ChildSpec::supervisor("inner", inner))
-        .child(rude("c"));
+        .child(panics_on_stop("c"));
     let top = bench.supervise(spec).await;
-    bench.quiet().await;
-    let (mark, began) = (bench.mark(), bench.now());
+    bench.settle().await;
+    let (mark, started_at) = (bench.mark(), bench.now());
     let stopped = top.stop(STOP_LIMIT).await;
-    same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
-    assert!(bench.now().since(began) < STEP);
-    same(&bench, &bench.node().process_count(), &0);
-    let story = [
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert!(bench.now().since(started_at) < STEP);
+    assert_eq!(bench.node().process_count(), 0);
+    let expected = [
         "exit c: panic: not now",
         "exit inner: shutdown",
         "exit b: shutdown",
         "exit a: panic: not now",
     ];
-    bench.told(top.id(), mark, &story).await;
-    same(&bench, &bench.incidents(mark).len(), &4);
+    bench.assert_log(top.id(), mark, &expected).await;
+    assert_eq!(bench.severities(mark), [Severity::Error; 4]);
 }
 
 /// Calls a closure on drop.
-struct AtEnd<F: FnMut()>(F);
+struct OnDrop<F: FnMut()>(F);
 
-impl<F: FnMut()> Drop for AtEnd<F> {
+impl<F: FnMut()> Drop for OnDrop<F> {
     fn drop(&mut self) {
         (self.0)();
     }
 }
 
-async fn c54_a_destructor_that_panics_holds_up_nobody<R: Runtime>(bench: Bench<R>) {
-    let messy = |name: &'static str| {
-        let child = ChildSpec::worker(name, |_context: Context<R>| async move {
-            let guard = AtEnd(|| panic!("no way out"));
+async fn panicking_destructor_does_not_block_shutdown(bench: Bench) {
+    let panics_on_drop = |name: &'static str| {
+        let child = ChildSpec::worker(name, |_context: Context| async move {
+            let guard = OnDrop(|| panic!("no way out"));
             std::future::pending::<()>().await;
             drop(guard);
         });
@@ -150,91 +147,91 @@ async fn c54_a_destructor_that_panics_holds_up_nobody<R: Runtime>(bench: Bench<R
     for shutdown in [ShutdownPolicy::Brutal, ShutdownPolicy::Infinite] {
         let spec = SupervisorSpec::new(Strategy::OneForOne)
             .child(bench.worker("a"))
-            .child(messy("b").shutdown(shutdown))
-            .child(messy("c").shutdown(shutdown));
+            .child(panics_on_drop("b").shutdown(shutdown))
+            .child(panics_on_drop("c").shutdown(shutdown));
         let top = bench.supervise(spec).await;
-        bench.quiet().await;
-        let (mark, began) = (bench.mark(), bench.now());
+        bench.settle().await;
+        let (mark, started_at) = (bench.mark(), bench.now());
         let stopped = top.stop(STOP_LIMIT).await;
-        same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
-        assert!(bench.now().since(began) < STEP);
-        let story = [
+        assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+        assert!(bench.now().since(started_at) < STEP);
+        let expected = [
             "exit c: panic: no way out",
             "exit b: panic: no way out",
             "exit a: shutdown",
         ];
-        bench.told(top.id(), mark, &story).await;
+        bench.assert_log(top.id(), mark, &expected).await;
     }
     // Nor when all go down with a supervisor that is killed.
     let spec = SupervisorSpec::new(Strategy::OneForOne)
-        .child(messy("b"))
-        .child(messy("c"));
+        .child(panics_on_drop("b"))
+        .child(panics_on_drop("c"));
     let top = bench.supervise(spec).await;
-    bench.quiet().await;
+    bench.settle().await;
     bench.node().kill(top.id());
-    same(&bench, &bench.exit_of(top.id()).await, &ExitReason::Killed);
-    same(&bench, &bench.node().process_count(), &0);
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::Killed);
+    assert_eq!(bench.node().process_count(), 0);
 }
 
 /// Returns a child that runs forever and records, on drop, whether its exit was already
 /// reported.
-fn tidy<R: Runtime>(
-    bench: &Bench<R>,
+fn records_drop(
+    bench: &Bench,
     name: &'static str,
-    told: &Ledger<(ProcessId, bool)>,
-) -> ChildSpec<R> {
-    let (bench, told) = (bench.clone(), told.clone());
-    ChildSpec::worker(name, move |context: Context<R>| {
-        let (bench, told, process) = (bench.clone(), told.clone(), context.id());
+    drops: &SharedLog<(ProcessId, bool)>,
+) -> ChildSpec {
+    let (bench, drops) = (bench.clone(), drops.clone());
+    ChildSpec::worker(name, move |context: Context| {
+        let (bench, drops, process) = (bench.clone(), drops.clone(), context.id());
         async move {
-            let guard = AtEnd(move || told.write((process, bench.exit_time(process).is_some())));
+            let guard = OnDrop(move || drops.write((process, bench.exit_time(process).is_some())));
             std::future::pending::<()>().await;
             drop(guard);
         }
     })
 }
 
-async fn c60_destructors_have_run_before_an_end_is_told<R: Runtime>(bench: Bench<R>) {
-    let told = Ledger::default();
+async fn destructors_run_before_the_exit_is_published(bench: Bench) {
+    let drops = SharedLog::default();
     for shutdown in [
         ShutdownPolicy::Brutal,
         ShutdownPolicy::Timeout(Duration::from_secs(1)),
         ShutdownPolicy::Infinite,
     ] {
-        let child = tidy(&bench, "a", &told).shutdown(shutdown);
+        let child = records_drop(&bench, "a", &drops).shutdown(shutdown);
         let top = bench
             .supervise(SupervisorSpec::new(Strategy::OneForOne).child(child.clone()))
             .await;
-        bench.quiet().await;
+        bench.settle().await;
         let ended = top.which_child("a").await.expect("it is there").process;
-        same(&bench, &top.terminate_child("a").await, &Ok(()));
+        assert_eq!(top.terminate_child("a").await, Ok(()));
         let ended = ended.expect("it runs");
-        same(&bench, &told.take(), &vec![(ended, false)]);
+        assert_eq!(drops.take(), [(ended, false)]);
 
         // A child that ignores its stop request is killed and still dropped.
         let deaf = top
-            .start_child(tidy(&bench, "deaf", &told).trap_exit(true))
+            .start_child(records_drop(&bench, "deaf", &drops).trap_exit(true))
             .await;
         let deaf = deaf.expect("it starts").process;
-        bench.quiet().await;
-        same(&bench, &top.terminate_child("deaf").await, &Ok(()));
-        same(&bench, &told.take(), &vec![(deaf, false)]);
+        bench.settle().await;
+        assert_eq!(top.terminate_child("deaf").await, Ok(()));
+        assert_eq!(drops.take(), [(deaf, false)]);
 
         let again = top.restart_child("a").await.expect("it starts").process;
-        bench.quiet().await;
+        bench.settle().await;
         bench.node().kill(top.id());
         bench.exit_of(top.id()).await;
-        same(&bench, &told.take(), &vec![(again, false)]);
+        assert_eq!(drops.take(), [(again, false)]);
     }
 }
 
-async fn c60_a_process_killed_twice_ends_once<R: Runtime>(bench: Bench<R>) {
-    let told = Ledger::default();
-    let child = tidy(&bench, "a", &told).restart(Restart::Temporary);
+async fn process_killed_repeatedly_exits_once(bench: Bench) {
+    let drops = SharedLog::default();
+    let child = records_drop(&bench, "a", &drops).restart(Restart::Temporary);
     let top = bench
         .supervise(SupervisorSpec::new(Strategy::OneForOne).child(child))
         .await;
-    bench.quiet().await;
+    bench.settle().await;
     let process = top.which_child("a").await.expect("it is there").process;
     let process = process.expect("it runs");
     let mark = bench.mark();
@@ -243,19 +240,15 @@ async fn c60_a_process_killed_twice_ends_once<R: Runtime>(bench: Bench<R>) {
     }
     bench.exit_of(process).await;
     bench.node().kill(process);
-    bench.quiet().await;
-    same(&bench, &told.take(), &vec![(process, false)]);
-    same(
-        &bench,
-        &bench.exits(mark),
-        &vec![(process, ExitReason::Killed)],
-    );
+    bench.settle().await;
+    assert_eq!(drops.take(), [(process, false)]);
+    assert_eq!(bench.exits(mark), [(process, ExitReason::Killed)]);
     let once = vec![(top.id(), ExitReason::Killed)];
-    same(&bench, &bench.seen(process), &once);
+    assert_eq!(bench.observed_exits(process), once);
 }
 
-async fn c60_a_kill_overrides_a_stop_in_progress<R: Runtime>(bench: Bench<R>) {
-    let slow = bench.player("a", Manner::Linger(LONG));
+async fn kill_overrides_a_stop_in_progress(bench: Bench) {
+    let slow = bench.scripted("a", OnStop::ExitAfter(LONG));
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(
         slow.shutdown(ShutdownPolicy::Infinite)
             .restart(Restart::Temporary),
@@ -264,10 +257,10 @@ async fn c60_a_kill_overrides_a_stop_in_progress<R: Runtime>(bench: Bench<R>) {
     let process = top.which_child("a").await.expect("it is there").process;
     let process = process.expect("it runs");
     bench.node().exit(process, &ExitReason::SHUTDOWN);
-    bench.quiet().await;
+    bench.settle().await;
     assert!(bench.node().is_alive(process));
-    let began = bench.now();
+    let started_at = bench.now();
     bench.node().kill(process);
-    same(&bench, &bench.exit_of(process).await, &ExitReason::Killed);
-    assert!(bench.now().since(began) < STEP);
+    assert_eq!(bench.exit_of(process).await, ExitReason::Killed);
+    assert!(bench.now().since(started_at) < STEP);
 }

@@ -9,7 +9,7 @@ use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::trace::{NetEvent, TraceEvent};
 
 use super::harness::{Cluster, History};
-use super::membership::agreement;
+use super::membership::convergence;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -29,17 +29,17 @@ fn sends(history: &History) -> BTreeMap<(NodeId, u64), u64> {
 }
 
 #[test]
-fn h15_an_idle_cluster_sends_the_same_number_of_messages_whatever_its_size() {
+fn idle_message_rate_is_independent_of_cluster_size() {
     let config = MembershipConfig::fast("test");
     // Per period: a probe and its ack, and a member request and its response.
     let at_rest =
         2.0 / config.probe_period.as_secs_f64() + 2.0 / config.announce_period.as_secs_f64();
     for size in [10, 20, 40, 100] {
-        let history = Cluster::new(size)
+        let history = Cluster::membership(size)
             .length(35 * SECOND)
             .drive(move |world| async move {
                 let all: Vec<_> = (1..=size).collect();
-                agreement(&world, &all, 10 * SECOND).await.map(drop)
+                convergence(&world, &all, 10 * SECOND).await.map(drop)
             })
             .run(u64::from(size));
         let sends = sends(&history);
@@ -73,8 +73,8 @@ fn h15_an_idle_cluster_sends_the_same_number_of_messages_whatever_its_size() {
 }
 
 #[test]
-fn h15_a_tight_ration_is_kept_and_the_cluster_still_works() {
-    let history = Cluster::new(10)
+fn cluster_converges_within_a_tight_rate_limit() {
+    let history = Cluster::membership(10)
         .configured(|_| {
             MembershipConfig::fast("test")
                 .seeds([NodeId(1)])
@@ -89,7 +89,7 @@ fn h15_a_tight_ration_is_kept_and_the_cluster_still_works() {
         .length(40 * SECOND)
         .drive(|world| async move {
             let all: Vec<_> = (1..=10).collect();
-            agreement(&world, &all, 20 * SECOND).await.map(drop)
+            convergence(&world, &all, 20 * SECOND).await.map(drop)
         })
         .run(1);
     for ((node, second), sends) in sends(&history).into_iter().filter(|((_, at), _)| *at < 39) {
@@ -98,9 +98,9 @@ fn h15_a_tight_ration_is_kept_and_the_cluster_still_works() {
 }
 
 #[test]
-fn h12_no_message_is_longer_than_the_limit_and_every_member_gets_known() {
+fn cluster_converges_within_the_message_size_limit() {
     let len_max = 256;
-    let history = Cluster::new(40)
+    let history = Cluster::membership(40)
         .configured(|_| {
             let config = MembershipConfig::fast("test").seeds([NodeId(1)]);
             config.message_len_max(256)
@@ -108,7 +108,7 @@ fn h12_no_message_is_longer_than_the_limit_and_every_member_gets_known() {
         .length(30 * SECOND)
         .drive(|world| async move {
             let all: Vec<_> = (1..=40).collect();
-            agreement(&world, &all, 20 * SECOND).await.map(drop)
+            convergence(&world, &all, 20 * SECOND).await.map(drop)
         })
         .run(1);
     let mut longest = 0;

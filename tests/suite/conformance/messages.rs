@@ -8,24 +8,24 @@ use steadfast::process::{
     Address, CallError, Context, DeliveryError, DurableMailbox, ExitReason, FullPolicy, Next,
     ProcessId, ProcessSpec, Reply, Signal,
 };
-use steadfast::runtime::Runtime;
+use steadfast::runtime::Clock as _;
 use steadfast::supervision::{
     ChildSpec, Restart, RestartLimit, ShutdownPolicy, Strategy, SupervisorSpec,
 };
 
-use super::harness::{Cue, LONG, LONG_BACKOFF, Ledger, Manner, Mark, same};
+use super::harness::{Command, LONG, LONG_BACKOFF, Mark, OnStop, SharedLog};
 use super::{Bench, cases};
 
 cases! {
-    c51_requests_go_before_notices_and_notices_before_messages,
-    c51_a_kill_goes_before_everything,
-    c51_a_request_to_stop_does_not_interrupt_the_work_at_hand,
-    c52_a_graceful_stop_handles_what_is_queued_and_refuses_the_rest,
-    c56_messages_survive_the_crash_of_their_receiver_except_the_poisonous_one,
-    c56_messages_survive_a_kill_and_arrive_while_nobody_receives,
-    c57_undelivered_messages_are_given_up_once_with_the_supervisor,
-    c57_messages_of_a_child_given_up_alone_wait_until_its_spec_is_deleted,
-    c57_messages_of_a_temporary_child_are_given_up_with_it,
+    exit_requests_precede_signals_which_precede_messages,
+    kill_preempts_queued_messages_and_signals,
+    exit_request_does_not_interrupt_current_work,
+    graceful_stop_drains_the_queue_and_rejects_new_messages,
+    durable_mailbox_loses_only_the_message_that_caused_the_crash,
+    durable_mailbox_survives_a_kill_and_accepts_messages_in_backoff,
+    undelivered_messages_are_reported_once_when_the_supervisor_exits,
+    messages_of_an_abandoned_child_are_kept_until_its_spec_is_deleted,
+    undelivered_messages_are_reported_when_a_temporary_child_exits,
 }
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -39,11 +39,11 @@ enum Order {
 }
 
 /// Works for a second, then records every message and signal.
-async fn take_in<R: Runtime>(
-    context: Context<R>,
+async fn record_inputs(
+    context: Context,
     target: ProcessId,
-    addresses: Ledger<Address<u32>>,
-    seen: Ledger<String>,
+    addresses: SharedLog<Address<u32>>,
+    seen: SharedLog<String>,
 ) {
     let (address, mut mailbox) = context.mailbox(8, FullPolicy::Reject);
     addresses.write(address);
@@ -74,38 +74,40 @@ async fn take_in<R: Runtime>(
 
 /// A process that is busy for a second and by then has messages, notices and a
 /// request to stop, in this order of arrival.
-async fn busy<R: Runtime>(bench: &Bench<R>) -> (ProcessId, Ledger<String>, Ledger<Address<u32>>) {
+async fn busy(bench: &Bench) -> (ProcessId, SharedLog<String>, SharedLog<Address<u32>>) {
     let target = bench.start(ProcessSpec::new("target"), |context| {
         bench
             .control()
             .clone()
-            .play("target".into(), Manner::Plain, context)
+            .run_child("target".into(), OnStop::Untrapped, context)
     });
-    let (addresses, seen) = (Ledger::default(), Ledger::default());
-    let (handed, told) = (addresses.clone(), seen.clone());
+    let (addresses, seen) = (SharedLog::default(), SharedLog::default());
+    let (sender, writer) = (addresses.clone(), seen.clone());
     let spec = ProcessSpec::new("receiver").trap_exit(true);
-    let receiver = bench.start(spec, |context| take_in(context, target, handed, told));
-    bench.quiet().await;
+    let receiver = bench.start(spec, |context| {
+        record_inputs(context, target, sender, writer)
+    });
+    bench.settle().await;
     let address = addresses.take_one();
     for number in 1..=3 {
         address.try_send(number).expect("there is room");
     }
-    bench.cue("target", Cue::End(ExitReason::failed("no")));
+    bench.command("target", Command::Exit(ExitReason::failed("no")));
     bench.exit_of(target).await;
-    bench.quiet().await;
+    bench.settle().await;
     bench.node().exit(receiver, &ExitReason::SHUTDOWN);
     address.try_send(4).expect("there is room");
-    bench.quiet().await;
-    same(bench, &seen.len(), &0);
+    bench.settle().await;
+    assert_eq!(seen.len(), 0);
     addresses.write(address);
     (receiver, seen, addresses)
 }
 
-async fn c51_requests_go_before_notices_and_notices_before_messages<R: Runtime>(bench: Bench<R>) {
+async fn exit_requests_precede_signals_which_precede_messages(bench: Bench) {
     let (receiver, seen, addresses) = busy(&bench).await;
     // It exits once all senders are dropped.
     drop(addresses.take_one());
-    same(&bench, &bench.exit_of(receiver).await, &ExitReason::Normal);
+    assert_eq!(bench.exit_of(receiver).await, ExitReason::Normal);
     let mut seen = seen.take();
     // The target's exit is reported twice: by the link and by the monitor.
     seen[1..3].sort();
@@ -118,41 +120,41 @@ async fn c51_requests_go_before_notices_and_notices_before_messages<R: Runtime>(
         "message 3",
         "message 4",
     ];
-    same(&bench, &seen, &expected.map(str::to_owned).to_vec());
+    assert_eq!(seen, expected.map(str::to_owned).to_vec());
 }
 
-async fn c51_a_kill_goes_before_everything<R: Runtime>(bench: Bench<R>) {
+async fn kill_preempts_queued_messages_and_signals(bench: Bench) {
     let (receiver, seen, _addresses) = busy(&bench).await;
-    let began = bench.now();
+    let started_at = bench.now();
     bench.node().kill(receiver);
-    same(&bench, &bench.exit_of(receiver).await, &ExitReason::Killed);
+    assert_eq!(bench.exit_of(receiver).await, ExitReason::Killed);
     // Neither the work at hand nor anything queued holds it up.
-    assert!(bench.now().since(began) < STEP);
-    same(&bench, &seen.len(), &0);
+    assert!(bench.now().since(started_at) < STEP);
+    assert_eq!(seen.len(), 0);
 }
 
-async fn c51_a_request_to_stop_does_not_interrupt_the_work_at_hand<R: Runtime>(bench: Bench<R>) {
-    let done = Ledger::default();
-    let told = done.clone();
+async fn exit_request_does_not_interrupt_current_work(bench: Bench) {
+    let done = SharedLog::default();
+    let writer = done.clone();
     let spec = ProcessSpec::new("worker").trap_exit(true);
     let worker = bench.start(spec, |context| async move {
         context.runtime().sleep(10 * SECOND).await;
-        told.write(context.runtime().now());
+        writer.write(context.runtime().now());
         context.exit_requested().await
     });
-    let began = bench.now();
-    bench.pass(SECOND).await;
+    let started_at = bench.now();
+    bench.sleep(SECOND).await;
     bench.node().exit(worker, &ExitReason::SHUTDOWN);
-    same(&bench, &bench.exit_of(worker).await, &ExitReason::SHUTDOWN);
-    let took = done.take_one().since(began);
+    assert_eq!(bench.exit_of(worker).await, ExitReason::SHUTDOWN);
+    let took = done.take_one().since(started_at);
     assert!(took >= 10 * SECOND && took < 10 * SECOND + STEP, "{took:?}");
 }
 
 /// Handles one order per second until it receives an exit request, then drains its mailbox.
-async fn drain<R: Runtime>(
-    context: Context<R>,
-    addresses: Ledger<Address<Order>>,
-    handled: Ledger<u32>,
+async fn drain(
+    context: Context,
+    addresses: SharedLog<Address<Order>>,
+    handled: SharedLog<u32>,
 ) -> ExitReason {
     let (address, mut mailbox) = context.mailbox(3, FullPolicy::Wait);
     addresses.write(address);
@@ -174,43 +176,41 @@ async fn drain<R: Runtime>(
     }
 }
 
-async fn c52_a_graceful_stop_handles_what_is_queued_and_refuses_the_rest<R: Runtime>(
-    bench: Bench<R>,
-) {
-    let (addresses, handled) = (Ledger::default(), Ledger::default());
-    let (handed, told) = (addresses.clone(), handled.clone());
-    let body = move |context| drain(context, handed.clone(), told.clone());
+async fn graceful_stop_drains_the_queue_and_rejects_new_messages(bench: Bench) {
+    let (addresses, handled) = (SharedLog::default(), SharedLog::default());
+    let (handed, writer) = (addresses.clone(), handled.clone());
+    let body = move |context| drain(context, handed.clone(), writer.clone());
     let child = ChildSpec::worker("a", body)
         .trap_exit(true)
         .shutdown(ShutdownPolicy::Timeout(10 * SECOND));
     let top = bench
         .supervise(SupervisorSpec::new(Strategy::OneForOne).child(child))
         .await;
-    bench.quiet().await;
+    bench.settle().await;
     let address: Address<Order> = addresses.take_one();
     let limit = 5 * SECOND;
-    let answer = address
+    let result = address
         .call(bench.node().runtime(), limit, Order::Ask)
         .await;
-    assert!(matches!(answer, Ok(7)), "{answer:?}");
+    assert!(matches!(result, Ok(7)), "{result:?}");
 
     // One is being handled, three are queued, and one waits for room.
     for number in 1..=4 {
         address.send(Order::Work(number)).await.expect("it is open");
     }
-    let (waiting, refused) = (address.clone(), Ledger::default());
-    let told = refused.clone();
+    let (waiting, rejected) = (address.clone(), SharedLog::default());
+    let writer = rejected.clone();
     let sender = bench.start(ProcessSpec::new("sender"), |_| async move {
-        told.write(waiting.send(Order::Work(5)).await);
+        writer.write(waiting.send(Order::Work(5)).await);
     });
-    bench.pass(SECOND / 2).await;
+    bench.sleep(SECOND / 2).await;
     let mark = bench.mark();
-    same(&bench, &refused.len(), &0);
+    assert_eq!(rejected.len(), 0);
     bench.node().exit(child_of(&bench), &ExitReason::SHUTDOWN);
 
     // The request is seen when the work at hand is done.
     bench.exit_of(sender).await;
-    let sent = refused.take_one();
+    let sent = rejected.take_one();
     assert!(matches!(sent, Err(DeliveryError::Closed(Order::Work(5)))));
     let late = address.try_send(Order::Work(6));
     assert!(matches!(late, Err(DeliveryError::Closed(Order::Work(6)))));
@@ -219,16 +219,16 @@ async fn c52_a_graceful_stop_handles_what_is_queued_and_refuses_the_rest<R: Runt
         .await;
     assert!(matches!(late, Err(CallError::Closed(Order::Ask(_)))));
     assert!(address.is_closed());
-    same(&bench, &handled.take(), &vec![1]);
+    assert_eq!(handled.take(), [1]);
     bench
-        .told(top.id(), mark, &["exit a: shutdown", "start a"])
+        .assert_log(top.id(), mark, &["exit a: shutdown", "start a"])
         .await;
-    same(&bench, &handled.take(), &vec![2, 3, 4]);
+    assert_eq!(handled.take(), [2, 3, 4]);
 }
 
 /// The process of the only child that runs.
-fn child_of<R: Runtime>(bench: &Bench<R>) -> ProcessId {
-    let living = bench.living();
+fn child_of(bench: &Bench) -> ProcessId {
+    let living = bench.live_processes();
     let child = living.into_iter().find(|process| {
         let path = bench.node().path(*process);
         path.is_some_and(|path| &*path == "top/a")
@@ -238,12 +238,9 @@ fn child_of<R: Runtime>(bench: &Bench<R>) -> ProcessId {
 
 /// Returns a child that handles numbers from a durable mailbox. 13 kills it and 100 blocks
 /// it forever.
-fn handler<R: Runtime>(
-    orders: DurableMailbox<u32>,
-    handled: &Ledger<(ProcessId, u32)>,
-) -> ChildSpec<R> {
+fn handler(orders: DurableMailbox<u32>, handled: &SharedLog<(ProcessId, u32)>) -> ChildSpec {
     let (orders, handled) = (Arc::new(orders), handled.clone());
-    ChildSpec::worker("a", move |context: Context<R>| {
+    ChildSpec::worker("a", move |context: Context| {
         let (orders, handled) = (orders.clone(), handled.clone());
         async move {
             let mut mailbox = orders.lend(&context)?;
@@ -259,15 +256,13 @@ fn handler<R: Runtime>(
     })
 }
 
-async fn c56_messages_survive_the_crash_of_their_receiver_except_the_poisonous_one<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn durable_mailbox_loses_only_the_message_that_caused_the_crash(bench: Bench) {
     for strategy in [
         Strategy::OneForOne,
         Strategy::OneForAll,
         Strategy::RestForOne,
     ] {
-        let handled = Ledger::default();
+        let handled = SharedLog::default();
         let orders = DurableMailbox::new(16, FullPolicy::Reject);
         let address = orders.address();
         let spec = SupervisorSpec::new(strategy)
@@ -275,28 +270,28 @@ async fn c56_messages_survive_the_crash_of_their_receiver_except_the_poisonous_o
             .child(handler(orders, &handled))
             .child(bench.worker("b"));
         let top = bench.supervise(spec).await;
-        bench.quiet().await;
+        bench.settle().await;
         let first = child_of(&bench);
         for order in [1, 2, 13, 4, 13, 6] {
             address.try_send(order).expect("there is room");
         }
-        bench.quiet().await;
+        bench.settle().await;
         address.try_send(7).expect("there is room");
-        bench.quiet().await;
+        bench.settle().await;
         let lines = handled.take();
         let orders: Vec<_> = lines.iter().map(|(_, order)| *order).collect();
-        same(&bench, &orders, &vec![1, 2, 4, 6, 7]);
+        assert_eq!(orders, [1, 2, 4, 6, 7]);
         // Three incarnations: each poisonous message ended one.
         let (second, third) = (lines[2].0, lines[3].0);
         let by: Vec<_> = lines.iter().map(|(process, _)| *process).collect();
-        same(&bench, &by, &vec![first, first, second, third, third]);
+        assert_eq!(by, [first, first, second, third, third]);
         assert!(first < second && second < third);
         top.stop(LONG).await.expect("it stops");
     }
 }
 
-async fn c56_messages_survive_a_kill_and_arrive_while_nobody_receives<R: Runtime>(bench: Bench<R>) {
-    let handled = Ledger::default();
+async fn durable_mailbox_survives_a_kill_and_accepts_messages_in_backoff(bench: Bench) {
+    let handled = SharedLog::default();
     let orders = DurableMailbox::new(16, FullPolicy::Reject);
     let address = orders.address();
     let spec = SupervisorSpec::new(Strategy::OneForOne)
@@ -304,33 +299,31 @@ async fn c56_messages_survive_a_kill_and_arrive_while_nobody_receives<R: Runtime
         .backoff(LONG_BACKOFF)
         .child(handler(orders, &handled));
     let top = bench.supervise(spec).await;
-    bench.quiet().await;
+    bench.settle().await;
     let first = child_of(&bench);
     address.try_send(100).expect("there is room");
     address.try_send(1).expect("there is room");
-    bench.quiet().await;
+    bench.settle().await;
     let mark = bench.mark();
     bench.node().kill(first);
-    bench.told(top.id(), mark, &["exit a: killed"]).await;
+    bench.assert_log(top.id(), mark, &["exit a: killed"]).await;
     address.try_send(2).expect("nobody need be there");
-    bench.pass(LONG).await;
+    bench.sleep(LONG).await;
     bench
-        .told(top.id(), mark, &["exit a: killed", "start a"])
+        .assert_log(top.id(), mark, &["exit a: killed", "start a"])
         .await;
     let second = child_of(&bench);
-    same(&bench, &handled.take(), &vec![(second, 1), (second, 2)]);
+    assert_eq!(handled.take(), [(second, 1), (second, 2)]);
 }
 
 /// Returns a durable mailbox that records undelivered messages.
-fn durable(undelivered: &Ledger<Vec<u32>>) -> DurableMailbox<u32> {
-    let told = undelivered.clone();
-    DurableMailbox::new(16, FullPolicy::Reject).on_undelivered(move |left| told.write(left))
+fn durable(undelivered: &SharedLog<Vec<u32>>) -> DurableMailbox<u32> {
+    let writer = undelivered.clone();
+    DurableMailbox::new(16, FullPolicy::Reject).on_undelivered(move |left| writer.write(left))
 }
 
-async fn c57_undelivered_messages_are_given_up_once_with_the_supervisor<R: Runtime>(
-    bench: Bench<R>,
-) {
-    let (handled, undelivered) = (Ledger::default(), Ledger::default());
+async fn undelivered_messages_are_reported_once_when_the_supervisor_exits(bench: Bench) {
+    let (handled, undelivered) = (SharedLog::default(), SharedLog::default());
     let orders = durable(&undelivered);
     let address = orders.address();
     let spec = SupervisorSpec::new(Strategy::OneForOne)
@@ -339,29 +332,27 @@ async fn c57_undelivered_messages_are_given_up_once_with_the_supervisor<R: Runti
     let top = bench.supervise(spec).await;
     address.try_send(13).expect("there is room");
     address.try_send(1).expect("there is room");
-    bench.quiet().await;
+    bench.settle().await;
     // A restart discards no messages.
-    same(&bench, &handled.take().len(), &1);
-    same(&bench, &undelivered.len(), &0);
+    assert_eq!(handled.take().len(), 1);
+    assert_eq!(undelivered.len(), 0);
 
     for order in [13, 2, 3] {
         address.try_send(order).expect("there is room");
     }
     let reason = bench.exit_of(top.id()).await;
-    same(&bench, &reason, &ExitReason::SHUTDOWN);
-    same(&bench, &undelivered.take(), &vec![vec![2, 3]]);
-    same(&bench, &handled.take(), &Vec::new());
+    assert_eq!(reason, ExitReason::SHUTDOWN);
+    assert_eq!(undelivered.take(), [vec![2, 3]]);
+    assert_eq!(handled.take(), []);
     let late = address.try_send(4);
     assert!(matches!(late, Err(DeliveryError::Closed(4))), "{late:?}");
     drop(address);
-    bench.quiet().await;
-    same(&bench, &undelivered.len(), &0);
+    bench.settle().await;
+    assert_eq!(undelivered.len(), 0);
 }
 
-async fn c57_messages_of_a_child_given_up_alone_wait_until_its_spec_is_deleted<R: Runtime>(
-    bench: Bench<R>,
-) {
-    let (handled, undelivered) = (Ledger::default(), Ledger::default());
+async fn messages_of_an_abandoned_child_are_kept_until_its_spec_is_deleted(bench: Bench) {
+    let (handled, undelivered) = (SharedLog::default(), SharedLog::default());
     let orders = durable(&undelivered);
     let address = orders.address();
     let limit = RestartLimit {
@@ -375,22 +366,22 @@ async fn c57_messages_of_a_child_given_up_alone_wait_until_its_spec_is_deleted<R
     for order in [13, 1, 13, 2] {
         address.try_send(order).expect("there is room");
     }
-    bench.quiet().await;
+    bench.settle().await;
     // It can still be restarted, so no messages are discarded.
-    same(&bench, &handled.take(), &Vec::new());
-    same(&bench, &undelivered.len(), &0);
+    assert_eq!(handled.take(), []);
+    assert_eq!(undelivered.len(), 0);
     let again = top.restart_child("a").await.expect("it starts").process;
-    bench.quiet().await;
-    same(&bench, &handled.take(), &vec![(again, 1)]);
-    same(&bench, &undelivered.len(), &0);
+    bench.settle().await;
+    assert_eq!(handled.take(), [(again, 1)]);
+    assert_eq!(undelivered.len(), 0);
 
-    same(&bench, &top.delete_child("a").await, &Ok(()));
-    bench.quiet().await;
-    same(&bench, &undelivered.take(), &vec![vec![2]]);
+    assert_eq!(top.delete_child("a").await, Ok(()));
+    bench.settle().await;
+    assert_eq!(undelivered.take(), [vec![2]]);
 }
 
-async fn c57_messages_of_a_temporary_child_are_given_up_with_it<R: Runtime>(bench: Bench<R>) {
-    let (handled, undelivered) = (Ledger::default(), Ledger::default());
+async fn undelivered_messages_are_reported_when_a_temporary_child_exits(bench: Bench) {
+    let (handled, undelivered) = (SharedLog::default(), SharedLog::default());
     let orders = durable(&undelivered);
     let address = orders.address();
     let child = handler(orders, &handled).restart(Restart::Temporary);
@@ -400,12 +391,12 @@ async fn c57_messages_of_a_temporary_child_are_given_up_with_it<R: Runtime>(benc
         address.try_send(order).expect("there is room");
     }
     bench
-        .told(
+        .assert_log(
             top.id(),
             Mark::default(),
             &["start a", "exit a: panic: poison"],
         )
         .await;
-    same(&bench, &handled.take().len(), &1);
-    same(&bench, &undelivered.take(), &vec![vec![2]]);
+    assert_eq!(handled.take().len(), 1);
+    assert_eq!(undelivered.take(), [vec![2]]);
 }

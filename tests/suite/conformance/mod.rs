@@ -1,32 +1,29 @@
 //! Conformance cases, restated from the test suites of comparable systems such as
 //! Erlang/OTP and etcd.
 //!
-//! Each case is named after its ID (`c12_…`) and is generic over the runtime. [`cases!`]
-//! runs it twice: on tokio with paused time, and in simulation under several schedules with
-//! all standard checkers. Cases therefore wait for events, never for real time. Some also
-//! run on several threads ([`cases_on_threads!`]).
+//! A case is an async function over `AnyRuntime`. [`cases!`] runs it twice: on tokio with
+//! paused time, and in simulation under several schedules with all standard checkers. Cases
+//! therefore wait for events, never for real time. Some also run on several threads
+//! ([`cases_on_threads!`]). A case that no macro lists is reported as dead code.
 
 mod backoff;
 mod boot;
 mod cluster;
 mod coordination;
-mod coverage;
 mod dynamic;
-mod endings;
-mod grid;
+mod exit_signals;
 mod harness;
 mod hooks;
 mod intensity;
 mod introspection;
 mod membership;
 mod membership_handle;
+mod membership_incarnations;
 mod membership_on_tokio;
-mod membership_splits;
-mod membership_starts;
+mod membership_partitions;
 mod membership_traffic;
 mod messages;
 mod nesting;
-mod notices;
 mod process;
 mod registry;
 mod requests;
@@ -34,13 +31,13 @@ mod restarts;
 mod scale;
 mod shutdown;
 mod significance;
-mod sources;
 mod specs;
 mod starts;
 mod strategies;
 mod task_streams;
 mod task_waits;
 mod tasks;
+mod termination;
 mod upgrades;
 
 use harness::{Bench, cases, cases_on_threads};

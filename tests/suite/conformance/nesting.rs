@@ -2,27 +2,26 @@
 
 use steadfast::event::SupervisionEvent;
 use steadfast::process::{ExitReason, ProcessId, ProcessSpec};
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{
     AutoShutdown, ChildSpec, ChildStatus, Restart, SpecError, StartChildError, StartError,
     Strategy, Supervisor, SupervisorInit, SupervisorRef, SupervisorSpec,
 };
 
-use super::harness::{Cue, Fact, LONG, Ledger, Mark, Opening, STOP_LIMIT, same};
+use super::harness::{Command, JournalEntry, LONG, Mark, OnStart, STOP_LIMIT, SharedLog};
 use super::{Bench, cases};
 
 cases! {
-    c74_a_child_stopped_on_request_starts_again_with_its_group,
-    c76_an_outer_supervisor_follows_a_significant_inner_one,
-    c76_an_outer_supervisor_stays_when_an_insignificant_inner_one_shuts_down,
-    c76_a_permanent_inner_supervisor_that_shuts_down_is_restarted,
-    c79_a_supervisor_whose_init_answers_ignore_is_not_there,
-    c79_a_supervisor_with_a_wrong_spec_says_what_is_wrong,
-    c79_a_supervisor_whose_init_panics_tells_the_text,
-    c79_a_nested_supervisor_that_does_not_come_up_is_a_failed_child,
+    terminated_child_restarts_with_its_group,
+    significant_inner_supervisor_shuts_down_the_outer_one,
+    insignificant_inner_supervisor_leaves_the_outer_one_running,
+    permanent_inner_supervisor_restarts_after_auto_shutdown,
+    init_that_returns_ignore_starts_no_supervisor,
+    invalid_spec_or_failed_child_is_returned_without_a_signal,
+    init_panic_is_returned_with_its_message,
+    nested_supervisor_that_cannot_start_is_a_failed_child,
 }
 
-async fn c74_a_child_stopped_on_request_starts_again_with_its_group<R: Runtime>(bench: Bench<R>) {
+async fn terminated_child_restarts_with_its_group(bench: Bench) {
     for restart in [Restart::Transient, Restart::Permanent] {
         let spec = || {
             [
@@ -31,7 +30,7 @@ async fn c74_a_child_stopped_on_request_starts_again_with_its_group<R: Runtime>(
                 bench.worker("c").restart(restart),
             ]
         };
-        for (strategy, story) in [
+        for (strategy, expected) in [
             (
                 Strategy::OneForAll,
                 &["exit b: panic: boom", "start a", "start b", "start c"][..],
@@ -46,23 +45,23 @@ async fn c74_a_child_stopped_on_request_starts_again_with_its_group<R: Runtime>(
             let empty = SupervisorSpec::new(strategy).intensity(100, LONG);
             let spec = children.fold(empty, SupervisorSpec::child);
             let top = bench.supervise(spec).await;
-            same(&bench, &top.terminate_child("a").await, &Ok(()));
-            same(&bench, &top.terminate_child("c").await, &Ok(()));
+            assert_eq!(top.terminate_child("a").await, Ok(()));
+            assert_eq!(top.terminate_child("c").await, Ok(()));
             let mark = bench.mark();
-            bench.cue("b", Cue::Panic("boom"));
-            bench.told(top.id(), mark, story).await;
+            bench.command("b", Command::Panic("boom"));
+            bench.assert_log(top.id(), mark, expected).await;
             let stopped = top.stop(STOP_LIMIT).await;
-            same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+            assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
         }
     }
 }
 
 /// A supervisor over one that shuts down with its child `a`, and over `b`.
-async fn two_levels<R: Runtime>(
-    bench: &Bench<R>,
-    change: impl FnOnce(ChildSpec<R>) -> ChildSpec<R>,
+async fn two_levels(
+    bench: &Bench,
+    change: impl FnOnce(ChildSpec) -> ChildSpec,
     auto_shutdown: AutoShutdown,
-) -> SupervisorRef<R> {
+) -> SupervisorRef {
     let a = bench.worker("a").restart(Restart::Transient);
     let inner = SupervisorSpec::new(Strategy::OneForOne)
         .auto_shutdown(AutoShutdown::AnySignificant)
@@ -76,143 +75,137 @@ async fn two_levels<R: Runtime>(
 }
 
 /// Which supervisors decided to shut down since `mark`, in order.
-fn decided<R: Runtime>(bench: &Bench<R>, mark: Mark) -> Vec<ProcessId> {
-    bench.since(mark, |facts| {
-        let events = facts.iter().filter_map(Fact::supervision);
-        let decided = events.filter_map(|event| {
+fn auto_shutdowns(bench: &Bench, mark: Mark) -> Vec<ProcessId> {
+    bench.since(mark, |entries| {
+        let events = entries.iter().filter_map(JournalEntry::supervision);
+        let auto_shutdowns = events.filter_map(|event| {
             let SupervisionEvent::AutoShutdown { supervisor, .. } = event else {
                 return None;
             };
             Some(*supervisor)
         });
-        decided.collect()
+        auto_shutdowns.collect()
     })
 }
 
-async fn c76_an_outer_supervisor_follows_a_significant_inner_one<R: Runtime>(bench: Bench<R>) {
+async fn significant_inner_supervisor_shuts_down_the_outer_one(bench: Bench) {
     for restart in [Restart::Transient, Restart::Temporary] {
         for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
-            let change = |inner: ChildSpec<R>| inner.restart(restart).significant(true);
+            let change = |inner: ChildSpec| inner.restart(restart).significant(true);
             let top = two_levels(&bench, change, auto_shutdown).await;
             let inner = top.child_supervisor("inner").await.expect("it runs");
             let mark = bench.mark();
-            bench.cue("a", Cue::End(ExitReason::Normal));
-            same(
-                &bench,
-                &bench.exit_of(top.id()).await,
-                &ExitReason::SHUTDOWN,
-            );
-            let story = ["exit inner: shutdown", "exit b: shutdown"];
-            bench.told(top.id(), mark, &story).await;
-            let story = ["exit a: normal", "exit a2: shutdown"];
-            bench.told(inner.id(), mark, &story).await;
-            same(&bench, &decided(&bench, mark), &vec![inner.id(), top.id()]);
+            bench.command("a", Command::Exit(ExitReason::Normal));
+            assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
+            let expected = ["exit inner: shutdown", "exit b: shutdown"];
+            bench.assert_log(top.id(), mark, &expected).await;
+            let expected = ["exit a: normal", "exit a2: shutdown"];
+            bench.assert_log(inner.id(), mark, &expected).await;
+            assert_eq!(auto_shutdowns(&bench, mark), [inner.id(), top.id()]);
         }
     }
 }
 
-async fn c76_an_outer_supervisor_stays_when_an_insignificant_inner_one_shuts_down<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn insignificant_inner_supervisor_leaves_the_outer_one_running(bench: Bench) {
     for auto_shutdown in [
         AutoShutdown::Never,
         AutoShutdown::AnySignificant,
         AutoShutdown::AllSignificant,
     ] {
-        let change = |inner: ChildSpec<R>| inner.restart(Restart::Transient);
+        let change = |inner: ChildSpec| inner.restart(Restart::Transient);
         let top = two_levels(&bench, change, auto_shutdown).await;
         let inner = top.child_supervisor("inner").await.expect("it runs");
         let mark = bench.mark();
-        bench.cue("a", Cue::End(ExitReason::Normal));
-        bench.told(top.id(), mark, &["exit inner: shutdown"]).await;
-        same(&bench, &decided(&bench, mark), &vec![inner.id()]);
+        bench.command("a", Command::Exit(ExitReason::Normal));
+        bench
+            .assert_log(top.id(), mark, &["exit inner: shutdown"])
+            .await;
+        assert_eq!(auto_shutdowns(&bench, mark), [inner.id()]);
         let status = top.which_child("inner").await.map(|child| child.status);
-        same(&bench, &status, &Ok(ChildStatus::Stopped));
+        assert_eq!(status, Ok(ChildStatus::Stopped));
         let stopped = top.stop(STOP_LIMIT).await;
-        same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+        assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
     }
 }
 
-async fn c76_a_permanent_inner_supervisor_that_shuts_down_is_restarted<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn permanent_inner_supervisor_restarts_after_auto_shutdown(bench: Bench) {
     let top = two_levels(&bench, |inner| inner, AutoShutdown::AnySignificant).await;
     let mark = bench.mark();
-    bench.cue("a", Cue::End(ExitReason::Normal));
+    bench.command("a", Command::Exit(ExitReason::Normal));
     bench
-        .told(top.id(), mark, &["exit inner: shutdown", "start inner"])
+        .assert_log(top.id(), mark, &["exit inner: shutdown", "start inner"])
         .await;
     let inner = top.child_supervisor("inner").await.expect("it runs");
-    bench.told(inner.id(), mark, &["start a", "start a2"]).await;
+    bench
+        .assert_log(inner.id(), mark, &["start a", "start a2"])
+        .await;
 }
 
 /// Starts a supervisor from a process that traps exits, checks the signals that it
 /// received, and returns the start error.
-async fn start_from_a_process<R: Runtime>(
-    bench: &Bench<R>,
-    init: impl FnOnce() -> SupervisorInit<R> + Send + 'static,
+async fn start_from_a_process(
+    bench: &Bench,
+    init: impl FnOnce() -> SupervisorInit + Send + 'static,
 ) -> Option<StartError> {
-    let (answers, settled) = (Ledger::default(), bench.clone());
-    let told = answers.clone();
+    let (results, settled) = (SharedLog::default(), bench.clone());
+    let writer = results.clone();
     let spec = ProcessSpec::new("caller").trap_exit(true);
     let caller = bench.start(spec, |context| async move {
         let started = Supervisor::start_with(context.node(), "top", init).await;
-        told.write(started.err());
-        settled.quiet().await;
+        writer.write(started.err());
+        settled.settle().await;
         assert_eq!(context.try_signal(), None);
     });
-    same(bench, &bench.exit_of(caller).await, &ExitReason::Normal);
-    same(bench, &bench.node().process_count(), &0);
-    answers.take_one()
+    assert_eq!(bench.exit_of(caller).await, ExitReason::Normal);
+    assert_eq!(bench.node().process_count(), 0);
+    results.take_one()
 }
 
-async fn c79_a_supervisor_whose_init_answers_ignore_is_not_there<R: Runtime>(bench: Bench<R>) {
-    let answer = start_from_a_process(&bench, || SupervisorInit::Ignore).await;
-    same(&bench, &answer, &Some(StartError::Ignored));
+async fn init_that_returns_ignore_starts_no_supervisor(bench: Bench) {
+    let result = start_from_a_process(&bench, || SupervisorInit::Ignore).await;
+    assert_eq!(result, Some(StartError::Ignored));
     let ends = bench.exits(Mark::default());
-    same(&bench, &ends[0].1, &ExitReason::Normal);
-    same(&bench, &bench.incidents(Mark::default()), &Vec::new());
+    assert_eq!(ends[0].1, ExitReason::Normal);
+    assert_eq!(bench.incidents(Mark::default()), []);
 }
 
-async fn c79_a_supervisor_with_a_wrong_spec_says_what_is_wrong<R: Runtime>(bench: Bench<R>) {
+async fn invalid_spec_or_failed_child_is_returned_without_a_signal(bench: Bench) {
     let twin = bench.worker("a");
     let init = move || {
         let spec = SupervisorSpec::new(Strategy::OneForOne).child(twin.clone());
         spec.child(twin).into()
     };
-    let answer = start_from_a_process(&bench, init).await;
+    let result = start_from_a_process(&bench, init).await;
     let error = SpecError::DuplicateId { child: "a".into() };
-    same(&bench, &answer, &Some(StartError::Invalid(error)));
+    assert_eq!(result, Some(StartError::Invalid(error)));
 
     // A failing child is also returned as an error, without a signal.
-    bench.next_openings("b", [Opening::Fail("no")]);
+    bench.script_starts("b", [OnStart::Fail("no")]);
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("a"))
         .child(bench.worker("b"));
-    let answer = start_from_a_process(&bench, move || spec.into()).await;
+    let result = start_from_a_process(&bench, move || spec.into()).await;
     let error = StartError::ChildFailed {
         child: "b".into(),
         reason: ExitReason::failed("no"),
     };
-    same(&bench, &answer, &Some(error));
+    assert_eq!(result, Some(error));
 }
 
-async fn c79_a_supervisor_whose_init_panics_tells_the_text<R: Runtime>(bench: Bench<R>) {
-    let answer = start_from_a_process(&bench, || panic!("no plan")).await;
+async fn init_panic_is_returned_with_its_message(bench: Bench) {
+    let result = start_from_a_process(&bench, || panic!("no plan")).await;
     let reason = ExitReason::Panic("no plan".into());
-    same(&bench, &answer, &Some(StartError::Exited(reason)));
+    assert_eq!(result, Some(StartError::Exited(reason)));
 }
 
-async fn c79_a_nested_supervisor_that_does_not_come_up_is_a_failed_child<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn nested_supervisor_that_cannot_start_is_a_failed_child(bench: Bench) {
     let top = bench
         .supervise(SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a")))
         .await;
-    let before = bench.living();
+    let before = bench.live_processes();
     let ignoring = ChildSpec::supervisor_with("inner", || SupervisorInit::Ignore);
     let ignored = top.start_child(ignoring.restart(Restart::Temporary)).await;
-    same(&bench, &ignored.err(), &Some(StartChildError::Ignored));
+    assert_eq!(ignored.err(), Some(StartChildError::Ignored));
 
     let nameless = bench.worker("");
     let wrong = ChildSpec::supervisor_with("inner", move || {
@@ -221,15 +214,15 @@ async fn c79_a_nested_supervisor_that_does_not_come_up_is_a_failed_child<R: Runt
     });
     let failed = top.start_child(wrong).await.err();
     let reason = ExitReason::error(&StartError::Invalid(SpecError::MissingId));
-    same(&bench, &failed, &Some(StartChildError::Failed(reason)));
+    assert_eq!(failed, Some(StartChildError::Failed(reason)));
 
     let panicking = ChildSpec::supervisor_with("inner", || panic!("no plan"));
     let failed = top.start_child(panicking).await.err();
     let reason = ExitReason::Panic("no plan".into());
-    same(&bench, &failed, &Some(StartChildError::Failed(reason)));
+    assert_eq!(failed, Some(StartChildError::Failed(reason)));
 
-    bench.quiet().await;
-    same(&bench, &bench.living(), &before);
-    let count = top.count_children().await.expect("it answers");
-    same(&bench, &count.specs, &1);
+    bench.settle().await;
+    assert_eq!(bench.live_processes(), before);
+    let count = top.count_children().await.expect("the supervisor responds");
+    assert_eq!(count.specs, 1);
 }

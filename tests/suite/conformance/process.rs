@@ -4,32 +4,31 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason, FullPolicy, ProcessSpec, Signal, mailbox};
-use steadfast::runtime::Runtime;
 
-use super::harness::{Cue, Manner, same};
+use super::harness::{Command, OnStop};
 use super::{Bench, cases};
 
 cases! {
-    c50_a_monitor_gives_one_down_with_the_reason,
-    c50_a_withdrawn_monitor_gives_no_down,
-    c50_a_monitor_of_a_dead_process_gives_down_at_once,
-    a_panic_before_the_first_step_is_the_end_of_the_process_alone,
-    a_repeated_request_to_exit_waits_once,
-    time_stands_still_while_anything_can_run,
+    monitor_delivers_one_down_signal_with_the_reason,
+    cancelled_monitor_delivers_no_signal,
+    monitor_of_a_dead_process_fires_immediately,
+    panic_before_first_poll_exits_only_that_process,
+    duplicate_exit_requests_are_coalesced,
+    time_advances_only_when_all_tasks_are_idle,
 }
 
 /// Starts a scripted child without a supervisor.
-fn player<R: Runtime>(bench: &Bench<R>, name: &'static str) -> steadfast::process::ProcessId {
+fn scripted(bench: &Bench, name: &'static str) -> steadfast::process::ProcessId {
     let control = bench.control().clone();
-    let body = |context| control.play(name.into(), Manner::Plain, context);
+    let body = |context| control.run_child(name.into(), OnStop::Untrapped, context);
     let process = bench.node().start(ProcessSpec::new(name), body);
-    process.expect("the node takes processes")
+    process.expect("the node is running")
 }
 
 /// The signals that a watcher has received.
 type Received = Arc<Mutex<Vec<Signal>>>;
 
-async fn collect<R: Runtime>(context: Context<R>, received: Received) -> ExitReason {
+async fn collect(context: Context, received: Received) -> ExitReason {
     loop {
         let signal = context.signal().await;
         received.lock().expect("no holder panics").push(signal);
@@ -37,18 +36,15 @@ async fn collect<R: Runtime>(context: Context<R>, received: Received) -> ExitRea
 }
 
 /// Starts a process that does `first` and then collects signals for ever.
-fn watcher<R: Runtime>(
-    bench: &Bench<R>,
-    first: impl FnOnce(&Context<R>) + Send + 'static,
-) -> Received {
+fn watcher(bench: &Bench, first: impl FnOnce(&Context) + Send + 'static) -> Received {
     let received = Received::default();
     let collected = received.clone();
-    let body = |context: Context<R>| async move {
+    let body = |context: Context| async move {
         first(&context);
         collect(context, collected).await
     };
     let started = bench.node().start(ProcessSpec::new("watcher"), body);
-    started.expect("the node takes processes");
+    started.expect("the node is running");
     received
 }
 
@@ -61,58 +57,56 @@ fn downs(received: &Received) -> Vec<ExitReason> {
     reasons.collect()
 }
 
-async fn c50_a_monitor_gives_one_down_with_the_reason<R: Runtime>(bench: Bench<R>) {
-    let target = player(&bench, "target");
+async fn monitor_delivers_one_down_signal_with_the_reason(bench: Bench) {
+    let target = scripted(&bench, "target");
     let received = watcher(&bench, move |context| {
         context.monitor(target);
     });
-    bench.quiet().await;
-    bench.cue("target", Cue::Panic("boom"));
+    bench.settle().await;
+    bench.command("target", Command::Panic("boom"));
     let reason = bench.exit_of(target).await;
-    same(&bench, &reason, &ExitReason::Panic("boom".into()));
-    bench.quiet().await;
-    same(&bench, &downs(&received), &vec![reason]);
+    assert_eq!(reason, ExitReason::Panic("boom".into()));
+    bench.settle().await;
+    assert_eq!(downs(&received), [reason]);
 }
 
-async fn c50_a_withdrawn_monitor_gives_no_down<R: Runtime>(bench: Bench<R>) {
-    let target = player(&bench, "target");
+async fn cancelled_monitor_delivers_no_signal(bench: Bench) {
+    let target = scripted(&bench, "target");
     let received = watcher(&bench, move |context| {
         let kept = context.monitor(target);
         context.demonitor(kept);
     });
-    bench.quiet().await;
-    bench.cue("target", Cue::End(ExitReason::Normal));
+    bench.settle().await;
+    bench.command("target", Command::Exit(ExitReason::Normal));
     bench.exit_of(target).await;
-    bench.quiet().await;
-    same(&bench, &downs(&received), &vec![]);
+    bench.settle().await;
+    assert_eq!(downs(&received), []);
 }
 
-async fn c50_a_monitor_of_a_dead_process_gives_down_at_once<R: Runtime>(bench: Bench<R>) {
-    let target = player(&bench, "target");
-    bench.cue("target", Cue::End(ExitReason::Normal));
+async fn monitor_of_a_dead_process_fires_immediately(bench: Bench) {
+    let target = scripted(&bench, "target");
+    bench.command("target", Command::Exit(ExitReason::Normal));
     bench.exit_of(target).await;
     let received = watcher(&bench, move |context| {
         context.monitor(target);
     });
-    bench.quiet().await;
-    same(&bench, &downs(&received), &vec![ExitReason::NoProcess]);
+    bench.settle().await;
+    assert_eq!(downs(&received), [ExitReason::NoProcess]);
 }
 
-async fn a_panic_before_the_first_step_is_the_end_of_the_process_alone<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn panic_before_first_poll_exits_only_that_process(bench: Bench) {
     /// Panics when it is called rather than when it is run.
-    fn body<R: Runtime>(_: Context<R>) -> std::future::Pending<()> {
+    fn body(_: Context) -> std::future::Pending<()> {
         panic!("no body")
     }
     let panicked = ExitReason::Panic("no body".into());
     let root = bench.node().start(ProcessSpec::new("root"), body);
-    let root = root.expect("the node takes processes");
-    same(&bench, &bench.exit_of(root).await, &panicked);
+    let root = root.expect("the node is running");
+    assert_eq!(bench.exit_of(root).await, panicked);
 
-    let told = Received::default();
-    let signals = told.clone();
-    let parent = |context: Context<R>| async move {
+    let writer = Received::default();
+    let signals = writer.clone();
+    let parent = |context: Context| async move {
         let child = context.spawn_child(ProcessSpec::new("child"), body);
         let child = child.expect("the parent lives");
         let signal = context.signal().await;
@@ -120,67 +114,63 @@ async fn a_panic_before_the_first_step_is_the_end_of_the_process_alone<R: Runtim
         ExitReason::failed(child.to_string())
     };
     let parent = bench.node().start(ProcessSpec::new("parent"), parent);
-    let parent = parent.expect("the node takes processes");
+    let parent = parent.expect("the node is running");
     let ended = bench.exit_of(parent).await;
     assert!(matches!(ended, ExitReason::Error(_)), "{ended}");
-    let signals = told.lock().expect("no holder panics").clone();
+    let signals = writer.lock().expect("no holder panics").clone();
     let [Signal::ChildExited { reason, .. }] = &signals[..] else {
         panic!("{signals:?}");
     };
-    same(&bench, reason, &panicked);
-    same(&bench, &bench.node().process_count(), &0);
+    assert_eq!(*reason, panicked);
+    assert_eq!(bench.node().process_count(), 0);
 }
 
-async fn a_repeated_request_to_exit_waits_once<R: Runtime>(bench: Bench<R>) {
+async fn duplicate_exit_requests_are_coalesced(bench: Bench) {
     let received = Received::default();
     let collected = received.clone();
     let (gate, mut opens) = mailbox(1, FullPolicy::Reject);
-    let busy = |context: Context<R>| async move {
+    let busy = |context: Context| async move {
         opens.receive().await;
         collect(context, collected).await
     };
     let spec = ProcessSpec::new("busy").trap_exit(true);
     let busy = bench.node().start(spec, busy);
-    let busy = busy.expect("the node takes processes");
+    let busy = busy.expect("the node is running");
     let (first, second) = (ExitReason::SHUTDOWN, ExitReason::failed("again"));
     for reason in [&first, &second, &first, &second, &first] {
         bench.node().exit(busy, reason);
     }
     gate.try_send(()).expect("there is room");
-    bench.quiet().await;
+    bench.settle().await;
     let request = |reason: &ExitReason| Signal::Exit {
         from: None,
         reason: reason.clone(),
         linked: false,
     };
     let waited = received.lock().expect("no holder panics").clone();
-    same(&bench, &waited, &vec![request(&first), request(&second)]);
+    assert_eq!(waited, [request(&first), request(&second)]);
     // An exit request that was already received does not mask the next one.
     bench.node().exit(busy, &first);
-    bench.quiet().await;
+    bench.settle().await;
     let last = received.lock().expect("no holder panics").last().cloned();
-    same(&bench, &last, &Some(request(&first)));
-    same(
-        &bench,
-        &received.lock().expect("no holder panics").len(),
-        &3,
-    );
+    assert_eq!(last, Some(request(&first)));
+    assert_eq!(received.lock().expect("no holder panics").len(), 3);
     bench.node().kill(busy);
     bench.exit_of(busy).await;
 }
 
-async fn time_stands_still_while_anything_can_run<R: Runtime>(bench: Bench<R>) {
-    let began = bench.now();
-    let target = player(&bench, "target");
-    bench.quiet().await;
-    bench.pass(Duration::from_secs(60)).await;
-    bench.cue("target", Cue::End(ExitReason::failed("late")));
+async fn time_advances_only_when_all_tasks_are_idle(bench: Bench) {
+    let started_at = bench.now();
+    let target = scripted(&bench, "target");
+    bench.settle().await;
+    bench.sleep(Duration::from_secs(60)).await;
+    bench.command("target", Command::Exit(ExitReason::failed("late")));
     bench.exit_of(target).await;
     let ended = bench.exit_time(target).expect("it has ended");
     let minute = Duration::from_secs(60) + Duration::from_millis(10);
-    let error = ended.since(began + minute);
+    let error = ended.since(started_at + minute);
     assert!(
-        ended >= began + minute && error < Duration::from_millis(1),
+        ended >= started_at + minute && error < Duration::from_millis(1),
         "{error:?}"
     );
 }

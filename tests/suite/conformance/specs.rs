@@ -3,31 +3,30 @@
 use std::time::Duration;
 
 use steadfast::event::{Event, SupervisionEvent};
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{
     AutoShutdown, Backoff, ChildKind, ChildSpec, DynamicSupervisorSpec, Restart, RestartLimit,
     ShutdownPolicy, SpecError, StartChildError, StartError, Strategy, Supervisor, SupervisorSpec,
 };
 
-use super::harness::{LONG_BACKOFF, Mark, same};
+use super::harness::{LONG_BACKOFF, Mark};
 use super::{Bench, cases};
 
 cases! {
-    c01_the_defaults_of_a_spec_are_those_of_otp,
-    c02_an_invalid_spec_is_refused_by_name_and_starts_nothing,
-    c02_an_invalid_nested_spec_is_refused_with_the_outer_one,
-    c02_an_invalid_child_is_refused_and_the_others_stay,
+    spec_defaults_match_otp,
+    invalid_spec_is_rejected_and_starts_nothing,
+    invalid_nested_spec_fails_the_outer_start,
+    invalid_child_is_rejected_and_siblings_keep_running,
 }
 
-async fn c01_the_defaults_of_a_spec_are_those_of_otp<R: Runtime>(_bench: Bench<R>) {
-    let worker = ChildSpec::<R>::worker("a", |_context| async {});
+async fn spec_defaults_match_otp(_bench: Bench) {
+    let worker: ChildSpec = ChildSpec::worker("a", |_context| async {});
     assert_eq!(worker.child_kind(), ChildKind::Worker);
     assert_eq!(worker.restart_policy(), Restart::Permanent);
     let five_seconds = ShutdownPolicy::Timeout(Duration::from_secs(5));
     assert_eq!(worker.shutdown_policy(), five_seconds);
     assert!(!worker.is_significant());
 
-    let nested = SupervisorSpec::<R>::new(Strategy::OneForOne);
+    let nested: SupervisorSpec = SupervisorSpec::new(Strategy::OneForOne);
     for supervisor in [
         ChildSpec::supervisor("b", nested),
         ChildSpec::dynamic_supervisor("c", DynamicSupervisorSpec::new()),
@@ -38,7 +37,7 @@ async fn c01_the_defaults_of_a_spec_are_those_of_otp<R: Runtime>(_bench: Bench<R
         assert!(!supervisor.is_significant());
     }
 
-    let flags = SupervisorSpec::<R>::new(Strategy::RestForOne).flags();
+    let flags = <SupervisorSpec>::new(Strategy::RestForOne).flags();
     assert_eq!(flags.strategy, Strategy::RestForOne);
     assert_eq!(flags.limit.intensity, 1);
     assert_eq!(flags.limit.period, Duration::from_secs(5));
@@ -47,7 +46,7 @@ async fn c01_the_defaults_of_a_spec_are_those_of_otp<R: Runtime>(_bench: Bench<R
 
 /// Returns specs with one error each, and that error. Each begins with a valid child, which
 /// must not be started.
-fn wrong_specs<R: Runtime>(bench: &Bench<R>) -> Vec<(SupervisorSpec<R>, SpecError)> {
+fn invalid_specs(bench: &Bench) -> Vec<(SupervisorSpec, SpecError)> {
     let spec = || SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("good"));
     let any = || spec().auto_shutdown(AutoShutdown::AnySignificant);
     let too_many = RestartLimit::INTENSITY_MAX + 1;
@@ -59,6 +58,10 @@ fn wrong_specs<R: Runtime>(bench: &Bench<R>) -> Vec<(SupervisorSpec<R>, SpecErro
     let shrinking = Backoff {
         factor: -1.0,
         ..LONG_BACKOFF
+    };
+    let bad_backoff = SpecError::BadBackoff {
+        factor: shrinking.factor.to_string().into(),
+        jitter: shrinking.jitter.to_string().into(),
     };
     vec![
         (spec().child(bench.worker("")), SpecError::MissingId),
@@ -80,12 +83,10 @@ fn wrong_specs<R: Runtime>(bench: &Bench<R>) -> Vec<(SupervisorSpec<R>, SpecErro
             SpecError::ZeroPeriod,
         ),
         (
-            spec().backoff(shrinking),
-            SpecError::BadBackoff {
-                factor: shrinking.factor.to_string().into(),
-                jitter: shrinking.jitter.to_string().into(),
-            },
+            spec().child(bench.worker("b").backoff(shrinking)),
+            bad_backoff.clone(),
         ),
+        (spec().backoff(shrinking), bad_backoff),
         (
             spec().child(significant(Restart::Transient)),
             SpecError::SignificantUnderNever { child: "s".into() },
@@ -104,19 +105,19 @@ fn wrong_specs<R: Runtime>(bench: &Bench<R>) -> Vec<(SupervisorSpec<R>, SpecErro
     ]
 }
 
-async fn c02_an_invalid_spec_is_refused_by_name_and_starts_nothing<R: Runtime>(bench: Bench<R>) {
-    for (spec, error) in wrong_specs(&bench) {
-        same(&bench, &spec.validate(), &Err(error.clone()));
+async fn invalid_spec_is_rejected_and_starts_nothing(bench: Bench) {
+    for (spec, error) in invalid_specs(&bench) {
+        assert_eq!(spec.validate(), Err(error.clone()));
         let started = Supervisor::start(bench.node(), "top", spec).await;
-        same(&bench, &started.err(), &Some(StartError::Invalid(error)));
+        assert_eq!(started.err(), Some(StartError::Invalid(error)));
     }
-    bench.quiet().await;
+    bench.settle().await;
     let any_start = |event: &Event| matches!(event, Event::Supervision(_) | Event::Process(_));
-    same(&bench, &bench.count(Mark::default(), any_start), &0);
+    assert_eq!(bench.count(Mark::default(), any_start), 0);
 }
 
-async fn c02_an_invalid_nested_spec_is_refused_with_the_outer_one<R: Runtime>(bench: Bench<R>) {
-    for (inner, error) in wrong_specs(&bench) {
+async fn invalid_nested_spec_fails_the_outer_start(bench: Bench) {
+    for (inner, error) in invalid_specs(&bench) {
         let outer = SupervisorSpec::new(Strategy::OneForOne)
             .child(bench.worker("first"))
             .child(ChildSpec::supervisor("inner", inner));
@@ -125,33 +126,29 @@ async fn c02_an_invalid_nested_spec_is_refused_with_the_outer_one<R: Runtime>(be
             source: Box::new(error),
         };
         let started = Supervisor::start(bench.node(), "top", outer).await;
-        same(&bench, &started.err(), &Some(StartError::Invalid(nested)));
+        assert_eq!(started.err(), Some(StartError::Invalid(nested)));
     }
-    bench.quiet().await;
-    same(&bench, &bench.node().process_count(), &0);
+    bench.settle().await;
+    assert_eq!(bench.node().process_count(), 0);
 }
 
-async fn c02_an_invalid_child_is_refused_and_the_others_stay<R: Runtime>(bench: Bench<R>) {
+async fn invalid_child_is_rejected_and_siblings_keep_running(bench: Bench) {
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("good"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
-    let refused = top.start_child(bench.worker("")).await.err();
+    let rejected = top.start_child(bench.worker("")).await.err();
     let missing = StartChildError::Invalid(SpecError::MissingId);
-    same(&bench, &refused, &Some(missing));
+    assert_eq!(rejected, Some(missing));
     let significant = bench.worker("s").restart(Restart::Temporary);
-    let refused = top.start_child(significant.significant(true)).await.err();
+    let rejected = top.start_child(significant.significant(true)).await.err();
     let under_never = SpecError::SignificantUnderNever { child: "s".into() };
-    same(
-        &bench,
-        &refused,
-        &Some(StartChildError::Invalid(under_never)),
-    );
-    bench.told(top.id(), mark, &[]).await;
+    assert_eq!(rejected, Some(StartChildError::Invalid(under_never)));
+    bench.assert_log(top.id(), mark, &[]).await;
     let added = |event: &Event| {
         let Event::Supervision(event) = event else {
             return false;
         };
         matches!(event, SupervisionEvent::ChildAdded { .. })
     };
-    same(&bench, &bench.count(mark, added), &0);
+    assert_eq!(bench.count(mark, added), 0);
 }

@@ -5,32 +5,31 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason};
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{
-    ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, RestartChildError, StartChildError,
-    StartedChild, Strategy, SupervisorCallError, SupervisorRef, SupervisorSpec,
+    ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisorSpec, Restart, RestartChildError,
+    StartChildError, StartedChild, Strategy, SupervisorCallError, SupervisorRef, SupervisorSpec,
     TerminateChildError, WhichChildError,
 };
 
-use super::harness::{Cue, LONG, LONG_BACKOFF, Ledger, Mark, Opening, STOP_LIMIT, same};
+use super::harness::{Command, LONG, LONG_BACKOFF, Mark, OnStart, STOP_LIMIT, SharedLog};
 use super::{Bench, cases};
 
 cases! {
-    c04_a_permanent_or_transient_child_that_ignores_its_start_keeps_its_spec,
-    c04_a_temporary_child_that_ignores_its_start_loses_its_spec,
-    c04_a_dynamic_child_that_ignores_its_start_is_dropped,
-    c05_what_a_child_hands_over_reaches_whoever_started_it,
-    c06_a_child_that_fails_to_start_leaves_no_spec,
-    c06_a_failed_restart_on_request_keeps_the_spec,
-    c07_an_id_in_use_is_refused,
-    c09_a_restart_on_request_names_what_is_in_its_way,
-    c10_a_child_is_stopped_once_and_again_without_complaint,
-    c10_a_dynamic_child_is_stopped_even_while_it_is_being_restarted,
-    c54_a_child_that_calls_the_supervisor_that_awaits_it_is_refused_at_once,
+    ignored_start_keeps_a_permanent_or_transient_spec,
+    ignored_start_removes_a_temporary_spec,
+    ignored_start_removes_a_dynamic_child,
+    start_info_is_returned_to_the_caller,
+    failed_start_leaves_no_spec,
+    failed_manual_restart_keeps_the_spec,
+    duplicate_child_id_is_rejected,
+    restart_and_delete_errors_reflect_the_child_state,
+    terminate_child_is_idempotent,
+    restarting_dynamic_child_can_be_terminated,
+    call_from_an_awaited_child_fails_with_would_deadlock,
 }
 
 /// Returns the status of a child.
-async fn status<R: Runtime>(top: &SupervisorRef<R>, child: &str) -> Option<ChildStatus> {
+async fn status(top: &SupervisorRef, child: &str) -> Option<ChildStatus> {
     match top.which_child(child).await {
         Ok(info) => {
             let has_process = matches!(
@@ -51,15 +50,13 @@ fn number(started: &StartedChild) -> Option<u64> {
     info.downcast::<u64>().map(|number| *number)
 }
 
-fn empty<R: Runtime>() -> SupervisorSpec<R> {
+fn empty() -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne)
 }
 
-async fn c04_a_permanent_or_transient_child_that_ignores_its_start_keeps_its_spec<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn ignored_start_keeps_a_permanent_or_transient_spec(bench: Bench) {
     for name in ["a", "b", "d"] {
-        bench.next_openings(name, [Opening::Ignore]);
+        bench.script_starts(name, [OnStart::Ignore]);
     }
     let spec = empty()
         .child(bench.worker("a"))
@@ -67,181 +64,190 @@ async fn c04_a_permanent_or_transient_child_that_ignores_its_start_keeps_its_spe
         .child(bench.worker("c"));
     let top = bench.supervise(spec).await;
     bench
-        .told(
+        .assert_log(
             top.id(),
             Mark::default(),
             &["ignore a", "ignore b", "start c"],
         )
         .await;
-    same(
-        &bench,
-        &status(&top, "a").await,
-        &Some(ChildStatus::Stopped),
+    assert_eq!(
+        bench.summary(Mark::default()),
+        "supervisor [a [b [c -a oa -b ob +c"
     );
-    same(
-        &bench,
-        &status(&top, "b").await,
-        &Some(ChildStatus::Stopped),
-    );
+    assert_eq!(status(&top, "a").await, Some(ChildStatus::Stopped));
+    assert_eq!(status(&top, "b").await, Some(ChildStatus::Stopped));
 
-    let refused = top.start_child(bench.worker("d")).await.err();
-    same(&bench, &refused, &Some(StartChildError::Ignored));
-    same(
-        &bench,
-        &status(&top, "d").await,
-        &Some(ChildStatus::Stopped),
-    );
+    let rejected = top.start_child(bench.worker("d")).await.err();
+    assert_eq!(rejected, Some(StartChildError::Ignored));
+    assert_eq!(status(&top, "d").await, Some(ChildStatus::Stopped));
     // A spec that is kept can be started later.
     let started = top.restart_child("d").await.map(|_| ());
-    same(&bench, &started, &Ok(()));
+    assert_eq!(started, Ok(()));
+    assert_eq!(bench.incidents(Mark::default()), []);
 }
 
-async fn c04_a_temporary_child_that_ignores_its_start_loses_its_spec<R: Runtime>(bench: Bench<R>) {
-    bench.next_openings("a", [Opening::Ignore]);
-    bench.next_openings("b", [Opening::Ignore]);
+async fn ignored_start_removes_a_temporary_spec(bench: Bench) {
+    bench.script_starts("a", [OnStart::Ignore]);
+    bench.script_starts("b", [OnStart::Ignore]);
     let temporary = |name| bench.worker(name).restart(Restart::Temporary);
     let top = bench.supervise(empty().child(temporary("a"))).await;
-    same(&bench, &status(&top, "a").await, &None);
-    let refused = top.start_child(temporary("b")).await.err();
-    same(&bench, &refused, &Some(StartChildError::Ignored));
-    same(&bench, &status(&top, "b").await, &None);
+    assert_eq!(status(&top, "a").await, None);
+    let rejected = top.start_child(temporary("b")).await.err();
+    assert_eq!(rejected, Some(StartChildError::Ignored));
+    assert_eq!(status(&top, "b").await, None);
     // Their IDs can be reused.
     let started = top.start_child(temporary("a")).await.map(|_| ());
-    same(&bench, &started, &Ok(()));
+    assert_eq!(started, Ok(()));
 }
 
-async fn c04_a_dynamic_child_that_ignores_its_start_is_dropped<R: Runtime>(bench: Bench<R>) {
+async fn ignored_start_removes_a_dynamic_child(bench: Bench) {
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     for restart in [Restart::Permanent, Restart::Transient, Restart::Temporary] {
-        bench.next_openings("a", [Opening::Ignore]);
-        let refused = top.start_child(bench.worker("a").restart(restart)).await;
-        same(&bench, &refused.err(), &Some(StartChildError::Ignored));
+        bench.script_starts("a", [OnStart::Ignore]);
+        let rejected = top.start_child(bench.worker("a").restart(restart)).await;
+        assert_eq!(rejected.err(), Some(StartChildError::Ignored));
     }
-    let count = top.count_children().await.expect("it answers");
-    same(&bench, &count.specs, &0);
+    let count = top.count_children().await.expect("the supervisor responds");
+    assert_eq!(count.specs, 0);
     // A later stop is clean.
     let stopped = top.stop(STOP_LIMIT).await;
-    same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert_eq!(bench.incidents(Mark::default()), []);
 }
 
-async fn c05_what_a_child_hands_over_reaches_whoever_started_it<R: Runtime>(bench: Bench<R>) {
-    let numbers = [Opening::UpWith(1), Opening::UpWith(2), Opening::UpWith(3)];
-    bench.next_openings("a", numbers);
+async fn start_info_is_returned_to_the_caller(bench: Bench) {
+    let numbers = [
+        OnStart::ReadyWith(1),
+        OnStart::ReadyWith(2),
+        OnStart::ReadyWith(3),
+    ];
+    bench.script_starts("a", numbers);
     let top = bench.supervise(empty()).await;
     let started = top.start_child(bench.worker("a")).await;
-    same(&bench, &started.ok().as_ref().and_then(number), &Some(1));
+    assert_eq!(started.ok().as_ref().and_then(number), Some(1));
 
     // The start info does not affect an automatic restart.
     let mark = bench.mark();
-    bench.cue("a", Cue::Panic("boom"));
+    bench.command("a", Command::Panic("boom"));
     bench
-        .told(top.id(), mark, &["exit a: panic: boom", "start a"])
+        .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
         .await;
 
-    same(&bench, &top.terminate_child("a").await, &Ok(()));
+    assert_eq!(top.terminate_child("a").await, Ok(()));
     let started = top.restart_child("a").await;
-    same(&bench, &started.ok().as_ref().and_then(number), &Some(3));
+    assert_eq!(started.ok().as_ref().and_then(number), Some(3));
 
     let dynamic = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
-    bench.next_openings("b", [Opening::UpWith(4)]);
+    bench.script_starts("b", [OnStart::ReadyWith(4)]);
     let started = dynamic.start_child(bench.worker("b")).await;
-    same(&bench, &started.ok().as_ref().and_then(number), &Some(4));
+    assert_eq!(started.ok().as_ref().and_then(number), Some(4));
 }
 
-async fn c06_a_child_that_fails_to_start_leaves_no_spec<R: Runtime>(bench: Bench<R>) {
+async fn failed_start_leaves_no_spec(bench: Bench) {
     let top = bench.supervise(empty()).await;
     let dynamic = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     let late = ExitReason::failed("the start was not acknowledged in time");
-    for (opening, reason) in [
-        (Opening::Fail("no"), ExitReason::failed("no")),
-        (Opening::Panic("boom"), ExitReason::Panic("boom".into())),
-        (Opening::Return, ExitReason::Normal),
-        (Opening::Hang, late),
+    for (on_start, reason) in [
+        (OnStart::Fail("no"), ExitReason::failed("no")),
+        (OnStart::Panic("boom"), ExitReason::Panic("boom".into())),
+        (OnStart::Return, ExitReason::Normal),
+        (OnStart::Hang, late),
     ] {
-        bench.next_openings("a", [opening.clone(), opening]);
+        bench.script_starts("a", [on_start.clone(), on_start]);
         let failed = Some(StartChildError::Failed(reason));
-        let refused = top.start_child(bench.worker("a")).await.err();
-        same(&bench, &refused, &failed);
-        same(&bench, &status(&top, "a").await, &None);
-        let refused = dynamic.start_child(bench.worker("a")).await.err();
-        same(&bench, &refused, &failed);
-        let count = dynamic.count_children().await.expect("it answers");
-        same(&bench, &count.specs, &0);
+        let rejected = top.start_child(bench.worker("a")).await.err();
+        assert_eq!(rejected, failed);
+        assert_eq!(status(&top, "a").await, None);
+        let rejected = dynamic.start_child(bench.worker("a")).await.err();
+        assert_eq!(rejected, failed);
+        let count = dynamic
+            .count_children()
+            .await
+            .expect("the supervisor responds");
+        assert_eq!(count.specs, 0);
     }
     let started = top.start_child(bench.worker("a")).await.map(|_| ());
-    same(&bench, &started, &Ok(()));
+    assert_eq!(started, Ok(()));
 }
 
-async fn c06_a_failed_restart_on_request_keeps_the_spec<R: Runtime>(bench: Bench<R>) {
+async fn failed_manual_restart_keeps_the_spec(bench: Bench) {
     let top = bench.supervise(empty().child(bench.worker("a"))).await;
-    same(&bench, &top.terminate_child("a").await, &Ok(()));
-    for (opening, reason) in [
-        (Opening::Fail("no"), ExitReason::failed("no")),
-        (Opening::Panic("boom"), ExitReason::Panic("boom".into())),
+    assert_eq!(top.terminate_child("a").await, Ok(()));
+    bench.script_starts("a", [OnStart::Ignore]);
+    let ignored = top.restart_child("a").await.err();
+    assert_eq!(ignored, Some(RestartChildError::Ignored));
+    for (on_start, reason) in [
+        (OnStart::Fail("no"), ExitReason::failed("no")),
+        (OnStart::Panic("boom"), ExitReason::Panic("boom".into())),
     ] {
-        bench.next_openings("a", [opening]);
-        let refused = top.restart_child("a").await.err();
-        same(&bench, &refused, &Some(RestartChildError::Failed(reason)));
-        same(
-            &bench,
-            &status(&top, "a").await,
-            &Some(ChildStatus::Stopped),
-        );
+        bench.script_starts("a", [on_start]);
+        let rejected = top.restart_child("a").await.err();
+        assert_eq!(rejected, Some(RestartChildError::Failed(reason)));
+        assert_eq!(status(&top, "a").await, Some(ChildStatus::Stopped));
     }
     // The failed starts were on request, so none of them counted as a restart, of
     // which the supervisor allows only one.
-    same(&bench, &top.restart_child("a").await.map(|_| ()), &Ok(()));
+    assert_eq!(top.restart_child("a").await.map(|_| ()), Ok(()));
 }
 
-async fn c07_an_id_in_use_is_refused<R: Runtime>(bench: Bench<R>) {
+async fn duplicate_child_id_is_rejected(bench: Bench) {
     let top = bench.supervise(empty().child(bench.worker("a"))).await;
     let running = top.which_child("a").await.expect("it is there").process;
     let running = running.expect("it runs");
     let mark = bench.mark();
-    let refused = top.start_child(bench.worker("a")).await.err();
-    same(
-        &bench,
-        &refused,
-        &Some(StartChildError::AlreadyStarted(running)),
-    );
-    bench.told(top.id(), mark, &[]).await;
+    let rejected = top.start_child(bench.worker("a")).await.err();
+    assert_eq!(rejected, Some(StartChildError::AlreadyStarted(running)));
+    bench.assert_log(top.id(), mark, &[]).await;
 
-    same(&bench, &top.terminate_child("a").await, &Ok(()));
-    let refused = top.start_child(bench.worker("a")).await.err();
-    same(&bench, &refused, &Some(StartChildError::AlreadyPresent));
+    assert_eq!(top.terminate_child("a").await, Ok(()));
+    let rejected = top.start_child(bench.worker("a")).await.err();
+    assert_eq!(rejected, Some(StartChildError::AlreadyPresent));
 
     // Once the spec is deleted the id is free.
-    same(&bench, &top.delete_child("a").await, &Ok(()));
+    assert_eq!(top.delete_child("a").await, Ok(()));
     let started = top.start_child(bench.worker("a")).await.map(|_| ());
-    same(&bench, &started, &Ok(()));
+    assert_eq!(started, Ok(()));
 }
 
-async fn c09_a_restart_on_request_names_what_is_in_its_way<R: Runtime>(bench: Bench<R>) {
+async fn restart_and_delete_errors_reflect_the_child_state(bench: Bench) {
     let spec = empty()
         .backoff(LONG_BACKOFF)
         .child(bench.worker("a"))
         .child(bench.worker("t").restart(Restart::Temporary));
     let top = bench.supervise(spec).await;
-    let error = |answer: Result<StartedChild, RestartChildError>| answer.err();
+    let error = |result: Result<StartedChild, RestartChildError>| result.err();
 
     let running = Some(RestartChildError::Running);
-    same(&bench, &error(top.restart_child("a").await), &running);
-    same(&bench, &error(top.restart_child("t").await), &running);
+    assert_eq!(error(top.restart_child("a").await), running);
+    assert_eq!(error(top.restart_child("t").await), running);
     let unknown = Some(RestartChildError::NotFound);
-    same(&bench, &error(top.restart_child("nobody").await), &unknown);
+    assert_eq!(error(top.restart_child("nobody").await), unknown);
 
-    bench.cue("a", Cue::Panic("boom"));
-    bench.quiet().await;
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
     let restarting = Some(RestartChildError::Restarting);
-    same(&bench, &error(top.restart_child("a").await), &restarting);
+    assert_eq!(error(top.restart_child("a").await), restarting);
 
     // A temporary child leaves no spec behind.
-    bench.cue("t", Cue::End(ExitReason::Normal));
-    bench.quiet().await;
-    same(&bench, &error(top.restart_child("t").await), &unknown);
+    bench.command("t", Command::Exit(ExitReason::Normal));
+    bench.settle().await;
+    assert_eq!(error(top.restart_child("t").await), unknown);
+
+    // Deleting fails for the same reasons.
+    let deleted = top.delete_child("a").await;
+    assert_eq!(deleted, Err(DeleteChildError::Restarting));
+    for child in ["nobody", "t"] {
+        assert_eq!(
+            top.delete_child(child).await,
+            Err(DeleteChildError::NotFound)
+        );
+    }
+    assert_eq!(top.terminate_child("a").await, Ok(()));
+    top.restart_child("a").await.expect("it starts");
+    assert_eq!(top.delete_child("a").await, Err(DeleteChildError::Running));
 }
 
-async fn c10_a_child_is_stopped_once_and_again_without_complaint<R: Runtime>(bench: Bench<R>) {
+async fn terminate_child_is_idempotent(bench: Bench) {
     let spec = empty()
         .backoff(LONG_BACKOFF)
         .child(bench.worker("a"))
@@ -250,95 +256,78 @@ async fn c10_a_child_is_stopped_once_and_again_without_complaint<R: Runtime>(ben
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
     for _again in 0..2 {
-        same(&bench, &top.terminate_child("a").await, &Ok(()));
-        same(
-            &bench,
-            &status(&top, "a").await,
-            &Some(ChildStatus::Stopped),
-        );
+        assert_eq!(top.terminate_child("a").await, Ok(()));
+        assert_eq!(status(&top, "a").await, Some(ChildStatus::Stopped));
     }
-    bench.told(top.id(), mark, &["exit a: shutdown"]).await;
+    bench
+        .assert_log(top.id(), mark, &["exit a: shutdown"])
+        .await;
 
     // A child that is terminated while restarting stays stopped.
-    bench.cue("b", Cue::Panic("boom"));
-    bench.quiet().await;
-    same(
-        &bench,
-        &status(&top, "b").await,
-        &Some(ChildStatus::Restarting),
-    );
+    bench.command("b", Command::Panic("boom"));
+    bench.settle().await;
+    assert_eq!(status(&top, "b").await, Some(ChildStatus::Restarting));
     let mark = bench.mark();
-    same(&bench, &top.terminate_child("b").await, &Ok(()));
-    same(
-        &bench,
-        &status(&top, "b").await,
-        &Some(ChildStatus::Stopped),
-    );
-    bench.pass(LONG).await;
-    bench.told(top.id(), mark, &[]).await;
+    assert_eq!(top.terminate_child("b").await, Ok(()));
+    assert_eq!(status(&top, "b").await, Some(ChildStatus::Stopped));
+    bench.sleep(LONG).await;
+    bench.assert_log(top.id(), mark, &[]).await;
 
-    same(&bench, &top.terminate_child("t").await, &Ok(()));
-    same(&bench, &status(&top, "t").await, &None);
+    assert_eq!(top.terminate_child("t").await, Ok(()));
+    assert_eq!(status(&top, "t").await, None);
     let unknown = Err(TerminateChildError::NotFound);
-    same(&bench, &top.terminate_child("t").await, &unknown);
+    assert_eq!(top.terminate_child("t").await, unknown);
 }
 
-async fn c10_a_dynamic_child_is_stopped_even_while_it_is_being_restarted<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn restarting_dynamic_child_can_be_terminated(bench: Bench) {
     let spec = DynamicSupervisorSpec::new().backoff(LONG_BACKOFF);
     let top = bench.supervise_dynamic(spec).await;
     let a = top.start_child(bench.worker("a")).await.expect("it starts");
     let b = top.start_child(bench.worker("b")).await.expect("it starts");
     let mark = bench.mark();
-    bench.cue("a", Cue::Panic("boom"));
-    bench.quiet().await;
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
     // It is identified by its previous process.
-    same(&bench, &top.terminate_child(a.process).await, &Ok(()));
-    same(&bench, &top.terminate_child(b.process).await, &Ok(()));
-    bench.pass(LONG).await;
-    let story = ["exit a#1: panic: boom", "exit b#2: shutdown"];
-    bench.told(top.id(), mark, &story).await;
+    assert_eq!(top.terminate_child(a.process).await, Ok(()));
+    assert_eq!(top.terminate_child(b.process).await, Ok(()));
+    bench.sleep(LONG).await;
+    let expected = ["exit a#1: panic: boom", "exit b#2: shutdown"];
+    bench.assert_log(top.id(), mark, &expected).await;
+    assert_eq!(bench.summary(mark), "!a#1 ~a#1 ^a#1 ]a#1 .b#2 -b#2 ]b#2");
     // A terminated dynamic child is removed, so a second call returns `NotFound`, as in
     // Elixir.
     let unknown = Err(TerminateChildError::NotFound);
-    same(&bench, &top.terminate_child(a.process).await, &unknown);
-    same(&bench, &top.terminate_child(b.process).await, &unknown);
-    let count = top.count_children().await.expect("it answers");
-    same(&bench, &count.specs, &0);
+    assert_eq!(top.terminate_child(a.process).await, unknown);
+    assert_eq!(top.terminate_child(b.process).await, unknown);
+    let count = top.count_children().await.expect("the supervisor responds");
+    assert_eq!(count.specs, 0);
 }
 
-async fn c54_a_child_that_calls_the_supervisor_that_awaits_it_is_refused_at_once<R: Runtime>(
-    bench: Bench<R>,
-) {
-    let above = Arc::new(OnceLock::<SupervisorRef<R>>::new());
-    let told = Ledger::default();
-    let (place, answers) = (above.clone(), told.clone());
-    let asks = ChildSpec::worker("asks", move |context: Context<R>| {
-        let (above, answers) = (place.clone(), answers.clone());
+async fn call_from_an_awaited_child_fails_with_would_deadlock(bench: Bench) {
+    let above = Arc::new(OnceLock::<SupervisorRef>::new());
+    let writer = SharedLog::default();
+    let (place, results) = (above.clone(), writer.clone());
+    let asks = ChildSpec::worker("asks", move |context: Context| {
+        let (above, results) = (place.clone(), results.clone());
         async move {
             let idle = |id| ChildSpec::worker(id, |_context| std::future::pending::<()>());
             if let Some(above) = above.get() {
-                answers.write(above.start_child(idle("early")).await.err());
+                results.write(above.start_child(idle("early")).await.err());
             }
             context.ready();
             context.exit_requested().await;
             if let Some(above) = above.get() {
-                answers.write(above.start_child(idle("late")).await.err());
+                results.write(above.start_child(idle("late")).await.err());
             }
         }
     });
     let asks = asks.acknowledged(LONG).trap_exit(true);
     let top = bench.supervise(empty().child(asks)).await;
-    same(&bench, &above.set(top.clone()).is_ok(), &true);
-    let begun = bench.now();
-    same(&bench, &top.restart_group("asks").await, &Ok(()));
-    bench.quiet().await;
-    same(
-        &bench,
-        &(bench.now().since(begun) < Duration::from_secs(1)),
-        &true,
-    );
-    let refused = Some(StartChildError::Call(SupervisorCallError::WouldDeadlock));
-    same(&bench, &told.take(), &vec![refused.clone(), refused]);
+    assert!(above.set(top.clone()).is_ok());
+    let started_at = bench.now();
+    assert_eq!(top.restart_group("asks").await, Ok(()));
+    bench.settle().await;
+    assert!(bench.now().since(started_at) < Duration::from_secs(1));
+    let rejected = Some(StartChildError::Call(SupervisorCallError::WouldDeadlock));
+    assert_eq!(writer.take(), [rejected.clone(), rejected]);
 }

@@ -3,29 +3,29 @@
 use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason, ProcessSpec};
-use steadfast::runtime::Runtime;
+use steadfast::runtime::{AnyRuntime, Clock as _};
 use steadfast::supervision::ShutdownPolicy;
 use steadfast::supervision::tasks::{
     LateTasks, Task, TaskError, TaskSupervisorRef, WaitMany, Waited, wait_many,
 };
 
-use super::harness::{LONG, Ledger, Mark, same};
+use super::harness::{LONG, Mark, SharedLog};
 use super::tasks::{forever, task_supervisor};
 use super::{Bench, cases};
 
 cases! {
-    d04_a_wait_that_is_over_leaves_nothing_behind,
-    d04_a_late_answer_is_discarded,
-    d04_an_answer_at_the_last_instant_is_taken,
-    d05_a_poll_that_finds_nothing_leaves_the_answer_for_later,
-    d05_an_answer_and_an_end_that_are_both_there_are_one_answer,
-    d06_a_stop_gives_the_answer_that_is_there,
-    d06_a_stop_of_a_task_without_an_answer_gives_none,
-    d06_a_stop_of_a_task_that_fails_gives_its_failure,
-    d06_a_stop_that_takes_too_long_kills,
-    d07_a_task_has_one_owner_who_can_pass_it_on,
-    d09_enough_answers_are_enough,
-    d09_late_tasks_are_kept_ignored_or_killed_as_told,
+    timed_out_wait_stops_the_task_silently,
+    late_result_is_discarded,
+    zero_timeout_returns_an_available_result,
+    empty_poll_keeps_the_result_for_later,
+    poll_of_an_exited_task_returns_its_result_or_failure,
+    shutdown_returns_an_available_result,
+    shutdown_without_a_result_returns_none,
+    shutdown_of_a_failed_task_returns_its_failure,
+    shutdown_timeout_kills_the_task,
+    task_handle_can_be_moved_but_not_cloned,
+    wait_many_returns_once_the_count_is_reached,
+    late_tasks_are_kept_ignored_or_killed_by_policy,
 }
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -33,11 +33,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const STEP: Duration = Duration::from_millis(1);
 
 /// Spawns a task that returns `number` after that many seconds.
-fn after<R: Runtime>(
-    tasks: &TaskSupervisorRef<R>,
-    caller: &Context<R>,
-    number: u32,
-) -> Task<R, u32> {
+fn after(tasks: &TaskSupervisorRef, caller: &Context, number: u32) -> Task<AnyRuntime, u32> {
     let task = tasks.spawn_async(caller, "slow", move |own| async move {
         own.runtime().sleep(number * SECOND).await;
         number
@@ -45,39 +41,39 @@ fn after<R: Runtime>(
     task.expect("it starts")
 }
 
-async fn d04_a_wait_that_is_over_leaves_nothing_behind<R: Runtime>(bench: Bench<R>) {
+async fn timed_out_wait_stops_the_task_silently(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let task = after(&tasks, &context, 60);
             let process = task.id();
-            let (mark, began) = (watched.mark(), watched.now());
+            let (mark, started_at) = (observer.mark(), observer.now());
             let late = TaskError::TimedOut {
                 name: "slow".into(),
                 process,
                 limit: 5 * SECOND,
             };
             assert_eq!(task.wait(5 * SECOND).await, Err(late));
-            let took = watched.now().since(began);
+            let took = observer.now().since(started_at);
             assert!(took >= 5 * SECOND && took < 5 * SECOND + STEP, "{took:?}");
-            watched.quiet().await;
+            observer.settle().await;
             // The task was stopped silently.
-            assert_eq!(watched.exits(mark), [(process, ExitReason::SHUTDOWN)]);
+            assert_eq!(observer.exits(mark), [(process, ExitReason::SHUTDOWN)]);
             assert_eq!(tasks.task_count(), 0);
             assert_eq!(context.try_signal(), None);
-            watched.pass(LONG).await;
+            observer.sleep(LONG).await;
             assert_eq!(context.try_signal(), None);
         })
         .await;
-    same(&bench, &bench.incidents(Mark::default()), &Vec::new());
+    assert_eq!(bench.incidents(Mark::default()), []);
 }
 
-async fn d04_a_late_answer_is_discarded<R: Runtime>(bench: Bench<R>) {
+async fn late_result_is_discarded(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             // This task returns a result despite the stop request.
             let task = tasks.spawn_async(&context, "deaf", |own| async move {
                 own.trap_exit(true);
@@ -86,37 +82,37 @@ async fn d04_a_late_answer_is_discarded<R: Runtime>(bench: Bench<R>) {
             });
             let task = task.expect("it starts");
             let process = task.id();
-            let answer = task.wait(SECOND).await;
+            let result = task.wait(SECOND).await;
             assert!(
-                matches!(answer, Err(TaskError::TimedOut { .. })),
-                "{answer:?}"
+                matches!(result, Err(TaskError::TimedOut { .. })),
+                "{result:?}"
             );
-            assert_eq!(watched.exit_of(process).await, ExitReason::Normal);
-            watched.quiet().await;
+            assert_eq!(observer.exit_of(process).await, ExitReason::Normal);
+            observer.settle().await;
             assert_eq!(context.try_signal(), None);
             assert_eq!(tasks.task_count(), 0);
         })
         .await;
-    same(&bench, &bench.incidents(Mark::default()), &Vec::new());
+    assert_eq!(bench.incidents(Mark::default()), []);
 }
 
-async fn d04_an_answer_at_the_last_instant_is_taken<R: Runtime>(bench: Bench<R>) {
+async fn zero_timeout_returns_an_available_result(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let task = tasks.spawn_async(&context, "quick", |_| async { 7 });
             let task = task.expect("it starts");
-            watched.quiet().await;
+            observer.settle().await;
             assert_eq!(task.wait(Duration::ZERO).await, Ok(7));
         })
         .await;
 }
 
-async fn d05_a_poll_that_finds_nothing_leaves_the_answer_for_later<R: Runtime>(bench: Bench<R>) {
+async fn empty_poll_keeps_the_result_for_later(bench: Bench) {
     let tasks = task_supervisor(&bench);
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let mut task = after(&tasks, &context, 3);
             let process = task.id();
             assert_eq!(task.poll_for(Duration::ZERO).await, None);
@@ -135,17 +131,17 @@ async fn d05_a_poll_that_finds_nothing_leaves_the_answer_for_later<R: Runtime>(b
         .await;
 }
 
-async fn d05_an_answer_and_an_end_that_are_both_there_are_one_answer<R: Runtime>(bench: Bench<R>) {
+async fn poll_of_an_exited_task_returns_its_result_or_failure(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let mut task = tasks
                 .spawn_async(&context, "quick", |_| async { 7 })
                 .expect("it starts");
             let monitor = context.monitor(task.id());
-            watched.exit_of(task.id()).await;
-            watched.quiet().await;
+            observer.exit_of(task.id()).await;
+            observer.settle().await;
             assert_eq!(task.poll_for(Duration::ZERO).await, Some(Ok(7)));
             context.demonitor(monitor);
             assert_eq!(context.try_signal(), None);
@@ -153,22 +149,22 @@ async fn d05_an_answer_and_an_end_that_are_both_there_are_one_answer<R: Runtime>
             let mut bad = tasks
                 .spawn_async_nolink(&context, "bad", |_| async { panic!("boom") })
                 .expect("it starts");
-            watched.exit_of(bad.id()).await;
-            watched.quiet().await;
-            let answer: Option<Result<(), _>> = bad.poll_for(Duration::ZERO).await;
+            observer.exit_of(bad.id()).await;
+            observer.settle().await;
+            let result: Option<Result<(), _>> = bad.poll_for(Duration::ZERO).await;
             assert!(
-                matches!(answer, Some(Err(TaskError::Exited { .. }))),
-                "{answer:?}"
+                matches!(result, Some(Err(TaskError::Exited { .. }))),
+                "{result:?}"
             );
         })
         .await;
 }
 
-async fn d06_a_stop_gives_the_answer_that_is_there<R: Runtime>(bench: Bench<R>) {
+async fn shutdown_returns_an_available_result(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             for policy in [
                 ShutdownPolicy::Brutal,
                 ShutdownPolicy::Timeout(SECOND),
@@ -176,7 +172,7 @@ async fn d06_a_stop_gives_the_answer_that_is_there<R: Runtime>(bench: Bench<R>) 
             ] {
                 let task = tasks.spawn_async(&context, "quick", |_| async { 7 });
                 let task = task.expect("it starts");
-                watched.quiet().await;
+                observer.settle().await;
                 assert_eq!(task.shutdown(policy).await, Ok(Some(7)));
             }
             // A result returned during the stop is also delivered.
@@ -186,18 +182,18 @@ async fn d06_a_stop_gives_the_answer_that_is_there<R: Runtime>(bench: Bench<R>) 
                 8
             });
             let task = task.expect("it starts");
-            watched.quiet().await;
-            let answer = task.shutdown(ShutdownPolicy::Timeout(SECOND)).await;
-            assert_eq!(answer, Ok(Some(8)));
+            observer.settle().await;
+            let result = task.shutdown(ShutdownPolicy::Timeout(SECOND)).await;
+            assert_eq!(result, Ok(Some(8)));
         })
         .await;
 }
 
-async fn d06_a_stop_of_a_task_without_an_answer_gives_none<R: Runtime>(bench: Bench<R>) {
+async fn shutdown_without_a_result_returns_none(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             for (policy, reason) in [
                 (ShutdownPolicy::Brutal, ExitReason::Killed),
                 (ShutdownPolicy::Timeout(SECOND), ExitReason::SHUTDOWN),
@@ -206,35 +202,35 @@ async fn d06_a_stop_of_a_task_without_an_answer_gives_none<R: Runtime>(bench: Be
                 let task = tasks.spawn_async(&context, "idle", |_| forever());
                 let task = task.expect("it starts");
                 let process = task.id();
-                watched.quiet().await;
+                observer.settle().await;
                 assert_eq!(task.shutdown(policy).await, Ok(None));
                 // It is gone when the stop returns, and the link sent no signal.
                 assert!(!context.node().is_alive(process));
-                assert_eq!(watched.exit_of(process).await, reason);
+                assert_eq!(observer.exit_of(process).await, reason);
                 assert_eq!(context.try_signal(), None);
             }
         })
         .await;
-    same(&bench, &bench.incidents(Mark::default()), &Vec::new());
+    assert_eq!(bench.incidents(Mark::default()), []);
 }
 
-async fn d06_a_stop_of_a_task_that_fails_gives_its_failure<R: Runtime>(bench: Bench<R>) {
+async fn shutdown_of_a_failed_task_returns_its_failure(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let task = tasks.spawn_async_nolink(&context, "bad", |_| async { panic!("boom") });
-            let task: Task<R, ()> = task.expect("it starts");
+            let task: Task<AnyRuntime, ()> = task.expect("it starts");
             let (name, process) = (task.name().clone(), task.id());
-            watched.quiet().await;
-            let answer = task.shutdown(ShutdownPolicy::Infinite).await;
+            observer.settle().await;
+            let result = task.shutdown(ShutdownPolicy::Infinite).await;
             let reason = ExitReason::Panic("boom".into());
             let failed = TaskError::Exited {
                 name,
                 process,
                 reason,
             };
-            assert_eq!(answer, Err(failed));
+            assert_eq!(result, Err(failed));
             // The same holds for a task that fails during the stop.
             let task = tasks.spawn_async(&context, "rude", |own| async move {
                 own.trap_exit(true);
@@ -243,36 +239,36 @@ async fn d06_a_stop_of_a_task_that_fails_gives_its_failure<R: Runtime>(bench: Be
             });
             let task = task.expect("it starts");
             let (name, process) = (task.name().clone(), task.id());
-            watched.quiet().await;
-            let answer = task.shutdown(ShutdownPolicy::Infinite).await;
+            observer.settle().await;
+            let result = task.shutdown(ShutdownPolicy::Infinite).await;
             let reason = ExitReason::Panic("not now".into());
             let failed = TaskError::Exited {
                 name,
                 process,
                 reason,
             };
-            assert_eq!(answer, Err(failed));
+            assert_eq!(result, Err(failed));
             assert_eq!(context.try_signal(), None);
         })
         .await;
-    same(&bench, &bench.incidents(Mark::default()), &Vec::new());
+    assert_eq!(bench.incidents(Mark::default()), []);
 }
 
-async fn d06_a_stop_that_takes_too_long_kills<R: Runtime>(bench: Bench<R>) {
+async fn shutdown_timeout_kills_the_task(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let task = tasks.spawn_async(&context, "deaf", |own| async move {
                 own.trap_exit(true);
                 forever().await;
             });
             let task = task.expect("it starts");
             let (name, process) = (task.name().clone(), task.id());
-            watched.quiet().await;
-            let began = watched.now();
-            let answer = task.shutdown(ShutdownPolicy::Timeout(3 * SECOND)).await;
-            let took = watched.now().since(began);
+            observer.settle().await;
+            let started_at = observer.now();
+            let result = task.shutdown(ShutdownPolicy::Timeout(3 * SECOND)).await;
+            let took = observer.now().since(started_at);
             assert!(took >= 3 * SECOND && took < 3 * SECOND + STEP, "{took:?}");
             // As in Elixir, a task that had to be killed exits with `Killed`.
             let reason = ExitReason::Killed;
@@ -281,7 +277,7 @@ async fn d06_a_stop_that_takes_too_long_kills<R: Runtime>(bench: Bench<R>) {
                 process,
                 reason,
             };
-            assert_eq!(answer, Err(failed));
+            assert_eq!(result, Err(failed));
             assert_eq!(context.try_signal(), None);
         })
         .await;
@@ -298,29 +294,29 @@ struct Cloneable;
 impl<T> Single<()> for T {}
 impl<T: Clone> Single<Cloneable> for T {}
 
-async fn d07_a_task_has_one_owner_who_can_pass_it_on<R: Runtime>(bench: Bench<R>) {
+async fn task_handle_can_be_moved_but_not_cloned(bench: Bench) {
     // Ambiguous, and so an error, if a task could be cloned.
-    let () = <Task<R, u32> as Single<_>>::PROVED;
+    let () = <Task<AnyRuntime, u32> as Single<_>>::PROVED;
     let tasks = task_supervisor(&bench);
-    let (answers, handles) = (Ledger::default(), Ledger::default());
-    let (given, handed) = (answers.clone(), handles.clone());
+    let (results, handles) = (SharedLog::default(), SharedLog::default());
+    let (result, writer) = (results.clone(), handles.clone());
     let first = bench.start(ProcessSpec::new("first"), |context| async move {
-        handed.write(after(&tasks, &context, 3));
+        writer.write(after(&tasks, &context, 3));
         forever().await;
     });
-    bench.quiet().await;
-    let task: Task<R, u32> = handles.take_one();
+    bench.settle().await;
+    let task: Task<AnyRuntime, u32> = handles.take_one();
     // The holder of the handle owns the task, and waiting consumes the handle.
     let second = bench.start(ProcessSpec::new("second"), |_| async move {
-        given.write(task.wait(LONG).await);
+        result.write(task.wait(LONG).await);
     });
-    same(&bench, &bench.exit_of(second).await, &ExitReason::Normal);
-    same(&bench, &answers.take_one(), &Ok(3));
+    assert_eq!(bench.exit_of(second).await, ExitReason::Normal);
+    assert_eq!(results.take_one(), Ok(3));
     assert!(bench.node().is_alive(first));
 }
 
 /// Returns a short description of each task's outcome.
-fn words<R: Runtime>(waited: &[Waited<R, u32>]) -> Vec<String> {
+fn words(waited: &[Waited<AnyRuntime, u32>]) -> Vec<String> {
     let words = waited.iter().map(|waited| match waited {
         Waited::Done(Ok(number)) => number.to_string(),
         Waited::Done(Err(error)) => error.to_string(),
@@ -332,16 +328,16 @@ fn words<R: Runtime>(waited: &[Waited<R, u32>]) -> Vec<String> {
     words.collect()
 }
 
-async fn d09_enough_answers_are_enough<R: Runtime>(bench: Bench<R>) {
+async fn wait_many_returns_once_the_count_is_reached(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let started = [5, 1, 9, 3, 7].map(|number| after(&tasks, &context, number));
-            let began = watched.now();
+            let started_at = observer.now();
             let options = WaitMany::new(LONG).count(3).late(LateTasks::Kill);
             let waited = wait_many(started.into(), options).await;
-            let took = watched.now().since(began);
+            let took = observer.now().since(started_at);
             assert!(took >= 5 * SECOND && took < 5 * SECOND + STEP, "{took:?}");
             assert_eq!(words(&waited), ["5", "1", "pending", "3", "pending"]);
             // Pending tasks keep running and can be awaited again.
@@ -351,18 +347,22 @@ async fn d09_enough_answers_are_enough<R: Runtime>(bench: Bench<R>) {
             });
             let waited = wait_many(left.collect(), WaitMany::new(LONG)).await;
             assert_eq!(words(&waited), ["9", "7"]);
-            let took = watched.now().since(began);
+            let took = observer.now().since(started_at);
             assert!(took >= 9 * SECOND && took < 9 * SECOND + STEP, "{took:?}");
-            assert!(wait_many::<R, u32>(Vec::new(), options).await.is_empty());
+            assert!(
+                wait_many::<AnyRuntime, u32>(Vec::new(), options)
+                    .await
+                    .is_empty()
+            );
         })
         .await;
 }
 
-async fn d09_late_tasks_are_kept_ignored_or_killed_as_told<R: Runtime>(bench: Bench<R>) {
+async fn late_tasks_are_kept_ignored_or_killed_by_policy(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let watched = bench.clone();
+    let observer = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             for (late, word, left) in [
                 (LateTasks::Keep, "pending", 2),
                 (LateTasks::Ignore, "ignored", 2),
@@ -370,26 +370,26 @@ async fn d09_late_tasks_are_kept_ignored_or_killed_as_told<R: Runtime>(bench: Be
             ] {
                 let started = [1, 50, 2, 60].map(|number| after(&tasks, &context, number));
                 let processes = started.each_ref().map(Task::id);
-                let began = watched.now();
+                let started_at = observer.now();
                 let options = WaitMany::new(10 * SECOND).late(late);
                 let waited = wait_many(started.into(), options).await;
-                let took = watched.now().since(began);
+                let took = observer.now().since(started_at);
                 assert!(took >= 10 * SECOND && took < 10 * SECOND + STEP, "{took:?}");
                 assert_eq!(words(&waited), ["1", word, "2", word]);
                 assert_eq!(tasks.task_count(), left, "{late:?}");
                 // Ignored tasks run to completion; dropped tasks are stopped.
                 drop(waited);
-                watched.pass(LONG).await;
+                observer.sleep(LONG).await;
                 assert_eq!(tasks.task_count(), 0);
                 let reason = match late {
                     LateTasks::Keep => ExitReason::SHUTDOWN,
                     LateTasks::Ignore => ExitReason::Normal,
                     LateTasks::Kill => ExitReason::Killed,
                 };
-                assert_eq!(watched.exit_of(processes[3]).await, reason);
+                assert_eq!(observer.exit_of(processes[3]).await, reason);
                 assert_eq!(context.try_signal(), None);
             }
         })
         .await;
-    same(&bench, &bench.incidents(Mark::default()), &Vec::new());
+    assert_eq!(bench.incidents(Mark::default()), []);
 }

@@ -4,31 +4,31 @@ use std::time::Duration;
 
 use steadfast::failure::Severity;
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
-use steadfast::runtime::Runtime;
+use steadfast::runtime::Clock as _;
 use steadfast::supervision::tasks::{
     StreamOptions, TaskError, TaskSupervisor, TaskSupervisorOptions, TaskSupervisorRef,
 };
 use steadfast::supervision::{Strategy, SupervisorSpec};
 
-use super::harness::{LONG, Ledger, Mark, STOP_LIMIT, same};
+use super::harness::{LONG, Mark, STOP_LIMIT, SharedLog};
 use super::{Bench, cases, cases_on_threads};
 
 cases! {
-    d01_an_awaited_task_gives_its_value_and_is_a_child_of_the_supervisor,
-    d01_a_task_is_linked_to_its_caller,
-    d02_a_linked_task_that_panics_fails_its_caller_with_the_reason,
-    d02_a_linked_task_that_panics_is_a_signal_for_a_caller_that_traps_exits,
-    d02_an_unlinked_task_that_panics_is_an_error_for_its_caller_only,
-    d16_a_task_knows_on_whose_behalf_it_works,
-    d17_a_supervisor_that_is_killed_takes_all_its_tasks_along,
-    d17_a_supervisor_that_is_stopped_takes_all_its_tasks_along,
+    task_runs_under_its_supervisor_and_returns_its_value,
+    task_is_linked_to_its_caller_until_ignored,
+    linked_task_panic_fails_its_caller,
+    linked_task_panic_signals_a_caller_that_traps_exits,
+    unlinked_task_panic_is_returned_only_to_its_caller,
+    task_sees_its_chain_of_callers,
+    killed_supervisor_kills_all_its_tasks,
+    stopped_supervisor_stops_all_its_tasks,
 }
 
 cases_on_threads! {
-    d01_an_awaited_task_gives_its_value_and_is_a_child_of_the_supervisor,
-    d02_a_linked_task_that_panics_fails_its_caller_with_the_reason,
-    d02_an_unlinked_task_that_panics_is_an_error_for_its_caller_only,
-    d16_a_task_knows_on_whose_behalf_it_works,
+    task_runs_under_its_supervisor_and_returns_its_value,
+    linked_task_panic_fails_its_caller,
+    unlinked_task_panic_is_returned_only_to_its_caller,
+    task_sees_its_chain_of_callers,
 }
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -36,7 +36,7 @@ const SECOND: Duration = Duration::from_secs(1);
 const STEP: Duration = Duration::from_millis(1);
 
 /// A task supervisor at the top of the node.
-pub(super) fn task_supervisor<R: Runtime>(bench: &Bench<R>) -> TaskSupervisorRef<R> {
+pub(super) fn task_supervisor(bench: &Bench) -> TaskSupervisorRef {
     let options = TaskSupervisorOptions::default();
     let started = TaskSupervisor::start(bench.node(), "tasks", options);
     started.expect("it starts")
@@ -50,13 +50,11 @@ fn boom() -> ExitReason {
     ExitReason::Panic("boom".into())
 }
 
-async fn d01_an_awaited_task_gives_its_value_and_is_a_child_of_the_supervisor<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn task_runs_under_its_supervisor_and_returns_its_value(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let journal = bench.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let task = tasks.spawn_async(&context, "answer", |own| async move {
                 own.runtime().sleep(SECOND).await;
                 own.id()
@@ -75,65 +73,61 @@ async fn d01_an_awaited_task_gives_its_value_and_is_a_child_of_the_supervisor<R:
         .await;
 }
 
-async fn d01_a_task_is_linked_to_its_caller<R: Runtime>(bench: Bench<R>) {
+async fn task_is_linked_to_its_caller_until_ignored(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let (processes, started) = (Ledger::default(), tasks.clone());
-    let told = processes.clone();
+    let (processes, started) = (SharedLog::default(), tasks.clone());
+    let writer = processes.clone();
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
         let linked = started.spawn_async(&context, "linked", |_| forever());
         let linked = linked.expect("it starts");
-        told.write(linked.id());
+        writer.write(linked.id());
         linked.ignore();
         let linked = started.spawn_async(&context, "linked", |_| forever());
         let linked = linked.expect("it starts");
-        told.write(linked.id());
+        writer.write(linked.id());
         forever().await;
         drop(linked);
     });
-    bench.quiet().await;
+    bench.settle().await;
     let processes: Vec<ProcessId> = processes.take();
     let mark = bench.mark();
     bench.node().exit(caller, &ExitReason::failed("no"));
-    bench.quiet().await;
+    bench.settle().await;
     // The task that was handed over to the supervisor is no longer linked.
     let ended: Vec<_> = bench.exits(mark);
     assert!(ended.contains(&(caller, ExitReason::failed("no"))));
     let task = ended.iter().find(|(process, _)| *process == processes[1]);
     assert!(task.is_some(), "{ended:?}");
-    same(&bench, &ended.len(), &2);
-    same(&bench, &tasks.task_count(), &1);
+    assert_eq!(ended.len(), 2);
+    assert_eq!(tasks.task_count(), 1);
 }
 
-async fn d02_a_linked_task_that_panics_fails_its_caller_with_the_reason<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn linked_task_panic_fails_its_caller(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let mark = bench.mark();
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
         let task = tasks.spawn_async(&context, "bad", |_| async { panic!("boom") });
         let _never: Result<(), _> = task.expect("it starts").wait(LONG).await;
     });
-    same(&bench, &bench.exit_of(caller).await, &boom());
-    bench.quiet().await;
+    assert_eq!(bench.exit_of(caller).await, boom());
+    bench.settle().await;
     // The link delivered the failure, so no incident is reported.
-    same(&bench, &bench.exits(mark).len(), &2);
-    same(&bench, &bench.incidents(mark), &Vec::new());
+    assert_eq!(bench.exits(mark).len(), 2);
+    assert_eq!(bench.incidents(mark), []);
 }
 
-async fn d02_a_linked_task_that_panics_is_a_signal_for_a_caller_that_traps_exits<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn linked_task_panic_signals_a_caller_that_traps_exits(bench: Bench) {
     let tasks = task_supervisor(&bench);
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             context.trap_exit(true);
             let task = tasks.spawn_async(&context, "bad", |_| async { panic!("boom") });
             let task = task.expect("it starts");
             let process = task.id();
-            let answer: Result<(), _> = task.wait(LONG).await;
+            let result: Result<(), _> = task.wait(LONG).await;
             assert!(
-                matches!(answer, Err(TaskError::Exited { .. })),
-                "{answer:?}"
+                matches!(result, Err(TaskError::Exited { .. })),
+                "{result:?}"
             );
             let signal = Signal::Exit {
                 from: Some(process),
@@ -146,13 +140,11 @@ async fn d02_a_linked_task_that_panics_is_a_signal_for_a_caller_that_traps_exits
         .await;
 }
 
-async fn d02_an_unlinked_task_that_panics_is_an_error_for_its_caller_only<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn unlinked_task_panic_is_returned_only_to_its_caller(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let mark = bench.mark();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let bystander = tasks.spawn_async_nolink(&context, "good", |own| async move {
                 own.runtime().sleep(SECOND).await;
                 7
@@ -165,41 +157,41 @@ async fn d02_an_unlinked_task_that_panics_is_an_error_for_its_caller_only<R: Run
                 process: bad.id(),
                 reason: boom(),
             };
-            let answer: Result<(), _> = bad.wait(LONG).await;
-            assert_eq!(answer, Err(expected));
+            let result: Result<(), _> = bad.wait(LONG).await;
+            assert_eq!(result, Err(expected));
             assert_eq!(context.try_signal(), None);
             assert_eq!(bystander.wait(LONG).await, Ok(7));
         })
         .await;
-    same(&bench, &bench.incidents(mark), &Vec::new());
+    assert_eq!(bench.incidents(mark), []);
 
     // Without a waiter, the supervisor reports the failure.
     let tasks = task_supervisor(&bench);
     let mark = bench.mark();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             let started = tasks.start_child(&context, "bad", |_| async {
                 Err::<(), _>(ExitReason::failed("no"))
             });
             started.expect("it starts");
         })
         .await;
-    bench.quiet().await;
+    bench.settle().await;
     let reported = bench.incidents(mark);
-    same(&bench, &reported.len(), &1);
-    same(&bench, &reported[0].0, &Severity::Error);
+    assert_eq!(reported.len(), 1);
+    assert_eq!(reported[0].0, Severity::Error);
     assert!(reported[0].1.contains("error: no"), "{reported:?}");
 }
 
 /// What a task sees of its callers, nearest first.
-fn ancestry<R: Runtime>(own: &Context<R>) -> Vec<ProcessId> {
+fn ancestry(own: &Context) -> Vec<ProcessId> {
     own.callers().to_vec()
 }
 
-async fn d16_a_task_knows_on_whose_behalf_it_works<R: Runtime>(bench: Bench<R>) {
+async fn task_sees_its_chain_of_callers(bench: Bench) {
     let tasks = task_supervisor(&bench);
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             assert!(context.callers().is_empty());
             let caller = context.id();
             let inner = tasks.clone();
@@ -208,36 +200,36 @@ async fn d16_a_task_knows_on_whose_behalf_it_works<R: Runtime>(bench: Bench<R>) 
                 let below = below.expect("it starts").wait(LONG).await;
                 (own.id(), ancestry(&own), below)
             });
-            let answer = task.expect("it starts").wait(LONG).await;
-            let (process, outer, below) = answer.expect("it answers");
+            let result = task.expect("it starts").wait(LONG).await;
+            let (process, outer, below) = result.expect("the supervisor responds");
             assert_eq!(outer, [caller]);
             assert_eq!(below, Ok(vec![process, caller]));
 
             // So do children and the tasks of a stream.
-            let seen = Ledger::default();
-            let told = seen.clone();
+            let seen = SharedLog::default();
+            let writer = seen.clone();
             let child = tasks.start_child(&context, "child", |own| async move {
-                told.write(ancestry(&own));
+                writer.write(ancestry(&own));
             });
             context.node().exited(child.expect("it starts")).await;
             let options = StreamOptions::new(2);
-            let work = |own: Context<R>, _: u32| async move { ancestry(&own) };
+            let work = |own: Context, _: u32| async move { ancestry(&own) };
             let mut stream = tasks
                 .stream(&context, 0..3, options, work)
-                .expect("the options are right");
+                .expect("the options are valid");
             while let Some(item) = stream.next().await {
-                seen.write(item.expect("it answers"));
+                seen.write(item.expect("the supervisor responds"));
             }
             assert_eq!(seen.take(), vec![vec![caller]; 4]);
         })
         .await;
 }
 
-async fn d17_a_supervisor_that_is_killed_takes_all_its_tasks_along<R: Runtime>(bench: Bench<R>) {
+async fn killed_supervisor_kills_all_its_tasks(bench: Bench) {
     let tasks = task_supervisor(&bench);
     let supervisor = tasks.id().expect("it runs");
-    let (started, answers) = (tasks.clone(), Ledger::default());
-    let told = answers.clone();
+    let (started, results) = (tasks.clone(), SharedLog::default());
+    let writer = results.clone();
     let waiting = bench.start(ProcessSpec::new("caller"), |context| async move {
         for _ in 0..5 {
             // Tasks that would not stop by themselves.
@@ -250,30 +242,26 @@ async fn d17_a_supervisor_that_is_killed_takes_all_its_tasks_along<R: Runtime>(b
         let task = started.spawn_async_nolink(&context, "task", |_| forever());
         let task = task.expect("it starts");
         let (name, process) = (task.name().clone(), task.id());
-        let answer = task.wait(LONG).await;
-        assert_eq!(answer, Err(TaskError::SupervisorEnded { name, process }));
-        told.write(context.runtime().now());
+        let result = task.wait(LONG).await;
+        assert_eq!(result, Err(TaskError::SupervisorEnded { name, process }));
+        writer.write(context.runtime().now());
     });
-    bench.quiet().await;
-    same(&bench, &tasks.task_count(), &6);
-    let (mark, began) = (bench.mark(), bench.now());
+    bench.settle().await;
+    assert_eq!(tasks.task_count(), 6);
+    let (mark, started_at) = (bench.mark(), bench.now());
     bench.node().kill(supervisor);
-    same(
-        &bench,
-        &bench.exit_of(supervisor).await,
-        &ExitReason::Killed,
-    );
+    assert_eq!(bench.exit_of(supervisor).await, ExitReason::Killed);
     // The waiting caller is notified, and no task outlives its supervisor.
-    same(&bench, &bench.exit_of(waiting).await, &ExitReason::Normal);
-    assert!(answers.take_one().since(began) < STEP);
-    same(&bench, &bench.node().process_count(), &0);
+    assert_eq!(bench.exit_of(waiting).await, ExitReason::Normal);
+    assert!(results.take_one().since(started_at) < STEP);
+    assert_eq!(bench.node().process_count(), 0);
     let ends = bench.exits(mark);
     let order = ends.iter().position(|(process, _)| *process == supervisor);
     assert!(order >= Some(6), "{ends:?}");
-    same(&bench, &tasks.task_count(), &0);
+    assert_eq!(tasks.task_count(), 0);
 }
 
-async fn d17_a_supervisor_that_is_stopped_takes_all_its_tasks_along<R: Runtime>(bench: Bench<R>) {
+async fn stopped_supervisor_stops_all_its_tasks(bench: Bench) {
     let options = TaskSupervisorOptions::default();
     let (child, tasks) = TaskSupervisor::child_spec("tasks", options);
     let top = bench
@@ -281,18 +269,18 @@ async fn d17_a_supervisor_that_is_stopped_takes_all_its_tasks_along<R: Runtime>(
         .await;
     let started = tasks.clone();
     bench
-        .perform(|context| async move {
+        .run_process(|context| async move {
             for _ in 0..5 {
                 let task = started.start_child(&context, "task", |_| forever());
                 task.expect("it starts");
             }
         })
         .await;
-    same(&bench, &tasks.task_count(), &5);
+    assert_eq!(tasks.task_count(), 5);
     let mark = bench.mark();
     let stopped = top.stop(STOP_LIMIT).await;
-    same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
-    same(&bench, &bench.node().process_count(), &0);
-    same(&bench, &bench.exits(mark).len(), &7);
-    same(&bench, &bench.incidents(Mark::default()), &Vec::new());
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert_eq!(bench.node().process_count(), 0);
+    assert_eq!(bench.exits(mark).len(), 7);
+    assert_eq!(bench.incidents(Mark::default()), []);
 }

@@ -4,34 +4,33 @@ use std::time::Duration;
 
 use steadfast::event::SupervisionEvent;
 use steadfast::process::{ExitReason, ProcessId};
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{
     AutoShutdown, Backoff, ChildSpec, ChildStatus, DynamicSupervisorSpec, ReconfigureError,
     Restart, RestartLimit, ShutdownPolicy, SpecError, StartChildError, Strategy, SupervisorFlags,
     SupervisorRef, SupervisorSpec,
 };
 
-use super::harness::{Cue, Fact, LONG, Manner, Mark, STOP_LIMIT, same};
+use super::harness::{Command, JournalEntry, LONG, Mark, OnStop, STOP_LIMIT};
 use super::{Bench, cases};
 
 cases! {
-    c66_a_new_strategy_applies_to_later_failures,
-    c66_a_new_intensity_counts_what_was_before,
-    c66_new_child_specs_apply_to_later_ends_and_stops,
-    c66_new_children_come_without_a_process_and_others_stay,
-    c66_wrong_settings_are_refused_without_damage,
-    c66_an_upgrade_with_a_wrong_child_is_refused_without_damage,
-    c66_a_dynamic_supervisor_takes_over_new_settings,
-    c77_auto_shutdown_that_is_turned_on_applies_to_later_exits,
-    c77_auto_shutdown_that_is_turned_off_applies_to_later_exits,
-    c77_auto_shutdown_from_any_to_all_and_back,
-    c77_significance_that_is_changed_applies_to_later_exits,
-    c77_auto_shutdown_never_is_refused_while_a_child_is_significant,
+    new_strategy_applies_to_later_failures,
+    new_intensity_counts_earlier_restarts,
+    upgraded_child_specs_apply_to_later_exits_and_stops,
+    upgrade_adds_children_without_starting_them,
+    invalid_flags_are_rejected_without_effect,
+    upgrade_with_an_invalid_child_is_rejected_without_effect,
+    dynamic_supervisor_applies_new_flags,
+    enabling_auto_shutdown_applies_to_later_exits,
+    disabling_auto_shutdown_applies_to_later_exits,
+    switching_between_any_and_all_applies_to_later_exits,
+    changed_significance_applies_to_later_exits,
+    auto_shutdown_never_is_rejected_with_significant_children,
 }
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn any<R: Runtime>(bench: &Bench<R>) -> SupervisorSpec<R> {
+fn any(bench: &Bench) -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne)
         .intensity(10, LONG)
         .child(bench.worker("a"))
@@ -40,16 +39,16 @@ fn any<R: Runtime>(bench: &Bench<R>) -> SupervisorSpec<R> {
 }
 
 /// Crashes `b` and asserts the supervisor's reaction.
-async fn crash_of_b<R: Runtime>(bench: &Bench<R>, top: &SupervisorRef<R>, story: &[&str]) {
+async fn crash_of_b(bench: &Bench, top: &SupervisorRef, expected: &[&str]) {
     let mark = bench.mark();
-    bench.cue("b", Cue::Panic("boom"));
-    bench.told(top.id(), mark, story).await;
+    bench.command("b", Command::Panic("boom"));
+    bench.assert_log(top.id(), mark, expected).await;
 }
 
 /// Counts the settings events since `mark`.
-fn taken_over<R: Runtime>(bench: &Bench<R>, mark: Mark) -> usize {
-    bench.since(mark, |facts| {
-        let events = facts.iter().filter_map(Fact::supervision);
+fn reconfigurations(bench: &Bench, mark: Mark) -> usize {
+    bench.since(mark, |entries| {
+        let events = entries.iter().filter_map(JournalEntry::supervision);
         events
             .filter(|event| matches!(event, SupervisionEvent::SupervisorReconfigured { .. }))
             .count()
@@ -57,12 +56,12 @@ fn taken_over<R: Runtime>(bench: &Bench<R>, mark: Mark) -> usize {
 }
 
 /// The processes of all children, newest first.
-async fn processes<R: Runtime>(top: &SupervisorRef<R>) -> Vec<Option<ProcessId>> {
-    let children = top.which_children().await.expect("it answers");
+async fn processes(top: &SupervisorRef) -> Vec<Option<ProcessId>> {
+    let children = top.which_children().await.expect("the supervisor responds");
     children.iter().map(|child| child.process).collect()
 }
 
-async fn c66_a_new_strategy_applies_to_later_failures<R: Runtime>(bench: Bench<R>) {
+async fn new_strategy_applies_to_later_failures(bench: Bench) {
     let top = bench.supervise(any(&bench)).await;
     crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
     let before = processes(&top).await;
@@ -70,9 +69,9 @@ async fn c66_a_new_strategy_applies_to_later_failures<R: Runtime>(bench: Bench<R
     let mut flags = any(&bench).flags();
     flags.strategy = Strategy::OneForAll;
     let mark = bench.mark();
-    same(&bench, &top.reconfigure(flags).await, &Ok(()));
-    same(&bench, &taken_over(&bench, mark), &1);
-    same(&bench, &processes(&top).await, &before);
+    assert_eq!(top.reconfigure(flags).await, Ok(()));
+    assert_eq!(reconfigurations(&bench, mark), 1);
+    assert_eq!(processes(&top).await, before);
     let all = [
         "exit b: panic: boom",
         "exit c: shutdown",
@@ -85,7 +84,7 @@ async fn c66_a_new_strategy_applies_to_later_failures<R: Runtime>(bench: Bench<R
 
     let rest = any(&bench).flags();
     let spec = SupervisorSpec::new(Strategy::RestForOne).intensity(10, rest.limit.period);
-    same(&bench, &top.upgrade(spec).await, &Ok(()));
+    assert_eq!(top.upgrade(spec).await, Ok(()));
     let rest = [
         "exit b: panic: boom",
         "exit c: shutdown",
@@ -95,73 +94,67 @@ async fn c66_a_new_strategy_applies_to_later_failures<R: Runtime>(bench: Bench<R
     crash_of_b(&bench, &top, &rest).await;
 }
 
-async fn c66_a_new_intensity_counts_what_was_before<R: Runtime>(bench: Bench<R>) {
+async fn new_intensity_counts_earlier_restarts(bench: Bench) {
     let top = bench.supervise(any(&bench)).await;
     for _ in 0..3 {
         crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
     }
     let mut flags = any(&bench).flags();
     flags.limit.intensity = 4;
-    same(&bench, &top.reconfigure(flags).await, &Ok(()));
+    assert_eq!(top.reconfigure(flags).await, Ok(()));
     crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
-    bench.cue("b", Cue::Panic("boom"));
-    same(
-        &bench,
-        &bench.exit_of(top.id()).await,
-        &ExitReason::SHUTDOWN,
-    );
+    bench.command("b", Command::Panic("boom"));
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
 }
 
-async fn c66_new_child_specs_apply_to_later_ends_and_stops<R: Runtime>(bench: Bench<R>) {
+async fn upgraded_child_specs_apply_to_later_exits_and_stops(bench: Bench) {
     let top = bench.supervise(any(&bench)).await;
     let before = processes(&top).await;
-    let slow = bench.player("c", Manner::Linger(3 * SECOND));
+    let slow = bench.scripted("c", OnStop::ExitAfter(3 * SECOND));
     let upgrade = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(10, LONG)
         .child(bench.worker("b").restart(Restart::Temporary))
         .child(slow.shutdown(ShutdownPolicy::Infinite));
-    same(&bench, &top.upgrade(upgrade).await, &Ok(()));
+    assert_eq!(top.upgrade(upgrade).await, Ok(()));
     // No child was restarted or reordered.
-    same(&bench, &processes(&top).await, &before);
+    assert_eq!(processes(&top).await, before);
 
     let mark = bench.mark();
-    bench.cue("b", Cue::Panic("boom"));
-    bench.cue("a", Cue::Panic("boom"));
-    bench.quiet().await;
-    let children = top.which_children().await.expect("it answers");
+    bench.command("b", Command::Panic("boom"));
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
+    let children = top.which_children().await.expect("the supervisor responds");
     let ids: Vec<_> = children.iter().map(|child| child.id.to_string()).collect();
-    same(&bench, &ids, &vec!["c".to_owned(), "a".to_owned()]);
+    assert_eq!(ids, ["c".to_owned(), "a".to_owned()]);
 
     // The process of `c` is the old one, its next is new.
-    bench.cue("c", Cue::Panic("boom"));
-    bench.quiet().await;
-    let began = bench.now();
-    same(&bench, &top.terminate_child("c").await, &Ok(()));
-    let took = bench.now().since(began);
+    bench.command("c", Command::Panic("boom"));
+    bench.settle().await;
+    let started_at = bench.now();
+    assert_eq!(top.terminate_child("c").await, Ok(()));
+    let took = bench.now().since(started_at);
     assert!(took >= 3 * SECOND, "{took:?}");
     let exits = bench.exits(mark);
-    same(&bench, &exits.len(), &4);
+    assert_eq!(exits.len(), 4);
 }
 
-async fn c66_new_children_come_without_a_process_and_others_stay<R: Runtime>(bench: Bench<R>) {
+async fn upgrade_adds_children_without_starting_them(bench: Bench) {
     let top = bench.supervise(any(&bench)).await;
     let before = processes(&top).await;
     let upgrade = SupervisorSpec::new(Strategy::OneForAll)
         .intensity(10, LONG)
         .child(bench.worker("a"))
         .child(bench.worker("d"));
-    same(&bench, &top.upgrade(upgrade).await, &Ok(()));
+    let mark = bench.mark();
+    assert_eq!(top.upgrade(upgrade).await, Ok(()));
+    assert_eq!(bench.summary(mark), "reconfigured [a [d");
     let new = top.which_child("d").await.expect("it is there");
-    same(
-        &bench,
-        &(new.process, new.status),
-        &(None, ChildStatus::Stopped),
-    );
+    assert_eq!((new.process, new.status), (None, ChildStatus::Stopped));
     let mut expected = vec![None];
     expected.extend(before);
-    same(&bench, &processes(&top).await, &expected);
+    assert_eq!(processes(&top).await, expected);
     // From now on it belongs to the group.
-    let story = [
+    let expected_log = [
         "exit b: panic: boom",
         "exit c: shutdown",
         "exit a: shutdown",
@@ -170,22 +163,22 @@ async fn c66_new_children_come_without_a_process_and_others_stay<R: Runtime>(ben
         "start c",
         "start d",
     ];
-    crash_of_b(&bench, &top, &story).await;
+    crash_of_b(&bench, &top, &expected_log).await;
 }
 
 /// Asserts that the supervisor's processes and strategy are unchanged.
-async fn unharmed<R: Runtime>(
-    bench: &Bench<R>,
-    top: &SupervisorRef<R>,
+async fn assert_unchanged(
+    bench: &Bench,
+    top: &SupervisorRef,
     mark: Mark,
     before: &Vec<Option<ProcessId>>,
 ) {
-    same(bench, &taken_over(bench, mark), &0);
-    same(bench, &processes(top).await, before);
-    same(bench, &bench.exits(mark), &Vec::new());
+    assert_eq!(reconfigurations(bench, mark), 0);
+    assert_eq!(processes(top).await, *before);
+    assert_eq!(bench.exits(mark), []);
 }
 
-async fn c66_wrong_settings_are_refused_without_damage<R: Runtime>(bench: Bench<R>) {
+async fn invalid_flags_are_rejected_without_effect(bench: Bench) {
     let top = bench.supervise(any(&bench)).await;
     let (mark, before) = (bench.mark(), processes(&top).await);
     let good = SupervisorFlags {
@@ -230,14 +223,14 @@ async fn c66_wrong_settings_are_refused_without_damage<R: Runtime>(bench: Bench<
         ),
     ];
     for (flags, error) in bad {
-        let refused = top.reconfigure(flags).await;
-        same(&bench, &refused, &Err(error.into()));
+        let rejected = top.reconfigure(flags).await;
+        assert_eq!(rejected, Err(error.into()));
     }
-    unharmed(&bench, &top, mark, &before).await;
+    assert_unchanged(&bench, &top, mark, &before).await;
     crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
 }
 
-async fn c66_an_upgrade_with_a_wrong_child_is_refused_without_damage<R: Runtime>(bench: Bench<R>) {
+async fn upgrade_with_an_invalid_child_is_rejected_without_effect(bench: Bench) {
     let top = bench.supervise(any(&bench)).await;
     let (mark, before) = (bench.mark(), processes(&top).await);
     let inner = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker(""));
@@ -263,14 +256,14 @@ async fn c66_an_upgrade_with_a_wrong_child_is_refused_without_damage<R: Runtime>
         for child in children {
             upgrade = upgrade.child(child);
         }
-        let refused = top.upgrade(upgrade).await;
-        same(&bench, &refused, &Err(error.into()));
+        let rejected = top.upgrade(upgrade).await;
+        assert_eq!(rejected, Err(error.into()));
     }
-    unharmed(&bench, &top, mark, &before).await;
+    assert_unchanged(&bench, &top, mark, &before).await;
     crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
 }
 
-async fn c66_a_dynamic_supervisor_takes_over_new_settings<R: Runtime>(bench: Bench<R>) {
+async fn dynamic_supervisor_applies_new_flags(bench: Bench) {
     let spec = DynamicSupervisorSpec::new().intensity(10, LONG);
     let mut flags = spec.flags();
     let top = bench.supervise_dynamic(spec).await;
@@ -279,38 +272,30 @@ async fn c66_a_dynamic_supervisor_takes_over_new_settings<R: Runtime>(bench: Ben
     }
     flags.max_children = 2;
     flags.limit.period = Duration::ZERO;
-    let refused = top.reconfigure(flags).await;
-    same(&bench, &refused, &Err(SpecError::ZeroPeriod.into()));
+    let rejected = top.reconfigure(flags).await;
+    assert_eq!(rejected, Err(SpecError::ZeroPeriod.into()));
     top.start_child(bench.worker("b")).await.expect("it starts");
 
     flags.limit = RestartLimit {
         intensity: 0,
         period: LONG,
     };
-    same(&bench, &top.reconfigure(flags).await, &Ok(()));
+    assert_eq!(top.reconfigure(flags).await, Ok(()));
     // Children above the new maximum keep running, but new ones are rejected.
-    let count = top.count_children().await.expect("it answers");
-    same(&bench, &count.active, &4);
+    let count = top.count_children().await.expect("the supervisor responds");
+    assert_eq!(count.active, 4);
     let full = top.start_child(bench.worker("c")).await.err();
-    same(
-        &bench,
-        &full,
-        &Some(StartChildError::MaxChildren { limit: 2 }),
-    );
-    bench.cue("b", Cue::Panic("boom"));
-    same(
-        &bench,
-        &bench.exit_of(top.id()).await,
-        &ExitReason::SHUTDOWN,
-    );
+    assert_eq!(full, Some(StartChildError::MaxChildren { limit: 2 }));
+    bench.command("b", Command::Panic("boom"));
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
 }
 
-fn significant<R: Runtime>(bench: &Bench<R>, name: &'static str) -> ChildSpec<R> {
+fn significant(bench: &Bench, name: &'static str) -> ChildSpec {
     let child = bench.worker(name).restart(Restart::Transient);
     child.significant(true)
 }
 
-fn family<R: Runtime>(bench: &Bench<R>, auto_shutdown: AutoShutdown) -> SupervisorSpec<R> {
+fn with_significant_children(bench: &Bench, auto_shutdown: AutoShutdown) -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne)
         .auto_shutdown(auto_shutdown)
         .child(significant(bench, "s1"))
@@ -320,31 +305,24 @@ fn family<R: Runtime>(bench: &Bench<R>, auto_shutdown: AutoShutdown) -> Supervis
 }
 
 /// Makes `name` exit normally. Returns whether its supervisor exited too.
-async fn ends_with<R: Runtime>(
-    bench: &Bench<R>,
-    top: &SupervisorRef<R>,
-    name: &'static str,
-) -> bool {
-    bench.cue(name, Cue::End(ExitReason::Normal));
-    bench.quiet().await;
+async fn exit_stops_supervisor(bench: &Bench, top: &SupervisorRef, name: &'static str) -> bool {
+    bench.command(name, Command::Exit(ExitReason::Normal));
+    bench.settle().await;
     let ended = !bench.node().is_alive(top.id());
     if ended {
-        same(bench, &bench.exit_of(top.id()).await, &ExitReason::SHUTDOWN);
-        same(bench, &bench.node().process_count(), &0);
+        assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
+        assert_eq!(bench.node().process_count(), 0);
     }
     ended
 }
 
-async fn set<R: Runtime>(
-    top: &SupervisorRef<R>,
-    auto_shutdown: AutoShutdown,
-) -> Result<(), ReconfigureError> {
+async fn set(top: &SupervisorRef, auto_shutdown: AutoShutdown) -> Result<(), ReconfigureError> {
     let mut flags = SupervisorFlags::new(Strategy::OneForOne);
     flags.auto_shutdown = auto_shutdown;
     top.reconfigure(flags).await
 }
 
-async fn c77_auto_shutdown_that_is_turned_on_applies_to_later_exits<R: Runtime>(bench: Bench<R>) {
+async fn enabling_auto_shutdown_applies_to_later_exits(bench: Bench) {
     for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
         let transient = |name| bench.worker(name).restart(Restart::Transient);
         let spec = SupervisorSpec::new(Strategy::OneForOne)
@@ -352,55 +330,63 @@ async fn c77_auto_shutdown_that_is_turned_on_applies_to_later_exits<R: Runtime>(
             .child(transient("s2"))
             .child(bench.worker("last"));
         let top = bench.supervise(spec).await;
-        assert!(!ends_with(&bench, &top, "s1").await);
+        assert!(!exit_stops_supervisor(&bench, &top, "s1").await);
         // From here on `s2` is significant, and `s1`, which has ended, is too.
         let upgrade = SupervisorSpec::new(Strategy::OneForOne)
             .auto_shutdown(auto_shutdown)
             .child(significant(&bench, "s1"))
             .child(significant(&bench, "s2"));
-        same(&bench, &top.upgrade(upgrade).await, &Ok(()));
-        bench.quiet().await;
+        assert_eq!(top.upgrade(upgrade).await, Ok(()));
+        bench.settle().await;
         assert!(bench.node().is_alive(top.id()), "nothing has ended since");
-        assert!(ends_with(&bench, &top, "s2").await);
+        assert!(exit_stops_supervisor(&bench, &top, "s2").await);
     }
 }
 
-async fn c77_auto_shutdown_that_is_turned_off_applies_to_later_exits<R: Runtime>(bench: Bench<R>) {
+async fn disabling_auto_shutdown_applies_to_later_exits(bench: Bench) {
     for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
-        let top = bench.supervise(family(&bench, auto_shutdown)).await;
+        let top = bench
+            .supervise(with_significant_children(&bench, auto_shutdown))
+            .await;
         let upgrade = SupervisorSpec::new(Strategy::OneForOne)
             .child(bench.worker("s1").restart(Restart::Transient))
             .child(bench.worker("s2").restart(Restart::Temporary))
             .child(bench.worker("s3").restart(Restart::Transient));
-        same(&bench, &top.upgrade(upgrade).await, &Ok(()));
+        assert_eq!(top.upgrade(upgrade).await, Ok(()));
         for name in ["s1", "s2", "s3"] {
-            assert!(!ends_with(&bench, &top, name).await, "{name}");
+            assert!(!exit_stops_supervisor(&bench, &top, name).await, "{name}");
         }
         let stopped = top.stop(STOP_LIMIT).await;
-        same(&bench, &stopped, &Ok(ExitReason::SHUTDOWN));
+        assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
     }
 }
 
-async fn c77_auto_shutdown_from_any_to_all_and_back<R: Runtime>(bench: Bench<R>) {
+async fn switching_between_any_and_all_applies_to_later_exits(bench: Bench) {
     let (any, all) = (AutoShutdown::AnySignificant, AutoShutdown::AllSignificant);
-    let top = bench.supervise(family(&bench, any)).await;
-    same(&bench, &set(&top, all).await, &Ok(()));
-    assert!(!ends_with(&bench, &top, "s1").await);
-    assert!(!ends_with(&bench, &top, "s2").await);
-    assert!(ends_with(&bench, &top, "s3").await);
+    let top = bench
+        .supervise(with_significant_children(&bench, any))
+        .await;
+    assert_eq!(set(&top, all).await, Ok(()));
+    assert!(!exit_stops_supervisor(&bench, &top, "s1").await);
+    assert!(!exit_stops_supervisor(&bench, &top, "s2").await);
+    assert!(exit_stops_supervisor(&bench, &top, "s3").await);
 
-    let top = bench.supervise(family(&bench, all)).await;
-    assert!(!ends_with(&bench, &top, "s1").await);
+    let top = bench
+        .supervise(with_significant_children(&bench, all))
+        .await;
+    assert!(!exit_stops_supervisor(&bench, &top, "s1").await);
     // The exit that was before does not count now.
-    same(&bench, &set(&top, any).await, &Ok(()));
-    bench.quiet().await;
+    assert_eq!(set(&top, any).await, Ok(()));
+    bench.settle().await;
     assert!(bench.node().is_alive(top.id()));
-    assert!(ends_with(&bench, &top, "s2").await);
+    assert!(exit_stops_supervisor(&bench, &top, "s2").await);
 }
 
-async fn c77_significance_that_is_changed_applies_to_later_exits<R: Runtime>(bench: Bench<R>) {
+async fn changed_significance_applies_to_later_exits(bench: Bench) {
     let any = AutoShutdown::AnySignificant;
-    let top = bench.supervise(family(&bench, any)).await;
+    let top = bench
+        .supervise(with_significant_children(&bench, any))
+        .await;
     let upgrade = SupervisorSpec::new(Strategy::OneForOne)
         .auto_shutdown(any)
         .child(bench.worker("s1").restart(Restart::Transient))
@@ -410,42 +396,42 @@ async fn c77_significance_that_is_changed_applies_to_later_exits<R: Runtime>(ben
                 .restart(Restart::Temporary)
                 .significant(true),
         );
-    same(&bench, &top.upgrade(upgrade).await, &Ok(()));
-    assert!(!ends_with(&bench, &top, "s1").await);
-    assert!(ends_with(&bench, &top, "last").await);
+    assert_eq!(top.upgrade(upgrade).await, Ok(()));
+    assert!(!exit_stops_supervisor(&bench, &top, "s1").await);
+    assert!(exit_stops_supervisor(&bench, &top, "last").await);
 }
 
-async fn c77_auto_shutdown_never_is_refused_while_a_child_is_significant<R: Runtime>(
-    bench: Bench<R>,
-) {
+async fn auto_shutdown_never_is_rejected_with_significant_children(bench: Bench) {
     let any = AutoShutdown::AnySignificant;
-    let top = bench.supervise(family(&bench, any)).await;
+    let top = bench
+        .supervise(with_significant_children(&bench, any))
+        .await;
     let (mark, before) = (bench.mark(), processes(&top).await);
-    let refused = |child: &str| {
+    let rejected = |child: &str| {
         let child = child.into();
         Err(ReconfigureError::Invalid(
             SpecError::SignificantUnderNever { child },
         ))
     };
     let never = AutoShutdown::Never;
-    same(&bench, &set(&top, never).await, &refused("s1"));
+    assert_eq!(set(&top, never).await, rejected("s1"));
     // Nor can an upgrade leave one behind, or make a permanent child significant.
     let upgrade = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("s1"))
         .child(bench.worker("s2"));
-    same(&bench, &top.upgrade(upgrade).await, &refused("s3"));
+    assert_eq!(top.upgrade(upgrade).await, rejected("s3"));
     let upgrade = SupervisorSpec::new(Strategy::OneForOne)
         .auto_shutdown(any)
         .child(bench.worker("last").significant(true));
     let permanent = SpecError::SignificantPermanent {
         child: "last".into(),
     };
-    same(&bench, &top.upgrade(upgrade).await, &Err(permanent.into()));
-    unharmed(&bench, &top, mark, &before).await;
+    assert_eq!(top.upgrade(upgrade).await, Err(permanent.into()));
+    assert_unchanged(&bench, &top, mark, &before).await;
 
     for child in ["s1", "s2", "s3"] {
-        same(&bench, &top.terminate_child(child).await, &Ok(()));
-        same(&bench, &top.delete_child(child).await, &Ok(()));
+        assert_eq!(top.terminate_child(child).await, Ok(()));
+        assert_eq!(top.delete_child(child).await, Ok(()));
     }
-    same(&bench, &set(&top, never).await, &Ok(()));
+    assert_eq!(set(&top, never).await, Ok(()));
 }

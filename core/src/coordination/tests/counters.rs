@@ -1,24 +1,25 @@
-//! Tests of counters over a healthy store.
+//! Tests of counters over a store that rejects, delays or drops requests.
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use super::fixture::{Fixture, LONG, story};
+use super::faulty_store::{Fault, FaultyStore};
+use super::fixture::{Fixture, LONG, for_all_seeds};
 use crate::coordination::{Counter, CounterError};
-use crate::event::{CoordinationEvent, CounterEvent};
-use crate::store::KeyRange;
+use crate::event::{CoordinationEvent, CounterEvent, Event, FailureEvent};
+use crate::failure::Severity;
+use crate::runtime::{Clock as _, timeout};
 use crate::testing::TestRuntime;
 
-const KEY: &str = "steadfast/counter/4:hits/value";
-
-pub(super) fn counter(fixture: &Fixture) -> Counter<TestRuntime> {
+fn counter(fixture: &Fixture) -> Counter<TestRuntime> {
     Counter::new(&fixture.coordinator, "hits")
 }
 
-pub(super) fn facts(fixture: &Fixture) -> Vec<CounterEvent> {
-    let facts = fixture.facts().into_iter();
-    facts
-        .filter_map(|fact| match fact {
-            CoordinationEvent::Counter(fact) => Some(fact),
+fn events(fixture: &Fixture) -> Vec<CounterEvent> {
+    let events = fixture.events().into_iter();
+    events
+        .filter_map(|event| match event {
+            CoordinationEvent::Counter(event) => Some(event),
             CoordinationEvent::Session(_)
             | CoordinationEvent::Lock(_)
             | CoordinationEvent::Election(_)
@@ -29,10 +30,10 @@ pub(super) fn facts(fixture: &Fixture) -> Vec<CounterEvent> {
 }
 
 /// Returns the sums of the confirmed and of the indeterminate additions.
-pub(super) fn added(fixture: &Fixture) -> (i64, i64) {
+fn added(fixture: &Fixture) -> (i64, i64) {
     let mut sums = (0, 0);
-    for fact in facts(fixture) {
-        match fact {
+    for event in events(fixture) {
+        match event {
             CounterEvent::Added { by, .. } => sums.0 += by,
             CounterEvent::Unknown { by, .. } => sums.1 += by,
             CounterEvent::Stored { .. }
@@ -43,89 +44,217 @@ pub(super) fn added(fixture: &Fixture) -> (i64, i64) {
     sums
 }
 
+const WITHIN: Duration = Duration::from_secs(4);
+
+/// Returns the same counter over a faulty store.
+fn over(faulty: &Arc<FaultyStore>) -> Counter<TestRuntime> {
+    Counter::new(&faulty.coordinator(), "hits")
+}
+
+fn warnings(fixture: &Fixture) -> usize {
+    let events = fixture.node.runtime().events().into_iter();
+    events
+        .filter(|event| {
+            let Event::Failure(FailureEvent::Incident { severity, .. }) = event else {
+                return false;
+            };
+            *severity == Severity::Warning
+        })
+        .count()
+}
+
 #[test]
-fn g15_every_increment_of_many_clients_counts_once() {
-    story(async |fixture| {
-        let answers = Arc::new(Mutex::new(Vec::new()));
-        for _ in 0..4 {
-            let (counter, answers) = (counter(&fixture), answers.clone());
-            fixture.beside(async move {
-                for _ in 0..5 {
-                    let answer = counter.add(1, LONG).await.unwrap();
-                    answers.lock().unwrap().push(answer);
+fn total_under_faults_is_bounded_by_confirmed_and_indeterminate_additions() {
+    for_all_seeds(async |fixture| {
+        let mut stores = Vec::new();
+        let answered = Arc::new(Mutex::new((0, 0)));
+        for client in 0..4 {
+            let faulty = FaultyStore::random(&fixture, &format!("faults of {client}"));
+            let (counter, answered) = (over(&faulty), answered.clone());
+            stores.push(faulty);
+            fixture.spawn(async move {
+                for _ in 0..8 {
+                    let result = counter.add(1, Duration::from_millis(400)).await;
+                    let mut answered = answered.lock().unwrap();
+                    match result {
+                        Ok(_) => answered.0 += 1,
+                        Err(CounterError::Unknown { .. }) => answered.1 += 1,
+                        Err(CounterError::TimedOut { .. } | CounterError::Refused { .. }) => {}
+                        Err(error) => panic!("{error}"),
+                    }
                 }
             });
         }
-        fixture.quiet().await;
-        assert_eq!(counter(&fixture).load(LONG).await, Ok(20));
-        let mut answers = answers.lock().unwrap().clone();
-        answers.sort_unstable();
-        assert_eq!(answers, (1..=20).collect::<Vec<_>>());
-        assert_eq!(added(&fixture), (20, 0));
+        fixture.sleep(LONG).await;
+        for faulty in &stores {
+            faulty.flush().await;
+            assert!(faulty.injected() > 0);
+        }
+        let total = counter(&fixture).load(LONG).await.unwrap();
+        let (certain, unknown) = added(&fixture);
+        assert_eq!((certain, unknown), *answered.lock().unwrap());
+        assert!(certain > 0);
+        assert!(
+            (certain..=certain + unknown).contains(&total),
+            "{certain} <= {total} <= {certain} + {unknown}"
+        );
         fixture.finish().await;
     });
 }
 
 #[test]
-fn g16_a_value_is_set_only_if_it_is_the_expected_one_and_stored_in_any_case() {
-    story(async |fixture| {
-        let counter = counter(&fixture);
-        assert_eq!(counter.load(LONG).await, Ok(0));
-        let early = counter.compare_and_set(5, 6, LONG).await;
-        let (name, expected, found) = ("hits".into(), 5, 0);
-        let error = CounterError::Unexpected {
-            counter: name,
-            expected,
-            found,
-        };
-        assert_eq!(early, Err(error));
-        assert_eq!(fixture.store.get(KEY).await, Ok(None));
-        // A counter that was never written is zero.
-        assert_eq!(counter.compare_and_set(0, 5, LONG).await, Ok(()));
-        assert_eq!(counter.compare_and_set(5, 6, LONG).await, Ok(()));
-        assert!(counter.compare_and_set(5, 7, LONG).await.is_err());
-        assert_eq!(counter.load(LONG).await, Ok(6));
-        assert_eq!(counter.store(-3, LONG).await, Ok(Some(6)));
-        assert_eq!(counter.load(LONG).await, Ok(-3));
-        let stored = facts(&fixture).into_iter().filter_map(|fact| match fact {
-            CounterEvent::Stored { from, to, .. } => Some((from, to)),
-            CounterEvent::Added { .. }
-            | CounterEvent::Loaded { .. }
-            | CounterEvent::Unknown { .. }
-            | CounterEvent::Refused { .. } => None,
+fn addition_with_a_lost_response_is_applied_once() {
+    for rivals in [0, 2] {
+        for_all_seeds(async |fixture| {
+            let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
+            let (slow, rival) = (over(&faulty), counter(&fixture));
+            rival.add(10, LONG).await.unwrap();
+            let clock = fixture.node.runtime().clone();
+            fixture.spawn(async move {
+                clock.sleep(Duration::from_secs(1)).await;
+                for _ in 0..rivals {
+                    rival.add(100, LONG).await.unwrap();
+                }
+            });
+            assert_eq!(slow.add(1, WITHIN).await, Ok(11));
+            let total = counter(&fixture).load(LONG).await;
+            assert_eq!(total, Ok(11 + 100 * rivals));
+            assert_eq!(added(&fixture), (11 + 100 * rivals, 0));
+            assert_eq!(warnings(&fixture), 1);
+            fixture.finish().await;
         });
-        let expected = [(None, 5), (Some(5), 6), (Some(6), -3)];
-        assert_eq!(stored.collect::<Vec<_>>(), expected);
+    }
+}
+
+#[test]
+fn lost_addition_is_retried_after_a_concurrent_one() {
+    for_all_seeds(async |fixture| {
+        let faulty = FaultyStore::scripted(&fixture, &[Fault::Late]);
+        let (slow, rival) = (over(&faulty), counter(&fixture));
+        let clock = fixture.node.runtime().clone();
+        fixture.spawn(async move {
+            clock.sleep(Duration::from_secs(1)).await;
+            rival.add(100, LONG).await.unwrap();
+        });
+        assert_eq!(slow.add(1, WITHIN).await, Ok(101));
+        assert_eq!(added(&fixture), (101, 0));
         fixture.finish().await;
     });
 }
 
 #[test]
-fn g17_what_is_no_number_and_what_does_not_fit_are_errors() {
-    story(async |fixture| {
-        let counter = counter(&fixture);
-        fixture.store.put(KEY, "five").await.unwrap();
-        let (name, content) = ("hits".into(), "five".into());
-        let corrupt = CounterError::Corrupt {
+fn late_request_does_not_count_twice() {
+    for_all_seeds(async |fixture| {
+        let faulty = FaultyStore::scripted(&fixture, &[Fault::Late]);
+        let slow = over(&faulty);
+        assert_eq!(slow.add(1, WITHIN).await, Ok(1));
+        faulty.flush().await;
+        assert_eq!(counter(&fixture).load(LONG).await, Ok(1));
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn lost_requests_return_unknown_at_the_timeout() {
+    for_all_seeds(async |fixture| {
+        let faulty = FaultyStore::always(&fixture, Fault::RequestLost);
+        let slow = over(&faulty);
+        let started_at = fixture.node.runtime().now();
+        let result = slow.add(7, WITHIN).await;
+        let unknown = matches!(result, Err(CounterError::Unknown { .. }));
+        assert!(unknown, "{result:?}");
+        assert_eq!(fixture.node.runtime().now().since(started_at), WITHIN);
+        let counter = "hits".into();
+        let by = 7;
+        assert_eq!(events(&fixture), [CounterEvent::Unknown { counter, by }]);
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn compacted_history_makes_the_outcome_unknown() {
+    for_all_seeds(async |fixture| {
+        let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
+        let (slow, rival) = (over(&faulty), counter(&fixture));
+        let (store, clock) = (fixture.store.clone(), fixture.node.runtime().clone());
+        fixture.spawn(async move {
+            clock.sleep(Duration::from_secs(1)).await;
+            rival.add(100, LONG).await.unwrap();
+            let last = store.put("another", "").await.unwrap();
+            store.compact(last).await.unwrap();
+        });
+        let result = slow.add(1, WITHIN).await;
+        let unknown = matches!(result, Err(CounterError::Unknown { .. }));
+        assert!(unknown, "{result:?}");
+        assert_eq!(added(&fixture), (100, 1));
+        assert_eq!(counter(&fixture).load(LONG).await, Ok(101));
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn addition_dropped_in_flight_is_reported_as_unknown() {
+    for_all_seeds(async |fixture| {
+        let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
+        let slow = over(&faulty);
+        let limit = Duration::from_millis(100);
+        let adding = timeout(fixture.node.runtime(), limit, slow.add(1, WITHIN));
+        assert!(adding.await.is_err());
+        assert_eq!(added(&fixture), (0, 1));
+        assert_eq!(counter(&fixture).load(LONG).await, Ok(1));
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn rejected_addition_has_no_effect_and_is_reported() {
+    for_all_seeds(async |fixture| {
+        let faulty = FaultyStore::always(&fixture, Fault::Rejected);
+        let started_at = fixture.node.runtime().now();
+        let result = over(&faulty).add(1, WITHIN).await;
+        let rejected = matches!(result, Err(CounterError::Refused { .. }));
+        assert!(rejected, "{result:?}");
+        faulty.isolate();
+        let result = over(&faulty).load(WITHIN).await;
+        let unreadable = matches!(result, Err(CounterError::Unreadable { .. }));
+        assert!(unreadable, "{result:?}");
+        assert_eq!(fixture.node.runtime().now().since(started_at), WITHIN * 2);
+        let events = events(&fixture);
+        let rejected = |event: &CounterEvent| matches!(event, CounterEvent::Refused { .. });
+        assert!(
+            events.len() == 2 && events.iter().all(rejected),
+            "{events:?}"
+        );
+        assert_eq!(warnings(&fixture), 2);
+        assert_eq!(counter(&fixture).load(LONG).await, Ok(0));
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn starved_client_times_out_without_effect() {
+    for_all_seeds(async |fixture| {
+        let slow = Fault::Slow(Duration::from_millis(50));
+        let faulty = FaultyStore::always(&fixture, slow);
+        let (slow, quick) = (over(&faulty), counter(&fixture));
+        let clock = fixture.node.runtime().clone();
+        fixture.spawn(async move {
+            for _ in 0..1_000 {
+                quick.add(1, LONG).await.unwrap();
+                clock.sleep(Duration::from_millis(10)).await;
+            }
+        });
+        let started_at = fixture.node.runtime().now();
+        let result = slow.add(1_000_000, WITHIN).await;
+        let (name, within) = ("hits".into(), WITHIN);
+        let error = CounterError::TimedOut {
             counter: name,
-            content,
+            within,
         };
-        assert_eq!(counter.load(LONG).await, Err(corrupt.clone()));
-        assert_eq!(counter.add(1, LONG).await, Err(corrupt.clone()));
-        assert_eq!(counter.compare_and_set(0, 1, LONG).await, Err(corrupt));
-        let entry = fixture.store.get(KEY).await.unwrap().unwrap();
-        assert_eq!(entry.value, "five".into());
-        assert_eq!(counter.store(i64::MAX, LONG).await, Ok(None));
-        let (name, value, by) = ("hits".into(), i64::MAX, 1);
-        let overflow = CounterError::Overflow {
-            counter: name,
-            value,
-            by,
-        };
-        assert_eq!(counter.add(1, LONG).await, Err(overflow));
-        assert_eq!(counter.add(-1, LONG).await, Ok(i64::MAX - 1));
-        let all = fixture.store.delete(KeyRange::prefix("steadfast/counter/"));
-        assert_eq!(all.await, Ok(1));
+        assert_eq!(result, Err(error));
+        assert_eq!(fixture.node.runtime().now().since(started_at), WITHIN);
+        fixture.sleep(LONG).await;
+        assert_eq!(counter(&fixture).load(LONG).await, Ok(1_000));
         fixture.finish().await;
     });
 }

@@ -1,176 +1,253 @@
-//! Tests of entering and leaving double barriers.
+//! Tests of double barriers: capacity, resets, timeouts and cancellation.
 
-use super::fixture::{Fixture, LONG, TTL, story};
-use super::participants::{Later, QUIET, all_inside, comes, enters, leaves, others};
-use crate::coordination::{BarrierError, DoubleBarrier, DoubleBarrierGuard};
-
-#[test]
-fn g04_none_enters_before_all_are_there() {
-    story(async |fixture| {
-        let waiting = [comes(&fixture, 3).await, comes(&fixture, 3).await];
-        fixture.pass(TTL * 3).await;
-        assert!(!waiting.iter().any(Later::is_done));
-        let last = comes(&fixture, 3).await;
-        fixture.quiet().await;
-        let all = waiting.into_iter().chain([last]);
-        let all: Vec<_> = all.map(|one| one.take().unwrap().unwrap()).collect();
-        assert!(all.iter().all(DoubleBarrierGuard::is_inside));
-        let mut generations: Vec<_> = all.iter().map(DoubleBarrierGuard::generation).collect();
-        generations.dedup();
-        assert_eq!(generations.len(), 1);
-        drop(all);
-        fixture.finish().await;
-    });
-}
+use super::cancel::poll_and_drop;
+use super::fixture::{Fixture, LONG, TTL, for_all_seeds};
+use super::participants::{
+    JoinHandle, Known, SETTLE, all_inside, check_events, participant_keys, participate,
+    spawn_enter, spawn_enter_with, spawn_leave,
+};
+use crate::coordination::{BarrierError, DoubleBarrier};
+use crate::runtime::Clock as _;
+use crate::store::{Operation, Transaction};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 #[test]
-fn g04_none_leaves_before_all_want_to() {
-    story(async |fixture| {
-        let mut all = all_inside(&fixture, 3, QUIET).await;
-        let stays = all.pop().unwrap();
-        let waiting: Vec<_> = all.into_iter().map(|one| leaves(&fixture, one)).collect();
-        fixture.pass(TTL * 3).await;
-        assert!(!waiting.iter().any(Later::is_done));
-        assert_eq!(stays.leave(LONG).await, Ok(()));
-        fixture.quiet().await;
-        let left = waiting.iter().map(|one| one.take().unwrap());
-        assert!(left.into_iter().all(|left| left.is_ok()));
-        assert_eq!(fixture.places().await, Vec::<String>::new());
-        fixture.finish().await;
-    });
-}
-
-#[test]
-fn g05_one_too_many_is_refused_and_leaves_no_key() {
-    story(async |fixture| {
-        let all = all_inside(&fixture, 2, QUIET).await;
-        let keys = fixture.places().await;
-        let extra = fixture.session().await;
-        let refused = DoubleBarrier::new(&extra, "x", 2).enter(LONG).await;
-        let (barrier, expected) = ("x".into(), 2);
-        let too_many = BarrierError::TooMany { barrier, expected };
-        assert_eq!(refused.err(), Some(too_many));
-        assert_eq!(fixture.places().await, keys);
-        drop(all);
-        fixture.finish().await;
-    });
-}
-
-#[test]
-fn g05_of_many_who_come_at_once_only_so_many_enter() {
-    story(async |fixture| {
+fn concurrent_arrivals_admit_only_the_expected_count() {
+    for_all_seeds(async |fixture| {
         let mut all = Vec::new();
         for _ in 0..5 {
-            all.push(comes(&fixture, 2).await);
+            all.push(spawn_enter(&fixture, 2).await);
         }
-        fixture.quiet().await;
+        fixture.settle().await;
         let outcomes: Vec<_> = all.iter().map(|one| one.take().unwrap()).collect();
-        let refused = outcomes.iter().filter(|one| one.is_err()).count();
-        assert_eq!((outcomes.len(), refused, others(&fixture).await), (5, 3, 2));
+        let rejected = outcomes.iter().filter(|one| one.is_err()).count();
+        assert_eq!(
+            (outcomes.len(), rejected, participant_keys(&fixture).await),
+            (5, 3, 2)
+        );
         drop(outcomes);
         fixture.finish().await;
     });
 }
 
 #[test]
-fn those_who_expect_another_number_are_told_both() {
-    story(async |fixture| {
-        let waiting = comes(&fixture, 3).await;
-        fixture.quiet().await;
-        let other = fixture.session().await;
-        let refused = DoubleBarrier::new(&other, "x", 2).enter(LONG).await;
-        let mismatch = BarrierError::Mismatch {
-            barrier: "x".into(),
-            expected: 2,
-            found: 3,
-        };
-        assert_eq!(refused.err(), Some(mismatch));
-        assert_eq!(others(&fixture).await, 1);
-        for expected in [0, DoubleBarrier::new(&other, "x", 1).expected_max() + 1] {
-            let refused = DoubleBarrier::new(&other, "y", expected).enter(LONG).await;
-            let refused = refused.err();
-            assert!(
-                matches!(refused, Some(BarrierError::Count { .. })),
-                "{refused:?}"
-            );
-        }
-        assert!(!waiting.is_done());
-        fixture.finish().await;
-    });
-}
-
-#[test]
-fn g06_one_who_dies_before_all_are_there_is_not_counted() {
-    story(async |fixture| {
-        let dying = fixture.session().await;
-        let dead = enters(&fixture, &dying, 3);
-        let waiting = comes(&fixture, 3).await;
-        fixture.quiet().await;
-        dying.orphan();
-        fixture.pass(TTL * 2).await;
-        assert!(matches!(
-            dead.take(),
-            Some(Err(BarrierError::SessionEnded { .. }))
-        ));
-        let third = comes(&fixture, 3).await;
-        fixture.pass(TTL * 2).await;
-        assert!(!waiting.is_done() && !third.is_done());
-        let fourth = comes(&fixture, 3).await;
-        fixture.quiet().await;
-        assert!([&waiting, &third, &fourth].iter().all(|one| one.is_done()));
-        fixture.finish().await;
-    });
-}
-
-#[test]
-fn g06_one_who_dies_inside_holds_the_others_no_longer_than_its_session_lasts() {
-    story(async |fixture| {
-        let mut all = all_inside(&fixture, 3, QUIET).await;
-        let dead = all.pop().unwrap();
-        dead.session().orphan();
-        let waiting: Vec<_> = all.into_iter().map(|one| leaves(&fixture, one)).collect();
-        fixture.quiet().await;
-        assert!(!waiting.iter().any(Later::is_done));
-        fixture.pass(TTL * 2).await;
-        assert!(waiting.iter().all(|one| one.take() == Some(Ok(()))));
-        let late = dead.leave(LONG).await;
-        assert!(
-            matches!(late, Err(BarrierError::SessionEnded { .. })),
-            "{late:?}"
-        );
-        assert_eq!(fixture.places().await, Vec::<String>::new());
-        fixture.finish().await;
-    });
-}
-
-#[test]
-fn g11_of_two_who_begin_at_once_both_are_in_one_generation() {
-    story(async |fixture| {
-        let (a, b) = (fixture.session().await, fixture.session().await);
-        let both = [enters(&fixture, &a, 2), enters(&fixture, &b, 2)];
-        fixture.quiet().await;
-        let both = both.map(|one| one.take().unwrap().unwrap());
-        assert_eq!(both[0].generation(), both[1].generation());
-        drop(both);
-        fixture.finish().await;
-    });
-}
-
-#[test]
-fn g04_as_many_as_there_can_be_enter_together() {
+fn maximum_number_of_participants_enter_together() {
     crate::testing::run(0, async |node| {
         let fixture = Fixture::new(node).await;
         let session = fixture.session().await;
         let most = DoubleBarrier::new(&session, "x", 1).expected_max();
         let waiting: Vec<_> = (1..most)
-            .map(|_| enters(&fixture, &session, most))
+            .map(|_| spawn_enter_with(&fixture, &session, most))
             .collect();
-        fixture.quiet().await;
-        assert!(!waiting.iter().any(Later::is_done));
+        fixture.settle().await;
+        assert!(!waiting.iter().any(JoinHandle::is_done));
         let last = DoubleBarrier::new(&session, "x", most).enter(LONG).await;
         assert!(last.is_ok(), "{last:?}");
-        fixture.quiet().await;
+        fixture.settle().await;
         assert!(waiting.iter().all(|one| one.take().unwrap().is_ok()));
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn unrelated_writes_do_not_release_waiters() {
+    for_all_seeds(async |fixture| {
+        let waiting = spawn_enter(&fixture, 3).await;
+        fixture.settle().await;
+        let keys = fixture.keys().await.into_iter();
+        let generation = keys
+            .filter(|key| key.ends_with("/generation"))
+            .collect::<String>();
+        for _ in 0..3 {
+            let same = fixture
+                .store
+                .get(generation.as_str())
+                .await
+                .unwrap()
+                .unwrap();
+            let beside = format!("{generation}-other");
+            let put = [
+                Operation::put(generation.as_str(), same.value),
+                Operation::put(beside, "1"),
+            ];
+            fixture.store.transact(Transaction::of(put)).await.unwrap();
+            let passing = fixture.session().await;
+            let within = Duration::from_millis(5);
+            let passing = DoubleBarrier::new(&passing, "x", 3).enter(within).await;
+            assert!(passing.is_err());
+        }
+        assert!(!waiting.is_done());
+        let rest = [
+            spawn_enter(&fixture, 3).await,
+            spawn_enter(&fixture, 3).await,
+        ];
+        fixture.settle().await;
+        assert!(waiting.is_done() && rest.iter().all(JoinHandle::is_done));
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn reset_fails_entering_and_leaving_participants() {
+    for_all_seeds(async |fixture| {
+        let operator = DoubleBarrier::new(&fixture.session().await, "x", 3);
+        assert_eq!(operator.reset().await, Ok(None));
+        let reset = || {
+            Some(BarrierError::Reset {
+                barrier: "x".into(),
+            })
+        };
+        let waiting = [
+            spawn_enter(&fixture, 3).await,
+            spawn_enter(&fixture, 3).await,
+        ];
+        fixture.settle().await;
+        let first = operator.reset().await.unwrap();
+        assert!(first.is_some());
+        let third = spawn_enter(&fixture, 3).await;
+        fixture.settle().await;
+        assert!(
+            waiting
+                .iter()
+                .all(|one| one.take().unwrap().err() == reset())
+        );
+        assert!(!third.is_done());
+        assert_eq!(participant_keys(&fixture).await, 1);
+        assert!(operator.reset().await.unwrap() > first);
+        fixture.settle().await;
+        assert_eq!(third.take().unwrap().err(), reset());
+        // The participants inside wait for each other until they time out.
+        let mut all = all_inside(&fixture, 3, SETTLE).await;
+        let stays = all.pop().unwrap();
+        let waiting: Vec<_> = all
+            .into_iter()
+            .map(|one| spawn_leave(&fixture, one))
+            .collect();
+        fixture.settle().await;
+        assert_eq!(operator.reset().await, Ok(Some(stays.generation())));
+        fixture.settle().await;
+        assert!(
+            waiting
+                .iter()
+                .all(|one| one.take().unwrap().err() == reset())
+        );
+        drop(stays);
+        fixture.settle().await;
+        assert_eq!(fixture.keys().await, Vec::<String>::new());
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn timed_out_participant_is_removed_before_enter_returns() {
+    for_all_seeds(async |fixture| {
+        let late = fixture.session().await;
+        let within = Duration::from_secs(1);
+        let incomplete = |arrived| {
+            Some(BarrierError::Incomplete {
+                barrier: "x".into(),
+                within,
+                arrived,
+                expected: 3,
+            })
+        };
+        let barrier = DoubleBarrier::new(&late, "x", 3);
+        assert_eq!(barrier.enter(within).await.err(), incomplete(0));
+        assert_eq!(fixture.keys().await, Vec::<String>::new());
+        let waiting = spawn_enter(&fixture, 3).await;
+        assert_eq!(barrier.enter(within).await.err(), incomplete(1));
+        // Check immediately, before any background task can run.
+        assert_eq!(participant_keys(&fixture).await, 1);
+        let third = spawn_enter(&fixture, 3).await;
+        fixture.sleep(TTL).await;
+        assert!(!waiting.is_done() && !third.is_done());
+        assert!(barrier.enter(LONG).await.is_ok());
+        fixture.settle().await;
+        assert!(waiting.is_done() && third.is_done());
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn arrival_at_the_deadline_admits_both_participants_or_neither() {
+    for_all_seeds(async |fixture| {
+        let within = Duration::from_secs(1);
+        let first = DoubleBarrier::new(&fixture.session().await, "x", 2);
+        let second = DoubleBarrier::new(&fixture.session().await, "x", 2);
+        let first = JoinHandle::of(&fixture, async move { first.enter(within).await });
+        fixture.settle().await;
+        let rest = within - Duration::from_millis(1);
+        fixture.sleep(rest - Duration::from_millis(1)).await;
+        // Exactly at the deadline.
+        let clock = fixture.node.runtime().clone();
+        let second = JoinHandle::of(&fixture, async move {
+            clock.sleep(Duration::from_millis(1)).await;
+            second.enter(Duration::from_secs(1)).await
+        });
+        fixture.sleep(TTL).await;
+        let (first, second) = (first.take().unwrap(), second.take().unwrap());
+        assert_eq!(first.is_ok(), second.is_ok(), "{first:?} {second:?}");
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn participant_dropped_at_any_poll_leaves_no_key() {
+    for_all_seeds(async |fixture| {
+        let (a, b) = (fixture.session().await, fixture.session().await);
+        for polls in 0..8 {
+            let dropped = DoubleBarrier::new(&a, "x", 2);
+            let alone = DoubleBarrier::new(&a, "y", 1);
+            poll_and_drop(dropped.enter(LONG), polls).await;
+            poll_and_drop(alone.enter(LONG), polls).await;
+            fixture.settle().await;
+            assert_eq!(participant_keys(&fixture).await, 0, "after {polls} polls");
+            let waiting = spawn_enter_with(&fixture, &b, 2);
+            fixture.settle().await;
+            assert!(!waiting.is_done(), "after {polls} polls");
+            assert!(alone.enter(LONG).await.is_ok(), "after {polls} polls");
+            let inside = dropped.enter(LONG).await.unwrap();
+            fixture.settle().await;
+            poll_and_drop(inside.leave(LONG), polls).await;
+            fixture.settle().await;
+            let other = waiting.take().unwrap().unwrap();
+            assert_eq!(other.leave(LONG).await, Ok(()), "after {polls} polls");
+            fixture.settle().await;
+            assert_eq!(participant_keys(&fixture).await, 0, "after {polls} polls");
+        }
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn short_timeouts_preserve_the_barrier_invariants() {
+    for_all_seeds(async |fixture| {
+        let all = Arc::new(Mutex::new(BTreeMap::<_, Known>::new()));
+        let mut clients = Vec::new();
+        for number in 0..5 {
+            let (session, clock) = (fixture.session().await, fixture.node.runtime().clone());
+            let work = participate(session, clock, number, 1, all.clone());
+            clients.push(JoinHandle::of(&fixture, work));
+        }
+        fixture.sleep(TTL).await;
+        assert!(clients.iter().all(JoinHandle::is_done));
+        let left = all
+            .lock()
+            .unwrap()
+            .values()
+            .filter(|known| known.left > 0)
+            .count();
+        assert!(
+            left > 2,
+            "{left} of {} were left",
+            all.lock().unwrap().len()
+        );
+        check_events(&fixture, 3);
+        assert_eq!(participant_keys(&fixture).await, 0);
+        let again = all_inside(&fixture, 3, SETTLE).await;
+        drop(again);
         fixture.finish().await;
     });
 }

@@ -2,21 +2,16 @@
 
 mod agreements;
 mod barriers;
-mod broken;
 mod cancel;
 mod contention;
 mod counters;
-mod counters_far;
-mod distant;
-mod double_barrier_ends;
 mod double_barriers;
-mod double_barriers_far;
+mod double_barriers_remote;
 mod elections;
-mod faulty;
+mod faulty_store;
 mod fixture;
-mod flaky;
-mod ledger;
-mod locks;
+mod holders;
 mod participants;
 mod revoked;
 mod sessions;
+mod store_errors;

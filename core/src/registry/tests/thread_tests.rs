@@ -8,14 +8,13 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
-use super::fixture::{Fixture, Kind, LIMIT, play_some};
-use super::naive::{Faults, Naive};
+use super::faulty_backend::{Faults, FaultyBackend};
+use super::fixture::{Fixture, Kind, LIMIT, drain, follow, for_seeds};
 use crate::Label;
 use crate::process::{ExitHook as _, ProcessId};
-use crate::registry::change::Change;
 use crate::registry::entry::Entry;
 use crate::registry::watch::Subscription;
-use crate::registry::{BackendSpec, Notice, Query, Registration, Registry, Removal, SwitchOptions};
+use crate::registry::{BackendSpec, Query, Registration, Registry, Removal, SwitchOptions};
 use crate::testing::TestRuntime;
 
 struct Unpark(Thread);
@@ -47,8 +46,8 @@ fn write(registry: &Registry<TestRuntime>, writer: usize, process: ProcessId) ->
             let removal = Removal::new("names", held.remove(at)).of(process);
             block_on(registry.unregister(removal)).unwrap();
         } else {
-            let wanted = Registration::new("names", &name, process);
-            assert!(block_on(registry.register(wanted)).unwrap().fresh);
+            let registration = Registration::new("names", &name, process);
+            assert!(block_on(registry.register(registration)).unwrap().fresh);
             let found = registry.whereis("names", &name);
             assert_eq!(found, Ok(Some(process)), "{name} was lost");
             held.push(name);
@@ -73,26 +72,7 @@ impl Follower {
     }
 
     fn catch_up(&mut self) {
-        while let Some(notice) = self.subscription.try_next() {
-            match notice {
-                Notice::Snapshot(snapshot) | Notice::Resync { snapshot, .. } => {
-                    self.table = snapshot.entries;
-                }
-                Notice::Changes(changes) => changes.iter().for_each(|change| self.apply(change)),
-            }
-        }
-    }
-
-    fn apply(&mut self, change: &Change) {
-        let key = &change.entry().key;
-        let known = self.table.iter().position(|entry| entry.key == *key);
-        match (change, known) {
-            (Change::Registered(entry), None) => self.table.push(entry.clone()),
-            (Change::Unregistered { .. }, Some(at)) => {
-                self.table.swap_remove(at);
-            }
-            (change, known) => panic!("{change:?} told over {known:?}"),
-        }
+        follow(&mut self.table, drain(&mut self.subscription));
     }
 
     fn names(mut self) -> Vec<Label> {
@@ -109,7 +89,7 @@ impl Follower {
 
 /// Runs writers, short-lived watchers and switches concurrently.
 fn at_the_same_time(fixture: &Fixture, switching: bool) {
-    let processes: Vec<_> = (0..3).map(|_| fixture.idler()).collect();
+    let processes: Vec<_> = (0..3).map(|_| fixture.idle_process()).collect();
     let (registry, done) = (&fixture.registry, &AtomicBool::new(false));
     let constant = Follower::new(registry);
     let held = thread::scope(|scope| {
@@ -125,7 +105,7 @@ fn at_the_same_time(fixture: &Fixture, switching: bool) {
             }
         });
         scope.spawn(move || {
-            let kinds = [Kind::Memory, Kind::Partitioned, Kind::Naive];
+            let kinds = [Kind::Memory, Kind::Partitioned, Kind::Faulty];
             for kind in kinds.into_iter().cycle() {
                 if !switching || done.load(Ordering::SeqCst) {
                     break;
@@ -147,29 +127,29 @@ fn at_the_same_time(fixture: &Fixture, switching: bool) {
 }
 
 #[test]
-fn watchers_that_come_and_go_find_no_gap_while_many_threads_write() {
-    play_some(12, |fixture| async move {
+fn watchers_see_no_gap_while_threads_write() {
+    for_seeds(12, |fixture| async move {
         at_the_same_time(&fixture, false);
     });
 }
 
 #[test]
-fn nothing_is_lost_while_the_backend_changes_under_many_threads() {
-    play_some(12, |fixture| async move {
+fn switches_lose_nothing_while_threads_write() {
+    for_seeds(12, |fixture| async move {
         at_the_same_time(&fixture, true);
     });
 }
 
 #[test]
-fn an_end_while_the_data_move_is_missed_by_neither_backend() {
-    play_some(3, |fixture| async move {
+fn exit_during_import_reaches_the_new_backend() {
+    for_seeds(3, |fixture| async move {
         let registry = &fixture.registry;
-        let (ending, living) = (fixture.idler(), fixture.idler());
+        let (ending, living) = (fixture.idle_process(), fixture.idle_process());
         fixture.register("names", "a", ending).await;
         fixture.register("names", "b", living).await;
         let faults = Arc::new(Faults::default());
         let own = faults.clone();
-        let spec = BackendSpec::new(|_, host| Naive::with(host, own).kind("next"));
+        let spec = BackendSpec::new(|_, host| FaultyBackend::new(host, own).named("next"));
         let (go, begin) = sync_channel(1);
         let (exited, told) = sync_channel(1);
         *faults.during_import.lock().unwrap() = Some(Box::new(move || {

@@ -1,19 +1,19 @@
 //! Tests of subscriptions.
 
-use super::fixture::{Fixture, LIMIT, play, play_naive, told};
+use super::fixture::{Fixture, LIMIT, drain, follow, for_all_backends, on_faulty_backend};
 use crate::event::RegistryEvent;
 use crate::registry::change::Change;
 use crate::registry::entry::Entry;
 use crate::registry::key::Key;
 use crate::registry::watch::Subscription;
 use crate::registry::{
-    Cause, Keys, Metadata, MetadataUpdate, Notice, Query, Registration, Removal, Update,
+    Keys, Metadata, MetadataUpdate, Notice, Query, Registration, Removal, Update,
 };
 use crate::runtime::timeout;
 
 /// Summarizes notices: `=name` in a snapshot, `!name` in a new snapshot after an overflow,
 /// `+name`, `~name` and `-name` for changes; a bar follows each notice.
-fn spell(notices: Vec<Notice>) -> String {
+fn summarize(notices: Vec<Notice>) -> String {
     let names = |sign: char, entries: Vec<Entry>| -> String {
         let names = entries
             .iter()
@@ -39,68 +39,26 @@ fn spell(notices: Vec<Notice>) -> String {
     spelled.map(|text| text + "|").collect()
 }
 
-fn news(subscription: &mut Subscription) -> String {
-    spell(told(subscription))
+fn drain_summary(subscription: &mut Subscription) -> String {
+    summarize(drain(subscription))
 }
 
 #[test]
-fn a29_a12_the_snapshot_comes_first_and_every_change_after_it_once_in_order() {
-    play(|fixture| async move {
-        let process = fixture.idler();
-        fixture.register("names", "a", process).await;
-        let mut all = fixture.registry.watch("names", Query::all()).unwrap();
-        fixture.register("names", "b", process).await;
-        let metadata = Metadata::new().with("tier", 1);
-        let update = Update::new("names", "b", MetadataUpdate::Replace(metadata.clone()));
-        fixture.registry.update(update).await.unwrap();
-        let removal = Removal::new("names", "b").of(process);
-        fixture.registry.unregister(removal).await.unwrap();
-        let notices = told(&mut all);
-        let Some(Notice::Changes(last)) = notices.last() else {
-            panic!("{notices:?}");
-        };
-        let [Change::Unregistered { entry, cause }] = &last[..] else {
-            panic!("{last:?}");
-        };
-        assert_eq!((&entry.metadata, cause), (&metadata, &Cause::Unregistered));
-        assert_eq!(spell(notices), "=a|+b|~b|-b|");
-        assert_eq!(fixture.registry.lookup("names", "b"), Ok(None));
-        let gone = |fact: &&RegistryEvent| matches!(fact, RegistryEvent::NameUnregistered { .. });
-        assert_eq!(fixture.facts().iter().filter(gone).count(), 1);
-    });
-}
-
-#[test]
-fn a30_a_change_is_told_once_however_many_filters_it_concerns() {
-    play(|fixture| async move {
-        let process = fixture.idler();
-        let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
-        subscription.add("names", Query::all().prefix("a")).unwrap();
-        subscription.add("names", Query::all().name("a")).unwrap();
-        subscription.add("groups", Query::all()).unwrap();
-        assert_eq!(news(&mut subscription), "||||");
-        fixture.register("names", "a", process).await;
-        fixture.register("groups", "a", process).await;
-        assert_eq!(news(&mut subscription), "+a|+a|");
-    });
-}
-
-#[test]
-fn a31_adding_a_filter_twice_is_adding_it_once_and_removing_it_is_complete() {
-    play(|fixture| async move {
-        let process = fixture.idler();
+fn removed_filter_drops_its_queued_notices() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
         let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
         subscription.add("names", Query::all()).unwrap();
         subscription.add("names", Query::all().name("b")).unwrap();
-        assert_eq!(news(&mut subscription), "||");
+        assert_eq!(drain_summary(&mut subscription), "||");
         fixture.register("names", "a", process).await;
         fixture.register("names", "b", process).await;
         // Queued notices that match only the removed filter are dropped too.
         assert!(subscription.remove("names", &Query::all()));
         assert!(!subscription.remove("names", &Query::all()));
-        assert_eq!(news(&mut subscription), "+b|");
+        assert_eq!(drain_summary(&mut subscription), "+b|");
         fixture.register("names", "c", process).await;
-        assert_eq!(news(&mut subscription), "");
+        assert_eq!(drain_summary(&mut subscription), "");
         assert_eq!(fixture.registry.filter_count(), 1);
         drop(subscription);
         assert_eq!(fixture.registry.filter_count(), 0);
@@ -108,46 +66,9 @@ fn a31_adding_a_filter_twice_is_adding_it_once_and_removing_it_is_complete() {
 }
 
 #[test]
-fn a32_a_process_is_told_of_its_own_registration() {
-    play(|fixture| async move {
-        let registry = fixture.registry.clone();
-        let told = fixture.beside_as(|own| async move {
-            let mut subscription = registry.watch("names", Query::all()).unwrap();
-            let wanted = Registration::new("names", "own", own);
-            registry.register(wanted).await.unwrap();
-            news(&mut subscription)
-        });
-        assert_eq!(told.result().await.as_deref(), Some("|+own|"));
-    });
-}
-
-#[test]
-fn a34_a35_what_an_exit_takes_along_is_one_batch_and_one_change_is_a_batch_of_one() {
-    play(|fixture| async move {
-        let (process, other) = (fixture.idler(), fixture.idler());
-        let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
-        for name in ["a", "b", "c"] {
-            fixture.register("names", name, process).await;
-        }
-        fixture.register("names", "d", other).await;
-        assert_eq!(news(&mut subscription), "|+a|+b|+c|+d|");
-        fixture.end(process).await;
-        let told = news(&mut subscription);
-        if fixture.registry.backend_kind() == "partitioned" {
-            // One batch for each partition that the names belong to.
-            let mut gone: Vec<_> = told.split(['|', '-']).filter(|it| !it.is_empty()).collect();
-            gone.sort_unstable();
-            assert_eq!(gone, ["a", "b", "c"]);
-        } else {
-            assert_eq!(told, "-a-b-c|");
-        }
-    });
-}
-
-#[test]
-fn an_update_through_which_an_entry_stops_to_match_is_told_and_others_are_not() {
-    play(|fixture| async move {
-        let process = fixture.idler();
+fn update_is_delivered_only_if_the_old_or_new_entry_matches() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
         fixture.register("names", "a", process).await;
         let query = Query::all().is("tier", 1);
         let mut subscription = fixture.registry.watch("names", query).unwrap();
@@ -156,16 +77,16 @@ fn an_update_through_which_an_entry_stops_to_match_is_told_and_others_are_not() 
             let update = Update::new("names", "a", MetadataUpdate::Replace(metadata));
             fixture.registry.update(update).await.unwrap();
         }
-        assert_eq!(news(&mut subscription), "|~a|~a|");
-        fixture.end(process).await;
-        assert_eq!(news(&mut subscription), "");
+        assert_eq!(drain_summary(&mut subscription), "|~a|~a|");
+        fixture.kill(process).await;
+        assert_eq!(drain_summary(&mut subscription), "");
     });
 }
 
 #[test]
-fn a_subscriber_that_is_too_slow_gets_a_fresh_snapshot_and_never_stops_a_writer() {
-    play(|fixture| async move {
-        let process = fixture.idler();
+fn lagging_subscriber_resyncs_without_blocking_writers() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
         let mut slow = fixture.registry.watch("names", Query::all()).unwrap();
         slow.add("names", Query::all().name("0")).unwrap();
         for round in 0..3 {
@@ -179,7 +100,7 @@ fn a_subscriber_that_is_too_slow_gets_a_fresh_snapshot_and_never_stops_a_writer(
                 }
             }
         }
-        let notices = told(&mut slow);
+        let notices = drain(&mut slow);
         let missed: Vec<_> = notices
             .iter()
             .map(|notice| match notice {
@@ -189,11 +110,11 @@ fn a_subscriber_that_is_too_slow_gets_a_fresh_snapshot_and_never_stops_a_writer(
             .collect();
         assert_eq!(missed, [(1_025, 3 * 1_025), (1, 0)]);
         fixture.register("names", "later", process).await;
-        assert_eq!(news(&mut slow), "+later|");
+        assert_eq!(drain_summary(&mut slow), "+later|");
         let resyncs: Vec<_> = fixture
-            .facts()
+            .events()
             .into_iter()
-            .filter(|fact| matches!(fact, RegistryEvent::WatcherResynced { .. }))
+            .filter(|event| matches!(event, RegistryEvent::WatcherResynced { .. }))
             .collect();
         assert_eq!(
             resyncs,
@@ -205,44 +126,19 @@ fn a_subscriber_that_is_too_slow_gets_a_fresh_snapshot_and_never_stops_a_writer(
     });
 }
 
-/// Applies a subscription's notices to a table, as a subscriber would.
-fn follow(table: &mut Vec<Entry>, notices: Vec<Notice>) {
-    for notice in notices {
-        match notice {
-            Notice::Snapshot(snapshot) | Notice::Resync { snapshot, .. } => {
-                *table = snapshot.entries;
-            }
-            Notice::Changes(changes) => {
-                for change in changes {
-                    let entry = change.entry();
-                    let known = table.iter().position(|known| known.key == entry.key);
-                    match (&change, known) {
-                        (Change::Registered(entry), None) => table.push(entry.clone()),
-                        (Change::Unregistered { .. }, Some(at)) => {
-                            table.remove(at);
-                        }
-                        (Change::Updated { entry, .. }, Some(at)) => table[at] = entry.clone(),
-                        (change, known) => panic!("{change:?} told over {known:?}"),
-                    }
-                }
-            }
-        }
-    }
-}
-
 #[test]
-fn whoever_follows_a_watch_from_any_instant_has_what_the_registry_has() {
-    play(|fixture| async move {
+fn watch_started_at_any_time_converges_to_the_registry() {
+    for_all_backends(|fixture| async move {
         let mut writers = Vec::new();
         for writer in 0..3 {
             let fixture = fixture.clone();
             let registry = fixture.registry.clone();
-            let process = fixture.idler();
-            writers.push(fixture.beside(async move {
+            let process = fixture.idle_process();
+            writers.push(fixture.spawn(async move {
                 for step in 0..20 {
                     let name = ((step * 7 + writer * 3) % 10).to_string();
-                    let wanted = Registration::new("names", &*name, process);
-                    if registry.register(wanted).await.is_err() {
+                    let registration = Registration::new("names", &*name, process);
+                    if registry.register(registration).await.is_err() {
                         let removal = Removal::new("names", &*name);
                         registry.unregister(removal).await.map(drop).unwrap_or(());
                     }
@@ -255,7 +151,7 @@ fn whoever_follows_a_watch_from_any_instant_has_what_the_registry_has() {
             }));
         }
         let registry = fixture.registry.clone();
-        let follower = fixture.beside(async move {
+        let follower = fixture.spawn(async move {
             let mut subscription = registry.watch("names", Query::all()).unwrap();
             let mut table = Vec::new();
             let quiet = std::time::Duration::from_secs(1);
@@ -275,9 +171,9 @@ fn whoever_follows_a_watch_from_any_instant_has_what_the_registry_has() {
 }
 
 #[test]
-fn a_filter_that_missed_something_makes_up_for_it_although_another_one_never_rests() {
-    play(|fixture| async move {
-        let process = fixture.idler();
+fn lagging_filter_resyncs_while_another_stays_busy() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
         let mut slow = fixture.registry.watch("names", Query::all()).unwrap();
         slow.add("groups", Query::all()).unwrap();
         for name in 0..1_025 {
@@ -291,21 +187,21 @@ fn a_filter_that_missed_something_makes_up_for_it_although_another_one_never_res
                 .register("names", &format!("later {name}"), process)
                 .await;
         }
-        assert!(spell(heard).contains("|!missed|"));
+        assert!(summarize(heard).contains("|!missed|"));
     });
 }
 
 #[test]
-fn a07_the_subscriptions_of_a_process_end_with_it() {
-    play(|fixture| async move {
-        let (process, other) = (fixture.idler(), fixture.idler());
+fn tied_subscription_ends_with_its_process() {
+    for_all_backends(|fixture| async move {
+        let (process, other) = (fixture.idle_process(), fixture.idle_process());
         let subscription = fixture.registry.watch("names", Query::all()).unwrap();
         let mut subscription = subscription.tied_to(process).unwrap();
         fixture.register("names", "a", other).await;
-        fixture.end(process).await;
+        fixture.kill(process).await;
         assert_eq!(fixture.registry.filter_count(), 0);
         fixture.register("names", "b", other).await;
-        assert_eq!(news(&mut subscription), "|+a|");
+        assert_eq!(drain_summary(&mut subscription), "|+a|");
         assert_eq!(subscription.next().await, None);
         let late = fixture.registry.watch("names", Query::all()).unwrap();
         assert!(late.tied_to(process).is_err());
@@ -314,9 +210,9 @@ fn a07_the_subscriptions_of_a_process_end_with_it() {
 }
 
 #[test]
-fn a_subscription_outlives_its_scope() {
-    play(|fixture| async move {
-        let process = fixture.idler();
+fn subscription_outlives_its_scope() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
         fixture.register("names", "a", process).await;
         let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
         fixture.registry.close_scope("names").await.unwrap();
@@ -327,7 +223,7 @@ fn a_subscription_outlives_its_scope() {
             .await
             .unwrap();
         fixture.register("names", "b", process).await;
-        assert_eq!(news(&mut subscription), "=a|-a|+b|");
+        assert_eq!(drain_summary(&mut subscription), "=a|-a|+b|");
         // The subscriber lags, and the scope is gone by its next read.
         for _ in 0..600 {
             fixture.register("names", "c", process).await;
@@ -335,39 +231,39 @@ fn a_subscription_outlives_its_scope() {
             fixture.registry.unregister(removal).await.unwrap();
         }
         fixture.registry.close_scope("names").await.unwrap();
-        assert_eq!(news(&mut subscription), "|");
+        assert_eq!(drain_summary(&mut subscription), "|");
         fixture
             .registry
             .open_scope("names", Keys::Unique)
             .await
             .unwrap();
         fixture.register("names", "d", process).await;
-        assert_eq!(news(&mut subscription), "+d|");
+        assert_eq!(drain_summary(&mut subscription), "+d|");
     });
 }
 
 #[test]
-fn a_dropped_wait_takes_no_notice() {
-    play(|fixture: Fixture| async move {
-        let process = fixture.idler();
+fn dropped_next_consumes_no_notice() {
+    for_all_backends(|fixture: Fixture| async move {
+        let process = fixture.idle_process();
         let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
-        assert_eq!(news(&mut subscription), "|");
+        assert_eq!(drain_summary(&mut subscription), "|");
         let runtime = fixture.node.runtime().clone();
         let waited = timeout(&runtime, LIMIT, subscription.next()).await;
         assert!(waited.is_err());
         fixture.register("names", "a", process).await;
-        assert_eq!(news(&mut subscription), "+a|");
+        assert_eq!(drain_summary(&mut subscription), "+a|");
     });
 }
 
 #[test]
-fn what_changes_right_after_the_snapshot_is_told() {
-    play_naive(|fixture| async move {
-        let process = fixture.idler();
+fn change_right_after_the_snapshot_is_delivered() {
+    on_faulty_backend(|fixture| async move {
+        let process = fixture.idle_process();
         fixture.register("names", "a", process).await;
         let next = (Key::new("names", "b"), process);
-        *fixture.faults.after_a_look.lock().unwrap() = Some(next);
+        *fixture.faults.after_snapshot.lock().unwrap() = Some(next);
         let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
-        assert_eq!(news(&mut subscription), "=a|+b|");
+        assert_eq!(drain_summary(&mut subscription), "=a|+b|");
     });
 }

@@ -2,8 +2,7 @@
 //!
 //! Implement [`Harness`] for the engine and run each [`Case`] on a fresh harness, with
 //! [`run_all`] or individually, as for [`runtime::contract`](crate::runtime::contract).
-//! Cases run in both real and simulated time, without injected faults. Cases whose names
-//! start with a letter and a number belong to the conformance list.
+//! Cases run in both real and simulated time, without injected faults.
 //!
 //! | file | contents |
 //! |---|---|

@@ -4,13 +4,13 @@ use std::future::Future;
 use std::time::Duration;
 
 use steadfast::process::{Context, IntoExit, Node, ProcessId, ProcessSpec};
-use steadfast::runtime::Runtime;
 use steadfast::runtime::tokio::TokioRuntime;
+use steadfast::runtime::{AnyRuntime, Clock as _, NodeId};
 use steadfast::store::Store;
 use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
 use steadfast::supervision::ChildSpec;
 
-use crate::server::{Server, is_missing, node, run};
+use crate::server::{Server, is_missing, run};
 
 /// Number of concurrent cases. Cases mostly wait.
 const AT_ONCE: usize = 5;
@@ -19,26 +19,21 @@ const AT_ONCE: usize = 5;
 const STOP_LIMIT: Duration = Duration::from_secs(20);
 
 /// The environment of a case: a node that runs in real time.
-pub(crate) struct Bench<R: Runtime>(Node<R>);
+#[derive(Clone)]
+pub(crate) struct Bench(Node);
 
-impl<R: Runtime> Clone for Bench<R> {
-    fn clone(&self) -> Self {
-        Self(self.0.clone())
-    }
-}
-
-impl<R: Runtime> Bench<R> {
-    pub(super) const fn node(&self) -> &Node<R> {
+impl Bench {
+    pub(super) const fn node(&self) -> &Node {
         &self.0
     }
 
-    pub(super) async fn pass(&self, time: Duration) {
+    pub(super) async fn sleep(&self, time: Duration) {
         self.0.runtime().sleep(time).await;
     }
 
     pub(super) fn start<B, F>(&self, spec: ProcessSpec, body: B) -> ProcessId
     where
-        B: FnOnce(Context<R>) -> F,
+        B: FnOnce(Context) -> F,
         F: Future + Send + 'static,
         F::Output: IntoExit,
     {
@@ -51,7 +46,7 @@ pub(crate) struct Engine(String);
 
 impl Engine {
     /// Returns a store backed by the server. It needs no local process.
-    pub(super) fn store<R: Runtime>(self, bench: &Bench<R>) -> (ChildSpec<R>, Store) {
+    pub(super) fn store(self, bench: &Bench) -> (ChildSpec, Store) {
         let (clock, cluster) = (bench.node().runtime().clone(), EtcdCluster::new([self.0]));
         let store = EtcdStore::connect(clock, cluster, EtcdOptions::default());
         let nothing = ChildSpec::worker("store", |_| std::future::pending::<()>());
@@ -60,12 +55,13 @@ impl Engine {
 }
 
 /// Runs a case on a server of its own.
-pub(super) fn on_a_server<F>(case: impl FnOnce(Bench<TokioRuntime>, Engine) -> F)
+pub(super) fn on_a_server<F>(case: impl FnOnce(Bench, Engine) -> F)
 where
     F: Future<Output = ()>,
 {
     run(async {
-        let (server, node) = (Server::start(), node());
+        let runtime = TokioRuntime::builder(NodeId(1)).build().unwrap();
+        let (server, node) = (Server::start(), Node::new(AnyRuntime::new(runtime)));
         case(Bench(node.clone()), Engine(server.address())).await;
         assert!(node.stop(STOP_LIMIT).await, "killed");
     });

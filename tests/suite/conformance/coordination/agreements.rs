@@ -1,26 +1,25 @@
 //! Agreement on one value.
 
 use steadfast::coordination::Consensus;
-use steadfast::runtime::Runtime;
 
 use super::coordination_cases;
 use super::fixture::{Fixture, LONG};
 
 coordination_cases! {
-    all_proposers_learn_one_value_that_one_of_them_proposed,
-    a_value_that_was_agreed_on_stays,
+    concurrent_proposers_decide_one_proposed_value,
+    decided_value_never_changes,
 }
 
-async fn all_proposers_learn_one_value_that_one_of_them_proposed<R: Runtime>(fixture: Fixture<R>) {
+async fn concurrent_proposers_decide_one_proposed_value(fixture: Fixture) {
     let instance = Consensus::new(&fixture.coordinator, "plan");
     assert_eq!(instance.learn(LONG).await, Ok(None));
     let proposers = ["a", "b", "c", "d"].map(|value| {
         let instance = instance.clone();
-        fixture.beside(async move { instance.propose(value, LONG).await })
+        fixture.spawn(async move { instance.propose(value, LONG).await })
     });
-    let decisions = fixture.all(proposers).await.into_iter();
+    let decisions = fixture.join_all(proposers).await.into_iter();
     let mut decisions: Vec<_> = decisions
-        .map(|one| one.expect("the store answers"))
+        .map(|one| one.expect("the store responds"))
         .collect();
     decisions.dedup();
     assert_eq!(decisions.len(), 1);
@@ -29,16 +28,16 @@ async fn all_proposers_learn_one_value_that_one_of_them_proposed<R: Runtime>(fix
     assert_eq!(instance.learn(LONG).await, Ok(Some(decisions.remove(0))));
 }
 
-async fn a_value_that_was_agreed_on_stays<R: Runtime>(fixture: Fixture<R>) {
+async fn decided_value_never_changes(fixture: Fixture) {
     let instance = Consensus::new(&fixture.coordinator, "plan");
     let first = instance
         .propose("a", LONG)
         .await
-        .expect("the store answers");
+        .expect("the store responds");
     assert_eq!(first.value, "a".into());
     assert_eq!(instance.propose("b", LONG).await, Ok(first.clone()));
     let other = Consensus::new(&fixture.coordinator, "plan/");
-    let other = other.propose("b", LONG).await.expect("the store answers");
+    let other = other.propose("b", LONG).await.expect("the store responds");
     assert_eq!(other.value, "b".into());
     assert!(other.index > first.index);
     assert_eq!(instance.learn(LONG).await, Ok(Some(first)));

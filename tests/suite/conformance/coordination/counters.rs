@@ -1,43 +1,42 @@
 //! Linearizable counters.
 
 use steadfast::coordination::{Counter, CounterError};
-use steadfast::runtime::Runtime;
+use steadfast::event::{CoordinationEvent, CounterEvent};
 
+use super::candidates::coordination_events;
 use super::coordination_cases;
 use super::fixture::{Fixture, LONG};
 
 coordination_cases! {
-    g15_every_increment_of_many_clients_counts_once,
-    g16_a_value_is_set_only_if_it_is_the_expected_one_and_stored_in_any_case,
-    g17_what_is_no_number_and_what_does_not_fit_are_errors,
+    concurrent_increments_each_count_once,
+    compare_and_set_is_conditional_and_store_is_not,
+    overflow_and_corrupt_values_are_errors,
 }
 
-fn hits<R: Runtime>(fixture: &Fixture<R>) -> Counter<R> {
+fn hits(fixture: &Fixture) -> Counter {
     Counter::new(&fixture.coordinator, "hits")
 }
 
-async fn g15_every_increment_of_many_clients_counts_once<R: Runtime>(fixture: Fixture<R>) {
+async fn concurrent_increments_each_count_once(fixture: Fixture) {
     let clients = [(); 4].map(|()| {
         let counter = hits(&fixture);
-        fixture.beside(async move {
-            let mut answers = Vec::new();
+        fixture.spawn(async move {
+            let mut results = Vec::new();
             for _ in 0..5 {
-                answers.push(counter.add(1, LONG).await.expect("the store answers"));
+                results.push(counter.add(1, LONG).await.expect("the store responds"));
             }
-            answers
+            results
         })
     });
-    let answers = fixture.all(clients).await;
-    assert!(answers.iter().all(|answers| answers.is_sorted()));
-    let mut all: Vec<_> = answers.into_iter().flatten().collect();
+    let results = fixture.join_all(clients).await;
+    assert!(results.iter().all(|results| results.is_sorted()));
+    let mut all: Vec<_> = results.into_iter().flatten().collect();
     all.sort_unstable();
     assert_eq!(all, (1..=20).collect::<Vec<_>>());
     assert_eq!(hits(&fixture).load(LONG).await, Ok(20));
 }
 
-async fn g16_a_value_is_set_only_if_it_is_the_expected_one_and_stored_in_any_case<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn compare_and_set_is_conditional_and_store_is_not(fixture: Fixture) {
     let counter = hits(&fixture);
     let early = counter.compare_and_set(5, 6, LONG).await;
     let (name, expected, found) = ("hits".into(), 5, 0);
@@ -47,15 +46,30 @@ async fn g16_a_value_is_set_only_if_it_is_the_expected_one_and_stored_in_any_cas
         found,
     };
     assert_eq!(early, Err(unexpected));
+    assert_eq!(counter.load(LONG).await, Ok(0));
+    fixture.assert_no_keys().await;
     // A counter that was never written is zero.
     assert_eq!(counter.compare_and_set(0, 5, LONG).await, Ok(()));
     assert!(counter.compare_and_set(0, 7, LONG).await.is_err());
     assert_eq!(counter.load(LONG).await, Ok(5));
     assert_eq!(counter.store(-3, LONG).await, Ok(Some(5)));
     assert_eq!(counter.load(LONG).await, Ok(-3));
+    assert_eq!(counter.compare_and_set(-3, 6, LONG).await, Ok(()));
+    let stored = coordination_events(&fixture)
+        .into_iter()
+        .filter_map(|event| {
+            let CoordinationEvent::Counter(CounterEvent::Stored { from, to, .. }) = event else {
+                return None;
+            };
+            Some((from, to))
+        });
+    assert_eq!(
+        stored.collect::<Vec<_>>(),
+        [(None, 5), (Some(5), -3), (Some(-3), 6)]
+    );
 }
 
-async fn g17_what_is_no_number_and_what_does_not_fit_are_errors<R: Runtime>(fixture: Fixture<R>) {
+async fn overflow_and_corrupt_values_are_errors(fixture: Fixture) {
     let counter = hits(&fixture);
     assert_eq!(counter.store(i64::MAX, LONG).await, Ok(None));
     let full = counter.add(1, LONG).await;
@@ -71,22 +85,27 @@ async fn g17_what_is_no_number_and_what_does_not_fit_are_errors<R: Runtime>(fixt
         "{full:?}"
     );
     assert_eq!(counter.load(LONG).await, Ok(i64::MAX));
-    let key = fixture.places().await.remove(0);
+    assert_eq!(counter.add(-1, LONG).await, Ok(i64::MAX - 1));
+    let key = fixture.keys().await.remove(0);
     fixture
         .store
         .put(key.as_str(), "five")
         .await
-        .expect("the store answers");
-    for corrupt in [counter.load(LONG).await, counter.add(1, LONG).await] {
-        assert!(
-            matches!(corrupt, Err(CounterError::Corrupt { .. })),
-            "{corrupt:?}"
-        );
-    }
+        .expect("the store responds");
+    let corrupt = Some(CounterError::Corrupt {
+        counter: "hits".into(),
+        content: "five".into(),
+    });
+    assert_eq!(counter.load(LONG).await.err(), corrupt);
+    assert_eq!(counter.add(1, LONG).await.err(), corrupt);
+    assert_eq!(counter.compare_and_set(0, 1, LONG).await.err(), corrupt);
     let entry = fixture
         .store
         .get(key.as_str())
         .await
-        .expect("the store answers");
+        .expect("the store responds");
     assert_eq!(entry.map(|entry| entry.value), Some("five".into()));
+    // Storing a value repairs the counter.
+    assert_eq!(counter.store(1, LONG).await, Ok(None));
+    assert_eq!(fixture.keys().await, [key]);
 }

@@ -3,30 +3,32 @@
 use std::time::Duration;
 
 use steadfast::coordination::{LockError, Semaphore};
-use steadfast::runtime::Runtime;
 
 use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
 
 coordination_cases! {
-    g14_permits_are_had_all_or_none,
-    g14_whoever_closes_or_dies_gives_its_permits_back,
+    permits_are_acquired_atomically,
+    closed_or_expired_session_returns_its_permits,
 }
 
-async fn g14_permits_are_had_all_or_none<R: Runtime>(fixture: Fixture<R>) {
+async fn permits_are_acquired_atomically(fixture: Fixture) {
     let [a, b] = fixture
         .sessions()
         .await
         .map(|session| Semaphore::new(&session, "x", 3));
     let two = a.acquire(2, LONG).await.expect("three are free");
-    let refused = b.try_acquire(2).await;
+    let rejected = b.try_acquire(2).await;
     assert!(
-        matches!(refused, Err(LockError::Locked { .. })),
-        "{refused:?}"
+        matches!(rejected, Err(LockError::Locked { .. })),
+        "{rejected:?}"
     );
     let one = b.try_acquire(1).await.expect("one is free");
     let waited = b.acquire(1, Duration::from_millis(100)).await;
-    assert!(waited.is_err(), "{waited:?}");
+    assert!(
+        matches!(waited, Err(LockError::TimedOut { .. })),
+        "{waited:?}"
+    );
     let too_many = a.acquire(4, LONG).await;
     assert!(
         matches!(too_many, Err(LockError::Permits { .. })),
@@ -41,13 +43,18 @@ async fn g14_permits_are_had_all_or_none<R: Runtime>(fixture: Fixture<R>) {
     two.release().await.expect("they are held");
     one.release().await.expect("it is held");
     // Only the key with the agreed permit count remains.
-    fixture.quiet().await;
-    assert_eq!(fixture.places().await.len(), 1);
+    fixture.settle().await;
+    assert_eq!(fixture.keys().await.len(), 1);
     let all = a.try_acquire(3).await;
     assert!(all.is_ok(), "{all:?}");
+    // Once the queue is empty, any session may set a different capacity.
+    drop(all);
+    fixture.settle().await;
+    let more = Semaphore::new(&session, "x", 4).acquire(4, LONG).await;
+    assert!(more.is_ok(), "{more:?}");
 }
 
-async fn g14_whoever_closes_or_dies_gives_its_permits_back<R: Runtime>(fixture: Fixture<R>) {
+async fn closed_or_expired_session_returns_its_permits(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     let closing = Semaphore::new(&a, "x", 3).acquire(2, LONG).await;
     let dying = Semaphore::new(&b, "x", 3).acquire(1, LONG).await;
@@ -56,13 +63,13 @@ async fn g14_whoever_closes_or_dies_gives_its_permits_back<R: Runtime>(fixture: 
         dying.expect("one is free"),
     );
     let all = Semaphore::new(&c, "x", 3);
-    let waiting = fixture.beside(async move { all.acquire(3, LONG).await });
-    fixture.quiet().await;
-    a.close().await.expect("the store answers");
+    let waiting = fixture.spawn(async move { all.acquire(3, LONG).await });
+    fixture.settle().await;
+    a.close().await.expect("the store responds");
     b.orphan();
-    fixture.quiet().await;
+    fixture.settle().await;
     assert!(!waiting.is_done() && !closing.is_held());
-    fixture.pass(TTL * 2).await;
-    let all = fixture.all([waiting]).await.remove(0);
+    fixture.sleep(TTL * 2).await;
+    let all = fixture.join_all([waiting]).await.remove(0);
     assert!(all.expect("nobody else is there").is_held() && !dying.is_held());
 }

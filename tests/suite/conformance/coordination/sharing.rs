@@ -3,94 +3,99 @@
 use std::time::Duration;
 
 use steadfast::coordination::{LockError, MultiLock, Mutex, ReadWriteLock};
-use steadfast::runtime::Runtime;
 
 use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
 
 coordination_cases! {
-    e16_readers_share_and_a_writer_excludes,
-    e16_a_writer_that_waits_is_not_passed_by_later_readers,
-    e17_a_reader_cannot_upgrade,
-    e17_a_writer_that_downgrades_lets_readers_in_and_writers_not,
-    several_locks_are_had_at_once_or_not_at_all,
+    readers_share_and_a_writer_excludes,
+    later_readers_do_not_overtake_a_waiting_writer,
+    reader_cannot_upgrade,
+    downgrade_admits_readers_but_not_writers,
+    multi_lock_is_acquired_atomically,
 }
 
-async fn e16_readers_share_and_a_writer_excludes<R: Runtime>(fixture: Fixture<R>) {
+async fn readers_share_and_a_writer_excludes(fixture: Fixture) {
     let locks = fixture
         .sessions::<3>()
         .await
         .map(|session| ReadWriteLock::new(&session, "x"));
     let [a, b, c] = locks;
-    let first = a.read(LONG).await.expect("nobody writes");
-    let second = b.read(LONG).await.expect("nobody writes");
-    let refused = c.try_write().await;
+    let first = a.read(LONG).await.expect("there is no writer");
+    let second = b.read(LONG).await.expect("there is no writer");
+    let rejected = c.try_write().await;
     assert!(
-        matches!(refused, Err(LockError::Locked { .. })),
-        "{refused:?}"
+        matches!(rejected, Err(LockError::Locked { .. })),
+        "{rejected:?}"
     );
     first.release().await.expect("it is held");
     second.release().await.expect("it is held");
-    let writing = c.write(LONG).await.expect("nobody reads");
+    let writing = c.write(LONG).await.expect("there is no reader");
     assert!(a.try_read().await.is_err() && b.try_write().await.is_err());
     writing.release().await.expect("it is held");
-    fixture.empty().await;
+    fixture.assert_no_keys().await;
 }
 
-async fn e16_a_writer_that_waits_is_not_passed_by_later_readers<R: Runtime>(fixture: Fixture<R>) {
+async fn later_readers_do_not_overtake_a_waiting_writer(fixture: Fixture) {
     let locks = fixture
         .sessions::<3>()
         .await
         .map(|session| ReadWriteLock::new(&session, "x"));
     let [a, b, c] = locks;
-    let reading = a.read(LONG).await.expect("nobody writes");
-    let writes = fixture.beside(async move { b.write(LONG).await });
-    fixture.quiet().await;
+    let reading = a.read(LONG).await.expect("there is no writer");
+    let writes = fixture.spawn(async move { b.write(LONG).await });
+    fixture.settle().await;
     assert!(c.try_read().await.is_err());
-    let reads = fixture.beside(async move { c.read(LONG).await });
-    fixture.pass(TTL).await;
+    let reads = fixture.spawn(async move { c.read(LONG).await });
+    fixture.sleep(TTL).await;
     assert!(!writes.is_done() && !reads.is_done());
     reading.release().await.expect("it is held");
-    let writing = fixture.all([writes]).await.remove(0).expect("nobody reads");
-    fixture.quiet().await;
+    let writing = fixture
+        .join_all([writes])
+        .await
+        .remove(0)
+        .expect("there is no reader");
+    fixture.settle().await;
     assert!(!reads.is_done());
     writing.release().await.expect("it is held");
-    assert!(fixture.all([reads]).await.remove(0).is_ok());
+    assert!(fixture.join_all([reads]).await.remove(0).is_ok());
 }
 
-async fn e17_a_reader_cannot_upgrade<R: Runtime>(fixture: Fixture<R>) {
+async fn reader_cannot_upgrade(fixture: Fixture) {
     let lock = ReadWriteLock::new(&fixture.session().await, "x");
-    let reading = lock.read(LONG).await.expect("nobody writes");
+    let reading = lock.read(LONG).await.expect("there is no writer");
     for upgraded in [lock.write(LONG).await, lock.try_write().await] {
-        let refused = matches!(upgraded, Err(LockError::NoUpgrade { .. }));
-        assert!(refused, "{upgraded:?}");
+        let rejected = matches!(upgraded, Err(LockError::NoUpgrade { .. }));
+        assert!(rejected, "{upgraded:?}");
     }
     assert!(reading.is_held());
 }
 
-async fn e17_a_writer_that_downgrades_lets_readers_in_and_writers_not<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn downgrade_admits_readers_but_not_writers(fixture: Fixture) {
     let locks = fixture
         .sessions::<3>()
         .await
         .map(|session| ReadWriteLock::new(&session, "x"));
     let [a, b, c] = locks;
     let writing = a.write(LONG).await.expect("nobody has it");
-    let reads = fixture.beside(async move { b.read(LONG).await });
-    fixture.quiet().await;
+    let reads = fixture.spawn(async move { b.read(LONG).await });
+    fixture.settle().await;
     assert!(!reads.is_done());
     let reading = writing.downgrade().await.expect("it is held");
-    let shared = fixture.all([reads]).await.remove(0).expect("nobody writes");
+    let shared = fixture
+        .join_all([reads])
+        .await
+        .remove(0)
+        .expect("there is no writer");
     assert!(reading.is_held() && shared.is_held());
-    let refused = c.try_write().await;
+    let rejected = c.try_write().await;
     assert!(
-        matches!(refused, Err(LockError::Locked { .. })),
-        "{refused:?}"
+        matches!(rejected, Err(LockError::Locked { .. })),
+        "{rejected:?}"
     );
 }
 
-async fn several_locks_are_had_at_once_or_not_at_all<R: Runtime>(fixture: Fixture<R>) {
+async fn multi_lock_is_acquired_atomically(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = Mutex::new(&a, "y").lock(LONG).await.expect("it is free");
     let all = MultiLock::new(&b, ["z", "y", "x"]);
@@ -100,12 +105,12 @@ async fn several_locks_are_had_at_once_or_not_at_all<R: Runtime>(fixture: Fixtur
         matches!(waited, Err(LockError::TimedOut { .. })),
         "{waited:?}"
     );
-    fixture.quiet().await;
-    assert_eq!(fixture.places().await.len(), 1);
+    fixture.settle().await;
+    assert_eq!(fixture.keys().await.len(), 1);
     held.release().await.expect("it is held");
     let had = all.lock(LONG).await.expect("all are free");
-    assert_eq!(fixture.places().await.len(), 3);
+    assert_eq!(fixture.keys().await.len(), 3);
     assert!(Mutex::new(&a, "x").try_lock().await.is_err());
     had.release().await.expect("they are held");
-    fixture.empty().await;
+    fixture.assert_no_keys().await;
 }

@@ -7,15 +7,14 @@ use std::time::Duration;
 use steadfast::event::{Event, FailureEvent, ProcessEvent, SupervisionEvent};
 use steadfast::failure::Severity;
 use steadfast::process::{Context, ExitReason, IntoExit, ProcessId, ProcessSpec};
-use steadfast::runtime::Runtime;
 use steadfast::supervision::{
     Backoff, ChildSpec, DynamicSupervisor, DynamicSupervisorRef, DynamicSupervisorSpec, Supervisor,
     SupervisorRef, SupervisorSpec,
 };
 
-use super::bench::{Bench, same};
-use super::child_control::Manner;
-use super::journal::{Fact, Mark};
+use super::bench::Bench;
+use super::child_control::OnStop;
+use super::journal::{JournalEntry, Mark};
 
 /// Start timeout of a scripted child. By default it starts immediately.
 pub(crate) const START_LIMIT: Duration = Duration::from_secs(10);
@@ -35,25 +34,29 @@ pub(crate) const LONG_BACKOFF: Backoff = Backoff {
     reset_after: Duration::MAX,
 };
 
-impl<R: Runtime> Bench<R> {
+impl Bench {
     /// Returns a scripted child with default settings. It acknowledges its start, as OTP
     /// children do.
-    pub(crate) fn player(&self, name: &'static str, manner: Manner) -> ChildSpec<R> {
+    pub(crate) fn scripted(&self, name: &'static str, on_stop: OnStop) -> ChildSpec {
         let control = self.control().clone();
-        let trap = manner.traps_exits();
-        let body = move |context| control.clone().play(name.into(), manner.clone(), context);
+        let trap = on_stop.traps_exits();
+        let body = move |context| {
+            control
+                .clone()
+                .run_child(name.into(), on_stop.clone(), context)
+        };
         ChildSpec::worker(name, body)
             .acknowledged(START_LIMIT)
             .trap_exit(trap)
     }
 
     /// Returns a scripted child that exits immediately on a stop request.
-    pub(crate) fn worker(&self, name: &'static str) -> ChildSpec<R> {
-        self.player(name, Manner::Plain)
+    pub(crate) fn worker(&self, name: &'static str) -> ChildSpec {
+        self.scripted(name, OnStop::Untrapped)
     }
 
     /// Starts a supervisor at the top of the node.
-    pub(crate) async fn supervise(&self, spec: SupervisorSpec<R>) -> SupervisorRef<R> {
+    pub(crate) async fn supervise(&self, spec: SupervisorSpec) -> SupervisorRef {
         let started = Supervisor::start(self.node(), "top", spec).await;
         started.expect("the supervisor starts")
     }
@@ -61,17 +64,17 @@ impl<R: Runtime> Bench<R> {
     /// Starts a dynamic supervisor at the top of the node.
     pub(crate) async fn supervise_dynamic(
         &self,
-        spec: DynamicSupervisorSpec<R>,
-    ) -> DynamicSupervisorRef<R> {
+        spec: DynamicSupervisorSpec,
+    ) -> DynamicSupervisorRef {
         let started = DynamicSupervisor::start(self.node(), "dynamic", spec).await;
         started.expect("the supervisor starts")
     }
 
     /// The parent that a process was started by.
     pub(crate) fn parent_of(&self, child: ProcessId) -> Option<ProcessId> {
-        self.since(Mark::default(), |facts| {
-            facts.iter().find_map(|fact| {
-                let Event::Process(event) = &fact.event else {
+        self.since(Mark::default(), |entries| {
+            entries.iter().find_map(|entry| {
+                let Event::Process(event) = &entry.event else {
                     return None;
                 };
                 match event {
@@ -87,56 +90,56 @@ impl<R: Runtime> Bench<R> {
     }
 }
 
-impl<R: Runtime> Bench<R> {
+impl Bench {
     /// Starts a process without a supervisor.
     pub(crate) fn start<B, F>(&self, spec: ProcessSpec, body: B) -> ProcessId
     where
-        B: FnOnce(Context<R>) -> F,
+        B: FnOnce(Context) -> F,
         F: Future + Send + 'static,
         F::Output: IntoExit,
     {
         let started = self.node().start(spec, body);
-        started.expect("the node takes processes")
+        started.expect("the node is running")
     }
 
     /// Runs `body` as a process, which must exit normally.
-    pub(crate) async fn perform<B, F>(&self, body: B)
+    pub(crate) async fn run_process<B, F>(&self, body: B)
     where
-        B: FnOnce(Context<R>) -> F,
+        B: FnOnce(Context) -> F,
         F: Future<Output = ()> + Send + 'static,
     {
         let process = self.start(ProcessSpec::new("actor"), body);
         let reason = self.exit_of(process).await;
-        same(self, &reason, &ExitReason::Normal);
+        assert_eq!(reason, ExitReason::Normal);
     }
 
     /// Waits until a process of this path exists that did not exist at `mark`.
     pub(crate) async fn spawned(&self, mark: Mark, path: &str) -> ProcessId {
-        let spawned = |fact: &Fact| {
+        let spawned = |entry: &JournalEntry| {
             let Event::Process(ProcessEvent::Spawned {
                 process,
                 path: spawned,
                 ..
-            }) = &fact.event
+            }) = &entry.event
             else {
                 return None;
             };
             (spawned == path).then_some(*process)
         };
         let what = format!("the start of {path}");
-        self.until_since(mark, &what, |facts| facts.iter().find_map(spawned))
+        self.until_since(mark, &what, |entries| entries.iter().find_map(spawned))
             .await
     }
 
     /// Returns the processes that are alive according to the journal.
-    pub(crate) fn living(&self) -> BTreeSet<ProcessId> {
-        self.since(Mark::default(), |facts| {
+    pub(crate) fn live_processes(&self) -> BTreeSet<ProcessId> {
+        self.since(Mark::default(), |entries| {
             let mut living = BTreeSet::new();
-            for fact in facts {
-                if let Event::Process(ProcessEvent::Spawned { process, .. }) = &fact.event {
+            for entry in entries {
+                if let Event::Process(ProcessEvent::Spawned { process, .. }) = &entry.event {
                     living.insert(*process);
                 }
-                if let Some((process, _)) = fact.exited() {
+                if let Some((process, _)) = entry.exited() {
                     living.remove(&process);
                 }
             }
@@ -146,17 +149,17 @@ impl<R: Runtime> Bench<R> {
 
     /// Returns the exits since `mark`, in order.
     pub(crate) fn exits(&self, mark: Mark) -> Vec<(ProcessId, ExitReason)> {
-        self.since(mark, |facts| {
-            let exits = facts.iter().filter_map(Fact::exited);
+        self.since(mark, |entries| {
+            let exits = entries.iter().filter_map(JournalEntry::exited);
             exits.map(|(process, why)| (process, why.clone())).collect()
         })
     }
 
     /// The incidents that were reported since `mark`.
     pub(crate) fn incidents(&self, mark: Mark) -> Vec<(Severity, String)> {
-        self.since(mark, |facts| {
-            let incidents = facts.iter().filter_map(|fact| {
-                let Event::Failure(FailureEvent::Incident { severity, what, .. }) = &fact.event
+        self.since(mark, |entries| {
+            let incidents = entries.iter().filter_map(|entry| {
+                let Event::Failure(FailureEvent::Incident { severity, what, .. }) = &entry.event
                 else {
                     return None;
                 };
@@ -167,9 +170,9 @@ impl<R: Runtime> Bench<R> {
     }
 
     /// Returns the supervisors that observed a process's exit, with the reasons they saw.
-    pub(crate) fn seen(&self, ended: ProcessId) -> Vec<(ProcessId, ExitReason)> {
-        self.since(Mark::default(), |facts| {
-            let supervision = facts.iter().filter_map(Fact::supervision);
+    pub(crate) fn observed_exits(&self, ended: ProcessId) -> Vec<(ProcessId, ExitReason)> {
+        self.since(Mark::default(), |entries| {
+            let supervision = entries.iter().filter_map(JournalEntry::supervision);
             let seen = supervision.filter_map(|event| {
                 let SupervisionEvent::ChildExited {
                     supervisor,
@@ -196,9 +199,9 @@ impl<R: Runtime> Bench<R> {
 ///
 /// The supervisor's decisions (stopping, a restart, a limit) are omitted. Cases about those
 /// inspect the events directly.
-pub(crate) fn story(facts: &[Fact], supervisor: ProcessId) -> Vec<String> {
+pub(crate) fn lifecycle_log(entries: &[JournalEntry], supervisor: ProcessId) -> Vec<String> {
     let mut up = BTreeSet::new();
-    let events = facts.iter().filter_map(Fact::supervision);
+    let events = entries.iter().filter_map(JournalEntry::supervision);
     events
         .filter_map(|event| line(event, supervisor, &mut up))
         .collect()
@@ -206,7 +209,7 @@ pub(crate) fn story(facts: &[Fact], supervisor: ProcessId) -> Vec<String> {
 
 fn line(
     event: &SupervisionEvent,
-    teller: ProcessId,
+    owner: ProcessId,
     up: &mut BTreeSet<ProcessId>,
 ) -> Option<String> {
     use SupervisionEvent as E;
@@ -248,25 +251,66 @@ fn line(
         | E::SupervisorStopping { .. }
         | E::SupervisorStopped { .. } => return None,
     };
-    (*supervisor == teller).then_some(line)
+    (*supervisor == owner).then_some(line)
 }
 
-impl<R: Runtime> Bench<R> {
+impl Bench {
     /// Waits until the event log of `supervisor` since `mark` is as long as `expected` and
     /// the node is idle, then asserts that they are equal.
-    pub(crate) async fn told(&self, supervisor: ProcessId, mark: Mark, expected: &[&str]) {
-        let known = self.since(Mark::default(), |facts| {
-            story(&facts[..mark.0], supervisor).len()
+    pub(crate) async fn assert_log(&self, supervisor: ProcessId, mark: Mark, expected: &[&str]) {
+        let known = self.since(Mark::default(), |entries| {
+            lifecycle_log(&entries[..mark.0], supervisor).len()
         });
         // Build the log from the beginning, to include exits of children that started
         // before the mark.
-        let told = |facts: &[Fact]| story(facts, supervisor).split_off(known);
-        let enough = |facts: &[Fact]| (told(facts).len() >= expected.len()).then_some(());
+        let log = |entries: &[JournalEntry]| lifecycle_log(entries, supervisor).split_off(known);
+        let enough =
+            |entries: &[JournalEntry]| (log(entries).len() >= expected.len()).then_some(());
         // On timeout, the assertion below shows the incomplete log.
         let _enough: Option<()> = self.wait_for(Mark::default(), enough).await;
-        self.quiet().await;
-        let lines = self.since(Mark::default(), told);
+        self.settle().await;
+        let lines = self.since(Mark::default(), log);
         let expected: Vec<_> = expected.iter().map(|line| (*line).to_owned()).collect();
-        same(self, &lines, &expected);
+        assert_eq!(lines, expected);
+    }
+
+    /// Summarizes all supervision events since `mark`, including the supervisors' decisions.
+    ///
+    /// `+a` started, `xa` failed to start, `oa` declined to start, `!a` exited by itself, `~a`
+    /// restart scheduled, `^a` restart cancelled, `.a` stop requested, `ka` killed after a
+    /// timeout, `-a` exited on request, `[a` added, `]a` removed.
+    pub(crate) fn summary(&self, mark: Mark) -> String {
+        use SupervisionEvent as E;
+        let word = |event: &E| match event {
+            E::ChildStarted { child, .. } => format!("+{child}"),
+            E::ChildExited {
+                child, expected, ..
+            } => format!("{}{child}", if *expected { '-' } else { '!' }),
+            E::RestartScheduled { child, .. } => format!("~{child}"),
+            E::RestartCancelled { child, .. } => format!("^{child}"),
+            E::ChildStopping { child, .. } => format!(".{child}"),
+            E::ChildStartFailed { child, .. } => format!("x{child}"),
+            E::ChildIgnored { child, .. } => format!("o{child}"),
+            E::ChildKilled { child, .. } => format!("k{child}"),
+            E::ChildAdded { child, .. } => format!("[{child}"),
+            E::ChildRemoved { child, .. } => format!("]{child}"),
+            E::ChildLimitExceeded { child, .. } => format!("limit:{child}"),
+            E::IntensityExceeded { child, .. } => format!("intensity:{child}"),
+            E::AutoShutdown { child, .. } => format!("auto:{child}"),
+            E::SupervisorStarted { .. } => "supervisor".to_owned(),
+            E::SupervisorReconfigured { .. } => "reconfigured".to_owned(),
+            E::SupervisorStopping { .. } => "stopping".to_owned(),
+            E::SupervisorStopped { .. } => "stopped".to_owned(),
+        };
+        self.since(mark, |entries| {
+            let events = entries.iter().filter_map(JournalEntry::supervision);
+            events.map(word).collect::<Vec<_>>().join(" ")
+        })
+    }
+
+    /// Returns the severities of the incidents since `mark`.
+    pub(crate) fn severities(&self, mark: Mark) -> Vec<Severity> {
+        let incidents = self.incidents(mark).into_iter();
+        incidents.map(|(severity, _)| severity).collect()
     }
 }

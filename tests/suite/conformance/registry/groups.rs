@@ -2,40 +2,34 @@
 
 use steadfast::process::{Context, ExitReason, ProcessId};
 use steadfast::registry::{Query, Registration, RegistryError, RegistryKey, Removal};
-use steadfast::runtime::Runtime;
 
 use super::fixture::{Fixture, GROUPS};
 use super::registry_cases;
-use crate::conformance::harness::same;
 
 registry_cases! {
-    a17_each_join_is_listed_and_one_leave_ends_one,
-    a49_concurrent_joins_and_leaves_leave_no_row_twice,
-    a55_who_is_no_member_cannot_leave,
-    b41_a_group_without_members_leaves_no_shell,
+    each_join_adds_one_entry_and_each_leave_removes_one,
+    concurrent_joins_and_leaves_leave_no_entry,
+    leave_without_a_join_fails,
+    empty_group_uses_no_memory,
 }
 
-fn members<R: Runtime>(fixture: &Fixture<R>, group: &str) -> Vec<ProcessId> {
+fn members(fixture: &Fixture, group: &str) -> Vec<ProcessId> {
     let members = fixture.registry.members(GROUPS, group);
     let members = members.expect("the scope is open");
     members.iter().map(|entry| entry.process).collect()
 }
 
-async fn leave<R: Runtime>(
-    fixture: &Fixture<R>,
-    group: &str,
-    process: ProcessId,
-) -> Option<RegistryError> {
+async fn leave(fixture: &Fixture, group: &str, process: ProcessId) -> Option<RegistryError> {
     let removal = Removal::new(GROUPS, group).of(process);
     fixture.registry.unregister(removal).await.err()
 }
 
-async fn a17_each_join_is_listed_and_one_leave_ends_one<R: Runtime>(fixture: Fixture<R>) {
-    let (p, q) = (fixture.player("p"), fixture.player("q"));
+async fn each_join_adds_one_entry_and_each_leave_removes_one(fixture: Fixture) {
+    let (p, q) = (fixture.process("p"), fixture.process("q"));
     fixture.join("g", p).await;
     fixture.join("g", q).await;
     fixture.join("g", p).await;
-    same(&fixture.bench, &members(&fixture, "g"), &vec![p, p, q]);
+    assert_eq!(members(&fixture, "g"), [p, p, q]);
     let revisions: std::collections::BTreeSet<_> = fixture
         .registry
         .members(GROUPS, "g")
@@ -43,39 +37,39 @@ async fn a17_each_join_is_listed_and_one_leave_ends_one<R: Runtime>(fixture: Fix
         .iter()
         .map(|entry| entry.revision)
         .collect();
-    same(&fixture.bench, &revisions.len(), &3);
-    same(&fixture.bench, &leave(&fixture, "g", p).await, &None);
-    same(&fixture.bench, &members(&fixture, "g"), &vec![p, q]);
-    fixture.end("q", q, ExitReason::Normal).await;
-    same(&fixture.bench, &members(&fixture, "g"), &vec![p]);
+    assert_eq!(revisions.len(), 3);
+    assert_eq!(leave(&fixture, "g", p).await, None);
+    assert_eq!(members(&fixture, "g"), [p, q]);
+    fixture.exit("q", q, ExitReason::Normal).await;
+    assert_eq!(members(&fixture, "g"), [p]);
     let whom = Removal::new(GROUPS, "g");
-    let answer = fixture.registry.unregister(whom).await;
+    let result = fixture.registry.unregister(whom).await;
     assert!(
-        matches!(answer, Err(RegistryError::Unsupported { .. })),
-        "{answer:?}"
+        matches!(result, Err(RegistryError::Unsupported { .. })),
+        "{result:?}"
     );
-    fixture.sound();
+    fixture.assert_consistent();
 }
 
-async fn a49_concurrent_joins_and_leaves_leave_no_row_twice<R: Runtime>(fixture: Fixture<R>) {
-    let p = fixture.player("p");
-    let answers = fixture
-        .race(20, move |_context: Context<R>, registry| async move {
+async fn concurrent_joins_and_leaves_leave_no_entry(fixture: Fixture) {
+    let p = fixture.process("p");
+    let results = fixture
+        .race(20, move |_context: Context, registry| async move {
             let joined = registry.register(Registration::new(GROUPS, "g", p)).await;
             let left = registry.unregister(Removal::new(GROUPS, "g").of(p)).await;
             (joined.is_ok(), left.is_ok())
         })
         .await;
     assert!(
-        answers.iter().all(|answer| *answer == (true, true)),
-        "{answers:?}"
+        results.iter().all(|result| *result == (true, true)),
+        "{results:?}"
     );
-    same(&fixture.bench, &members(&fixture, "g"), &Vec::new());
-    fixture.gone(p);
+    assert_eq!(members(&fixture, "g"), []);
+    fixture.assert_no_entries(p);
 }
 
-async fn a55_who_is_no_member_cannot_leave<R: Runtime>(fixture: Fixture<R>) {
-    let (p, q) = (fixture.player("p"), fixture.player("q"));
+async fn leave_without_a_join_fails(fixture: Fixture) {
+    let (p, q) = (fixture.process("p"), fixture.process("q"));
     fixture.join("g", p).await;
     fixture.join("g", p).await;
     let not_joined = |process| {
@@ -84,30 +78,22 @@ async fn a55_who_is_no_member_cannot_leave<R: Runtime>(fixture: Fixture<R>) {
             process,
         })
     };
-    same(
-        &fixture.bench,
-        &leave(&fixture, "g", q).await,
-        &not_joined(q),
-    );
-    same(&fixture.bench, &leave(&fixture, "g", p).await, &None);
-    same(&fixture.bench, &leave(&fixture, "g", p).await, &None);
-    same(
-        &fixture.bench,
-        &leave(&fixture, "g", p).await,
-        &not_joined(p),
-    );
-    fixture.gone(p);
+    assert_eq!(leave(&fixture, "g", q).await, not_joined(q));
+    assert_eq!(leave(&fixture, "g", p).await, None);
+    assert_eq!(leave(&fixture, "g", p).await, None);
+    assert_eq!(leave(&fixture, "g", p).await, not_joined(p));
+    fixture.assert_no_entries(p);
 }
 
-async fn b41_a_group_without_members_leaves_no_shell<R: Runtime>(fixture: Fixture<R>) {
+async fn empty_group_uses_no_memory(fixture: Fixture) {
     let empty = fixture.registry.stats();
-    let p = fixture.player("p");
+    let p = fixture.process("p");
     fixture.join("g", p).await;
-    fixture.end("p", p, ExitReason::Killed).await;
+    fixture.exit("p", p, ExitReason::Killed).await;
     let left = fixture.registry.select(GROUPS, &Query::all());
-    same(&fixture.bench, &left, &Ok(Vec::new()));
+    assert_eq!(left, Ok(Vec::new()));
     let stats = fixture.registry.stats();
-    same(&fixture.bench, &stats.scopes, &empty.scopes);
-    same(&fixture.bench, &stats.bytes, &empty.bytes);
-    fixture.gone(p);
+    assert_eq!(stats.scopes, empty.scopes);
+    assert_eq!(stats.bytes, empty.bytes);
+    fixture.assert_no_entries(p);
 }

@@ -5,62 +5,59 @@ use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason, FullPolicy, ProcessId, ProcessSpec, mailbox};
 use steadfast::registry::{Outcome, Registration, RegistryError, RegistryKey, ViaError};
-use steadfast::runtime::Runtime;
+use steadfast::runtime::Clock as _;
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
-use crate::conformance::harness::{LONG, same};
+use crate::conformance::harness::LONG;
 
 registry_cases! {
-    a36_a_member_that_is_full_or_gone_keeps_nothing_from_the_others,
-    a36_an_act_that_panics_for_one_member_goes_on_with_the_rest,
-    a37_a_name_without_a_holder_is_an_error_and_not_silence,
-    a37_a_name_is_looked_up_at_each_use,
-    a39_a_group_is_no_name_to_send_to,
-    a42_a_key_is_locked_by_one_at_a_time_and_other_keys_are_free,
-    a44_a_waiter_that_goes_away_lets_the_next_one_in,
+    dispatch_continues_past_full_or_closed_members,
+    dispatch_continues_past_a_panic,
+    send_to_an_unregistered_name_fails,
+    via_resolves_the_name_on_each_send,
+    send_to_a_group_by_name_is_unsupported,
+    name_lock_is_exclusive_per_key,
+    killed_waiter_does_not_block_a_name_lock,
 }
 
 /// A process with a mailbox that holds one message, and what it registers with.
-fn receiver<R: Runtime>(
-    fixture: &Fixture<R>,
+fn receiver(
+    fixture: &Fixture,
     name: &'static str,
     scope: &str,
     key: &str,
 ) -> (ProcessId, steadfast::process::Mailbox<u32>, Registration) {
-    let process = fixture.player(name);
+    let process = fixture.process(name);
     let (address, mailbox) = mailbox::<u32>(1, FullPolicy::Reject);
-    let wanted = Registration::new(scope, key, process).address(&address);
-    (process, mailbox, wanted)
+    let registration = Registration::new(scope, key, process).address(&address);
+    (process, mailbox, registration)
 }
 
-async fn a36_a_member_that_is_full_or_gone_keeps_nothing_from_the_others<R: Runtime>(
-    fixture: Fixture<R>,
-) {
-    let (full, mut full_mailbox, wanted) = receiver(&fixture, "full", GROUPS, "g");
-    assert!(fixture.registry.register(wanted).await.is_ok());
-    same(
-        &fixture.bench,
-        &fixture
+async fn dispatch_continues_past_full_or_closed_members(fixture: Fixture) {
+    let (full, mut full_mailbox, registration) = receiver(&fixture, "full", GROUPS, "g");
+    assert!(fixture.registry.register(registration).await.is_ok());
+    assert_eq!(
+        fixture
             .registry
             .dispatch(GROUPS, "g", &1_u32)
-            .map(|told| told.len()),
-        &Ok(1),
+            .map(|received| received.len()),
+        Ok(1)
     );
-    let (gone, gone_mailbox, wanted) = receiver(&fixture, "gone", GROUPS, "g");
-    assert!(fixture.registry.register(wanted).await.is_ok());
+    let (gone, gone_mailbox, registration) = receiver(&fixture, "gone", GROUPS, "g");
+    assert!(fixture.registry.register(registration).await.is_ok());
     drop(gone_mailbox);
-    let mute = fixture.player("mute");
+    let mute = fixture.process("mute");
     fixture.join("g", mute).await;
-    let (well, mut well_mailbox, wanted) = receiver(&fixture, "well", GROUPS, "g");
-    assert!(fixture.registry.register(wanted).await.is_ok());
-    let told = fixture
+    let (well, mut well_mailbox, registration) = receiver(&fixture, "well", GROUPS, "g");
+    assert!(fixture.registry.register(registration).await.is_ok());
+    let received = fixture
         .registry
         .dispatch(GROUPS, "g", &2_u32)
         .expect("the scope is open");
-    let told: Vec<_> = told
+    let received: Vec<_> = received
         .into_iter()
-        .map(|told| (told.process, told.outcome))
+        .map(|received| (received.process, received.outcome))
         .collect();
     let expected = vec![
         (full, Outcome::Full),
@@ -68,21 +65,27 @@ async fn a36_a_member_that_is_full_or_gone_keeps_nothing_from_the_others<R: Runt
         (mute, Outcome::NoHandle),
         (well, Outcome::Delivered),
     ];
-    same(&fixture.bench, &told, &expected);
-    same(&fixture.bench, &well_mailbox.try_receive(), &Some(2));
-    same(&fixture.bench, &full_mailbox.try_receive(), &Some(1));
-    same(&fixture.bench, &full_mailbox.try_receive(), &None);
+    assert_eq!(received, expected);
+    assert_eq!(well_mailbox.try_receive(), Some(2));
+    assert_eq!(full_mailbox.try_receive(), Some(1));
+    assert_eq!(full_mailbox.try_receive(), None);
     let nobody = fixture.registry.dispatch(GROUPS, "nobody", &3_u32);
-    same(&fixture.bench, &nobody, &Ok(Vec::new()));
+    assert_eq!(nobody, Ok(Vec::new()));
 }
 
-async fn a36_an_act_that_panics_for_one_member_goes_on_with_the_rest<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+struct PanicsOnClone;
+
+impl Clone for PanicsOnClone {
+    fn clone(&self) -> Self {
+        panic!("no clone");
+    }
+}
+
+async fn dispatch_continues_past_a_panic(fixture: Fixture) {
     let members = [
-        fixture.player("a"),
-        fixture.player("b"),
-        fixture.player("c"),
+        fixture.process("a"),
+        fixture.process("b"),
+        fixture.process("c"),
     ];
     for member in members {
         fixture.join("g", member).await;
@@ -97,25 +100,33 @@ async fn a36_an_act_that_panics_for_one_member_goes_on_with_the_rest<R: Runtime>
         .map(|acted| acted.done)
         .collect();
     let expected = vec![Ok(members[0]), Err("not this one".into()), Ok(members[2])];
-    same(&fixture.bench, &done, &expected);
+    assert_eq!(done, expected);
+
+    // A panic while the message is cloned is contained too.
+    let (address, _mailbox) = mailbox::<PanicsOnClone>(1, FullPolicy::Reject);
+    let registration = Registration::new(NAMES, "k", members[0]).address(&address);
+    assert!(fixture.registry.register(registration).await.is_ok());
+    let sent = fixture.registry.dispatch(NAMES, "k", &PanicsOnClone);
+    let outcome = sent.expect("the scope is open").remove(0).outcome;
+    assert_eq!(outcome, Outcome::Panicked("no clone".into()));
 }
 
-async fn a37_a_name_without_a_holder_is_an_error_and_not_silence<R: Runtime>(fixture: Fixture<R>) {
+async fn send_to_an_unregistered_name_fails(fixture: Fixture) {
     let via = fixture.registry.via::<u32>(NAMES, "k");
     let nobody = RegistryError::NotRegistered {
         key: RegistryKey::new(NAMES, "k"),
     };
     match via.try_send(7) {
         Err(ViaError::Registry { error, message }) => {
-            same(&fixture.bench, &error, &nobody);
-            same(&fixture.bench, &message, &7);
+            assert_eq!(error, nobody);
+            assert_eq!(message, 7);
         }
         other => panic!("{other:?}"),
     }
     let sent = via.send_within(LONG, 7).await;
     assert!(matches!(sent, Err(ViaError::Registry { .. })), "{sent:?}");
-    let p = fixture.player("p");
-    fixture.give("k", p).await;
+    let p = fixture.process("p");
+    fixture.register("k", p).await;
     let no_handle = via.resolve().err();
     assert!(
         matches!(no_handle, Some(RegistryError::NoHandle { .. })),
@@ -123,46 +134,44 @@ async fn a37_a_name_without_a_holder_is_an_error_and_not_silence<R: Runtime>(fix
     );
 }
 
-async fn a37_a_name_is_looked_up_at_each_use<R: Runtime>(fixture: Fixture<R>) {
+async fn via_resolves_the_name_on_each_send(fixture: Fixture) {
     let via = fixture.registry.via::<u32>(NAMES, "k");
-    let (p, mut first, wanted) = receiver(&fixture, "p", NAMES, "k");
-    assert!(fixture.registry.register(wanted).await.is_ok());
+    let (p, mut first, registration) = receiver(&fixture, "p", NAMES, "k");
+    assert!(fixture.registry.register(registration).await.is_ok());
     assert!(via.try_send(1).is_ok());
-    same(&fixture.bench, &first.try_receive(), &Some(1));
-    fixture.end("p", p, ExitReason::Killed).await;
+    assert_eq!(first.try_receive(), Some(1));
+    fixture.exit("p", p, ExitReason::Killed).await;
     assert!(via.try_send(2).is_err());
-    let (_q, mut second, wanted) = receiver(&fixture, "q", NAMES, "k");
-    assert!(fixture.registry.register(wanted).await.is_ok());
+    let (_q, mut second, registration) = receiver(&fixture, "q", NAMES, "k");
+    assert!(fixture.registry.register(registration).await.is_ok());
     assert!(via.try_send(3).is_ok());
-    same(&fixture.bench, &second.try_receive(), &Some(3));
-    same(&fixture.bench, &first.try_receive(), &None);
+    assert_eq!(second.try_receive(), Some(3));
+    assert_eq!(first.try_receive(), None);
 }
 
-async fn a39_a_group_is_no_name_to_send_to<R: Runtime>(fixture: Fixture<R>) {
-    let (_p, mut mailbox, wanted) = receiver(&fixture, "p", GROUPS, "g");
-    assert!(fixture.registry.register(wanted).await.is_ok());
-    let refused = fixture.registry.via::<u32>(GROUPS, "g").try_send(1);
+async fn send_to_a_group_by_name_is_unsupported(fixture: Fixture) {
+    let (_p, mut mailbox, registration) = receiver(&fixture, "p", GROUPS, "g");
+    assert!(fixture.registry.register(registration).await.is_ok());
+    let rejected = fixture.registry.via::<u32>(GROUPS, "g").try_send(1);
     let unsupported = matches!(
-        refused,
+        rejected,
         Err(ViaError::Registry {
             error: RegistryError::Unsupported { .. },
-            ..
+            message: 1
         })
     );
-    assert!(unsupported, "{refused:?}");
-    same(&fixture.bench, &mailbox.try_receive(), &None);
+    assert!(unsupported, "{rejected:?}");
+    assert_eq!(mailbox.try_receive(), None);
 }
 
-async fn a42_a_key_is_locked_by_one_at_a_time_and_other_keys_are_free<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn name_lock_is_exclusive_per_key(fixture: Fixture) {
     let inside = Arc::new(Mutex::new(0_u32));
     let start = fixture.bench.now();
     let hold = Duration::from_secs(1);
     let same_key = {
         let inside = inside.clone();
         fixture
-            .race(5, move |context: Context<R>, registry| {
+            .race(5, move |context: Context, registry| {
                 let inside = inside.clone();
                 async move {
                     let guard = registry
@@ -181,11 +190,11 @@ async fn a42_a_key_is_locked_by_one_at_a_time_and_other_keys_are_free<R: Runtime
             })
             .await
     };
-    same(&fixture.bench, &same_key, &vec![true; 5]);
+    assert_eq!(same_key, [true; 5]);
     assert!(fixture.bench.now().since(start) >= hold * 5);
     let start = fixture.bench.now();
     fixture
-        .race(5, move |context: Context<R>, registry| async move {
+        .race(5, move |context: Context, registry| async move {
             let name = format!("k{}", context.id().local);
             let _guard = registry.lock(NAMES, name, LONG).await.expect("it is free");
             context.runtime().sleep(hold).await;
@@ -194,14 +203,14 @@ async fn a42_a_key_is_locked_by_one_at_a_time_and_other_keys_are_free<R: Runtime
     assert!(fixture.bench.now().since(start) < hold * 2);
 }
 
-async fn a44_a_waiter_that_goes_away_lets_the_next_one_in<R: Runtime>(fixture: Fixture<R>) {
+async fn killed_waiter_does_not_block_a_name_lock(fixture: Fixture) {
     let first = fixture
         .registry
         .lock(NAMES, "k", LONG)
         .await
         .expect("it is free");
-    let wait = |registry: steadfast::registry::Registry<R>| {
-        move |_context: Context<R>| async move {
+    let wait = |registry: steadfast::registry::Registry| {
+        move |_context: Context| async move {
             let guard = registry.lock(NAMES, "k", LONG).await;
             assert!(guard.is_ok());
         }
@@ -212,20 +221,16 @@ async fn a44_a_waiter_that_goes_away_lets_the_next_one_in<R: Runtime>(fixture: F
     let next = fixture
         .bench
         .start(ProcessSpec::new("next"), wait(fixture.registry.clone()));
-    fixture.bench.quiet().await;
+    fixture.bench.settle().await;
     let short = Duration::from_secs(1);
     let late = fixture.registry.lock(NAMES, "k", short).await;
     let exceeded = RegistryError::DeadlineExceeded { limit: short };
-    same(&fixture.bench, &late.err(), &Some(exceeded));
+    assert_eq!(late.err(), Some(exceeded));
     fixture.bench.node().kill(killed);
     fixture.bench.exit_of(killed).await;
     assert!(fixture.bench.node().is_alive(next));
     drop(first);
-    same(
-        &fixture.bench,
-        &fixture.bench.exit_of(next).await,
-        &ExitReason::Normal,
-    );
+    assert_eq!(fixture.bench.exit_of(next).await, ExitReason::Normal);
     let free = fixture.registry.lock(NAMES, "k", Duration::ZERO).await;
     assert!(free.is_ok(), "{:?}", free.err());
 }

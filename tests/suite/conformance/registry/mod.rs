@@ -5,11 +5,10 @@
 mod backends;
 mod fixture;
 mod groups;
-mod holding;
 mod messages;
+mod ownership;
 mod queries;
 mod scopes;
-mod table;
 mod updates;
 mod watching;
 

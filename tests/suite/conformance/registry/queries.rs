@@ -1,31 +1,30 @@
 //! Query semantics, with and without indexes.
 
+use crate::conformance::harness::LONG;
 use steadfast::process::ExitReason;
 use steadfast::registry::{
     Condition, Keys, Metadata, MetadataUpdate, MetadataValue, Query, Registration, RegistryError,
     Removal, Update,
 };
-use steadfast::runtime::Runtime;
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
-use crate::conformance::harness::same;
 
 registry_cases! {
-    a19_no_character_of_a_name_has_a_meaning_of_its_own,
-    a20_exactly_what_passes_all_tests_is_found,
-    a21_a_count_is_the_length_of_the_list,
-    a22_only_own_entries_that_match_are_taken_away,
-    a25_a_query_that_makes_no_sense_is_a_typed_error,
-    a26_a_prefix_has_one_limit_for_all_partitions,
-    a40_every_call_names_the_scope_that_is_not_there,
-    a51_statistics_count_what_is_there_whatever_the_keys,
-    an_index_answers_what_a_scan_would,
+    special_characters_in_names_are_literal,
+    select_returns_the_entries_that_match_all_conditions,
+    count_equals_the_length_of_select,
+    unregister_matching_removes_only_matching_own_entries,
+    invalid_query_is_rejected,
+    prefix_limit_applies_across_partitions,
+    every_call_rejects_an_unknown_scope,
+    statistics_count_entries_with_any_name,
+    indexed_query_matches_a_full_scan,
 }
 
 /// A process with names that differ in tier and roles.
-async fn crew<R: Runtime>(fixture: &Fixture<R>) -> steadfast::process::ProcessId {
-    let p = fixture.player("p");
+async fn register_workers(fixture: &Fixture) -> steadfast::process::ProcessId {
+    let p = fixture.process("p");
     for number in 0..40 {
         let roles = match number % 4 {
             0 => vec!["web"],
@@ -37,38 +36,34 @@ async fn crew<R: Runtime>(fixture: &Fixture<R>) -> steadfast::process::ProcessId
             .with("tier", number % 3)
             .with("roles", roles);
         fixture
-            .give_with(&format!("w/{number:02}"), p, metadata)
+            .register_with(&format!("w/{number:02}"), p, metadata)
             .await;
     }
     p
 }
 
-async fn a19_no_character_of_a_name_has_a_meaning_of_its_own<R: Runtime>(fixture: Fixture<R>) {
-    let p = fixture.player("p");
+async fn special_characters_in_names_are_literal(fixture: Fixture) {
+    let p = fixture.process("p");
     let names = [
         "*", "_", "$1", "%", ".*", "a b", "[a]", "\\", "ä", "names:k",
     ];
     for name in names {
-        fixture.give(name, p).await;
+        fixture.register(name, p).await;
     }
     for name in names {
         let found = fixture.select(&Query::all().name(name));
-        same(
-            &fixture.bench,
-            &Fixture::<R>::names_of(&found),
-            &vec![name.to_owned()],
-        );
-        same(&fixture.bench, &fixture.holder(name), &Some(p));
+        assert_eq!(Fixture::names_of(&found), [name.to_owned()]);
+        assert_eq!(fixture.holder(name), Some(p));
         let gone = fixture.registry.unregister(Removal::new(NAMES, name)).await;
         assert!(gone.is_ok(), "{gone:?}");
-        same(&fixture.bench, &fixture.holder(name), &None);
+        assert_eq!(fixture.holder(name), None);
     }
 }
 
-async fn a20_exactly_what_passes_all_tests_is_found<R: Runtime>(fixture: Fixture<R>) {
-    let p = crew(&fixture).await;
+async fn select_returns_the_entries_that_match_all_conditions(fixture: Fixture) {
+    let p = register_workers(&fixture).await;
     let all = fixture.entries();
-    same(&fixture.bench, &all.len(), &40);
+    assert_eq!(all.len(), 40);
     let queries = [
         Query::all().is("tier", 1),
         Query::all().is("roles", "db"),
@@ -95,67 +90,72 @@ async fn a20_exactly_what_passes_all_tests_is_found<R: Runtime>(fixture: Fixture
             .filter(|entry| query.matches(entry))
             .cloned()
             .collect();
-        same(&fixture.bench, &fixture.select(&query), &expected);
+        assert_eq!(fixture.select(&query), expected);
     }
 }
 
-async fn a21_a_count_is_the_length_of_the_list<R: Runtime>(fixture: Fixture<R>) {
-    let p = crew(&fixture).await;
+async fn count_equals_the_length_of_select(fixture: Fixture) {
+    let p = register_workers(&fixture).await;
     for limit in [1, 7, 40, 100] {
         // `select` also compares the count with the list.
         let found = fixture.select(&Query::all().limit(limit));
-        same(&fixture.bench, &found.len(), &limit.min(40));
+        assert_eq!(found.len(), limit.min(40));
         let found = fixture.select(&Query::all().is("tier", 0).limit(limit));
-        same(&fixture.bench, &found.len(), &limit.min(14));
+        assert_eq!(found.len(), limit.min(14));
     }
     fixture.join("g", p).await;
     fixture.join("g", p).await;
     let query = Query::all().held_by(p);
     let count = fixture.registry.count(GROUPS, &query);
-    same(&fixture.bench, &count, &Ok(2));
+    assert_eq!(count, Ok(2));
 }
 
-async fn a22_only_own_entries_that_match_are_taken_away<R: Runtime>(fixture: Fixture<R>) {
-    let p = crew(&fixture).await;
-    let q = fixture.player("q");
+async fn unregister_matching_removes_only_matching_own_entries(fixture: Fixture) {
+    let p = register_workers(&fixture).await;
+    let q = fixture.process("q");
     fixture
-        .give_with("w/q", q, Metadata::new().with("tier", 1))
+        .register_with("w/q", q, Metadata::new().with("tier", 1))
         .await;
     let query = Query::all().is("tier", 1);
     let gone = fixture.registry.unregister_matching(NAMES, &query, p).await;
     let gone = gone.expect("the scope is open");
-    same(&fixture.bench, &gone.len(), &13);
+    assert_eq!(gone.len(), 13);
     assert!(
         gone.iter()
             .all(|entry| entry.process == p && query.matches(entry))
     );
-    same(&fixture.bench, &fixture.entries().len(), &(40 - 13 + 1));
-    same(
-        &fixture.bench,
-        &Fixture::<R>::names_of(&fixture.select(&query)),
-        &vec!["w/q".to_owned()],
+    assert_eq!(fixture.entries().len(), 40 - 13 + 1);
+    assert_eq!(
+        Fixture::names_of(&fixture.select(&query)),
+        ["w/q".to_owned()]
     );
-    fixture.sound();
+    fixture.assert_consistent();
+    let query = Query::all().limit(1);
+    let limited = fixture.registry.unregister_matching(NAMES, &query, p).await;
+    assert!(
+        matches!(limited, Err(RegistryError::InvalidQuery { .. })),
+        "{limited:?}"
+    );
 }
 
-async fn a25_a_query_that_makes_no_sense_is_a_typed_error<R: Runtime>(fixture: Fixture<R>) {
-    let p = crew(&fixture).await;
+async fn invalid_query_is_rejected(fixture: Fixture) {
+    let p = register_workers(&fixture).await;
     let nonsense = [
         Query::all().limit(0),
         Query::all().is("", 1),
         Query::all().field("tier", Condition::Greater(MetadataValue::List(Vec::new()))),
         Query::all().field("tier", Condition::NoneOf(Vec::new())),
     ];
-    let refused = |answer: Option<RegistryError>| {
+    let rejected = |result: Option<RegistryError>| {
         assert!(
-            matches!(answer, Some(RegistryError::InvalidQuery { .. })),
-            "{answer:?}"
+            matches!(result, Some(RegistryError::InvalidQuery { .. })),
+            "{result:?}"
         );
     };
     for query in nonsense {
-        refused(fixture.registry.select(NAMES, &query).err());
-        refused(fixture.registry.count(NAMES, &query).err());
-        refused(
+        rejected(fixture.registry.select(NAMES, &query).err());
+        rejected(fixture.registry.count(NAMES, &query).err());
+        rejected(
             fixture
                 .registry
                 .unregister_matching(NAMES, &query, p)
@@ -163,34 +163,30 @@ async fn a25_a_query_that_makes_no_sense_is_a_typed_error<R: Runtime>(fixture: F
                 .err(),
         );
     }
-    same(&fixture.bench, &fixture.entries().len(), &40);
+    assert_eq!(fixture.entries().len(), 40);
 }
 
-async fn a26_a_prefix_has_one_limit_for_all_partitions<R: Runtime>(fixture: Fixture<R>) {
-    crew(&fixture).await;
-    let p = fixture.player("other");
+async fn prefix_limit_applies_across_partitions(fixture: Fixture) {
+    register_workers(&fixture).await;
+    let p = fixture.process("other");
     for name in ["w", "w0", "v/1", "x/1"] {
-        fixture.give(name, p).await;
+        fixture.register(name, p).await;
     }
     let found = fixture.select(&Query::all().prefix("w/").limit(5));
     let expected: Vec<_> = (0..5).map(|number| format!("w/{number:02}")).collect();
-    same(&fixture.bench, &Fixture::<R>::names_of(&found), &expected);
+    assert_eq!(Fixture::names_of(&found), expected);
     let found = fixture.select(&Query::all().prefix("w/"));
-    same(&fixture.bench, &found.len(), &40);
-    same(
-        &fixture.bench,
-        &fixture.select(&Query::all().prefix("nothing/")),
-        &Vec::new(),
-    );
+    assert_eq!(found.len(), 40);
+    assert_eq!(fixture.select(&Query::all().prefix("nothing/")), []);
 }
 
-async fn a40_every_call_names_the_scope_that_is_not_there<R: Runtime>(fixture: Fixture<R>) {
-    let p = fixture.player("p");
+async fn every_call_rejects_an_unknown_scope(fixture: Fixture) {
+    let p = fixture.process("p");
     let registry = &fixture.registry;
     let all = Query::all();
     let removal = Removal::new("nowhere", "k").of(p);
     let update = Update::new("nowhere", "k", MetadataUpdate::Replace(Metadata::new()));
-    let answers = [
+    let results = [
         registry
             .register(Registration::new("nowhere", "k", p))
             .await
@@ -203,16 +199,19 @@ async fn a40_every_call_names_the_scope_that_is_not_there<R: Runtime>(fixture: F
         registry.members("nowhere", "k").err(),
         registry.select("nowhere", &all).err(),
         registry.count("nowhere", &all).err(),
+        registry.names("nowhere").err(),
+        registry.watch("nowhere", Query::all()).err(),
+        registry.await_registered("nowhere", "k", LONG).await.err(),
         registry.close_scope("nowhere").await.err(),
     ];
     let unknown = RegistryError::UnknownScope {
         scope: "nowhere".into(),
     };
-    for (call, answer) in answers.into_iter().enumerate() {
-        assert_eq!(answer, Some(unknown.clone()), "call {call}");
+    for (call, result) in results.into_iter().enumerate() {
+        assert_eq!(result, Some(unknown.clone()), "call {call}");
     }
     let again = registry.open_scope(NAMES, Keys::Unique).await;
-    same(&fixture.bench, &again, &Ok(()));
+    assert_eq!(again, Ok(()));
     let clash = registry.open_scope(NAMES, Keys::Duplicate).await;
     assert!(
         matches!(clash, Err(RegistryError::ScopeExists { .. })),
@@ -220,10 +219,10 @@ async fn a40_every_call_names_the_scope_that_is_not_there<R: Runtime>(fixture: F
     );
 }
 
-async fn a51_statistics_count_what_is_there_whatever_the_keys<R: Runtime>(fixture: Fixture<R>) {
-    let p = crew(&fixture).await;
+async fn statistics_count_entries_with_any_name(fixture: Fixture) {
+    let p = register_workers(&fixture).await;
     for name in ["*", "ä", "a b", "0"] {
-        fixture.give(name, p).await;
+        fixture.register(name, p).await;
         fixture.join(name, p).await;
         fixture.join(name, p).await;
     }
@@ -234,21 +233,21 @@ async fn a51_statistics_count_what_is_there_whatever_the_keys<R: Runtime>(fixtur
         .map(|scope| (scope.scope.to_string(), scope.names, scope.entries))
         .collect();
     let expected = vec![(GROUPS.to_owned(), 4, 8), (NAMES.to_owned(), 44, 44)];
-    same(&fixture.bench, &figures, &expected);
-    same(&fixture.bench, &stats.entries(), &52);
+    assert_eq!(figures, expected);
+    assert_eq!(stats.entries(), 52);
     let of_partitions: usize = stats.partitions.iter().map(|part| part.entries).sum();
-    same(&fixture.bench, &of_partitions, &52);
+    assert_eq!(of_partitions, 52);
     let health = fixture.registry.health();
-    same(&fixture.bench, &health.entries, &52);
-    fixture.end("p", p, ExitReason::Normal).await;
+    assert_eq!(health.entries, 52);
+    fixture.exit("p", p, ExitReason::Normal).await;
     let stats = fixture.registry.stats();
-    same(&fixture.bench, &stats.entries(), &0);
+    assert_eq!(stats.entries(), 0);
     let removed: u64 = stats.partitions.iter().map(|part| part.removed).sum();
-    same(&fixture.bench, &removed, &52);
+    assert_eq!(removed, 52);
 }
 
-async fn an_index_answers_what_a_scan_would<R: Runtime>(fixture: Fixture<R>) {
-    let p = crew(&fixture).await;
+async fn indexed_query_matches_a_full_scan(fixture: Fixture) {
+    let p = register_workers(&fixture).await;
     for number in (0..40).step_by(2) {
         let name = format!("w/{number:02}");
         let metadata = Metadata::new()
@@ -277,7 +276,7 @@ async fn an_index_answers_what_a_scan_would<R: Runtime>(fixture: Fixture<R>) {
     ] {
         let matching = all.iter().filter(|entry| query.matches(entry)).cloned();
         let expected: Vec<_> = matching.take(query.most().unwrap_or(usize::MAX)).collect();
-        same(&fixture.bench, &fixture.select(&query), &expected);
+        assert_eq!(fixture.select(&query), expected);
     }
-    fixture.sound();
+    fixture.assert_consistent();
 }

@@ -3,22 +3,20 @@
 use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason, ProcessSpec};
-use steadfast::registry::{Keys, Query, RegisterAllError, Registration, RegistryError};
-use steadfast::runtime::Runtime;
+use steadfast::registry::{Keys, Query, RegisterAllError, Registration, Registry, RegistryError};
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
-use crate::conformance::harness::same;
 
 registry_cases! {
-    a47_rows_are_registered_all_or_not_at_all,
-    a50_a_scope_is_cleared_within_its_bound_and_no_other_is_touched,
-    a_closed_scope_takes_its_entries_along,
+    batch_registration_is_atomic,
+    clear_scope_meets_its_timeout_and_spares_other_scopes,
+    closing_a_scope_removes_its_entries,
 }
 
-async fn a47_rows_are_registered_all_or_not_at_all<R: Runtime>(fixture: Fixture<R>) {
-    let (p, q) = (fixture.player("p"), fixture.player("q"));
-    fixture.give("taken", q).await;
+async fn batch_registration_is_atomic(fixture: Fixture) {
+    let (p, q) = (fixture.process("p"), fixture.process("q"));
+    fixture.register("taken", q).await;
     let before = fixture.entries();
     let rows = |middle: Registration| {
         let first = (0..10).map(|number| Registration::new(NAMES, format!("a{number}"), p));
@@ -37,39 +35,48 @@ async fn a47_rows_are_registered_all_or_not_at_all<R: Runtime>(fixture: Fixture<
             Err(RegisterAllError::Row {
                 row, key: named, ..
             }) => {
-                same(&fixture.bench, &(row, named), &(10, key));
+                assert_eq!((row, named), (10, key));
             }
             other => panic!("{other:?}"),
         }
-        same(&fixture.bench, &fixture.entries(), &before);
-        fixture.gone(p);
+        assert_eq!(fixture.entries(), before);
+        fixture.assert_no_entries(p);
     }
-    let given = fixture
+    let result = fixture
         .registry
         .register_all(rows(Registration::new(GROUPS, "g", p)))
         .await;
-    same(&fixture.bench, &given.map(|given| given.len()), &Ok(21));
-    same(&fixture.bench, &fixture.entries().len(), &21);
-    fixture.sound();
+    assert_eq!(result.map(|result| result.len()), Ok(21));
+    assert_eq!(fixture.entries().len(), 21);
+    fixture.assert_consistent();
+    let too_many = vec![Registration::new(NAMES, "x", p); <Registry>::ROWS_MAX + 1];
+    let too_many = fixture.registry.register_all(too_many).await;
+    assert!(matches!(too_many, Err(RegisterAllError::Whole(_))));
 }
 
-async fn a50_a_scope_is_cleared_within_its_bound_and_no_other_is_touched<R: Runtime>(
-    fixture: Fixture<R>,
-) {
-    let bystander = fixture.player("bystander");
-    fixture.give("kept", bystander).await;
+async fn clear_scope_meets_its_timeout_and_spares_other_scopes(fixture: Fixture) {
+    let bystander = fixture.process("bystander");
+    fixture.register("kept", bystander).await;
     fixture.open("test", Keys::Unique).await;
-    let obedient = fixture.player("obedient");
-    let stubborn = fixture.bench.start(
-        ProcessSpec::new("stubborn").trap_exit(true),
-        |_context: Context<R>| std::future::pending::<()>(),
-    );
-    for (name, process) in [("a", obedient), ("b", stubborn), ("c", stubborn)] {
-        let given = fixture
+    let obedient = fixture.process("obedient");
+    // Two, to show that they are awaited concurrently.
+    let stubborn = [(); 2].map(|()| {
+        fixture.bench.start(
+            ProcessSpec::new("stubborn").trap_exit(true),
+            |_context: Context| std::future::pending::<()>(),
+        )
+    });
+    for (name, process) in [
+        ("a", obedient),
+        ("b", stubborn[0]),
+        ("c", stubborn[1]),
+        ("d", stubborn[1]),
+    ] {
+        let result = fixture
             .registry
             .register(Registration::new("test", name, process))
             .await;
-        assert!(given.is_ok(), "{given:?}");
+        assert!(result.is_ok(), "{result:?}");
     }
     let limit = Duration::from_secs(2);
     let start = fixture.bench.now();
@@ -81,43 +88,39 @@ async fn a50_a_scope_is_cleared_within_its_bound_and_no_other_is_touched<R: Runt
     let passed = fixture.bench.now().since(start);
     assert!(passed >= limit && passed < limit * 2, "{passed:?}");
     let counts = (cleared.stopped, cleared.killed, cleared.entries);
-    same(&fixture.bench, &counts, &(1, 1, 3));
-    assert!(!fixture.bench.node().is_alive(obedient));
-    assert!(!fixture.bench.node().is_alive(stubborn));
+    assert_eq!(counts, (1, 2, 4));
     let closed = fixture.registry.whereis("test", "a");
     let unknown = RegistryError::UnknownScope {
         scope: "test".into(),
     };
-    same(&fixture.bench, &closed, &Err(unknown));
-    same(&fixture.bench, &fixture.holder("kept"), &Some(bystander));
-    fixture.gone(obedient);
-    fixture.gone(stubborn);
+    assert_eq!(closed, Err(unknown.clone()));
+    assert_eq!(
+        fixture.registry.clear_scope("test", limit).await,
+        Err(unknown)
+    );
+    assert_eq!(fixture.holder("kept"), Some(bystander));
+    for process in [obedient, stubborn[0], stubborn[1]] {
+        assert!(!fixture.bench.node().is_alive(process));
+        fixture.assert_no_entries(process);
+    }
 }
 
-async fn a_closed_scope_takes_its_entries_along<R: Runtime>(fixture: Fixture<R>) {
-    let p = fixture.player("p");
+async fn closing_a_scope_removes_its_entries(fixture: Fixture) {
+    let p = fixture.process("p");
     fixture.open("test", Keys::Duplicate).await;
     for _ in 0..3 {
-        let given = fixture
+        let result = fixture
             .registry
             .register(Registration::new("test", "g", p))
             .await;
-        assert!(given.is_ok(), "{given:?}");
+        assert!(result.is_ok(), "{result:?}");
     }
-    fixture.give("kept", p).await;
-    same(
-        &fixture.bench,
-        &fixture.registry.close_scope("test").await,
-        &Ok(3),
-    );
+    fixture.register("kept", p).await;
+    assert_eq!(fixture.registry.close_scope("test").await, Ok(3));
     assert!(fixture.registry.select("test", &Query::all()).is_err());
-    same(&fixture.bench, &fixture.registry.held_by(p).len(), &1);
+    assert_eq!(fixture.registry.held_by(p).len(), 1);
     fixture.open("test", Keys::Unique).await;
-    same(
-        &fixture.bench,
-        &fixture.registry.count("test", &Query::all()),
-        &Ok(0),
-    );
-    fixture.end("p", p, ExitReason::Normal).await;
-    fixture.gone(p);
+    assert_eq!(fixture.registry.count("test", &Query::all()), Ok(0));
+    fixture.exit("p", p, ExitReason::Normal).await;
+    fixture.assert_no_entries(p);
 }

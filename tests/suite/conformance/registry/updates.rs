@@ -8,34 +8,32 @@ use steadfast::registry::{
     Caller, Metadata, MetadataUpdate, MetadataValue, Query, Registration, RegistryError,
     RegistryKey, Removal, Update,
 };
-use steadfast::runtime::Runtime;
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
-use crate::conformance::harness::same;
 
 registry_cases! {
-    a14_only_the_owner_may_take_away_or_change,
-    a14_without_owner_only_mode_anyone_may,
-    a15_a_function_is_called_once_and_both_old_and_new_are_answered,
-    a15_a_function_that_panics_changes_nothing,
-    a15_concurrent_functions_lose_no_update,
-    a15_compare_and_set_changes_only_what_was_expected,
-    a16_a_group_has_no_metadata_of_its_own,
-    a27_a_name_never_ends_like_a_prefix,
-    a24_a_name_that_was_let_go_or_replaced_is_never_seen_again,
-    a45_what_is_absent_is_not_null,
-    bounds_of_keys_and_metadata_are_checked_before_anything_changes,
+    owner_only_mode_rejects_changes_by_others,
+    default_mode_allows_changes_by_others,
+    update_function_runs_once_and_returns_old_and_new_metadata,
+    panicking_update_function_changes_nothing,
+    concurrent_update_functions_lose_no_update,
+    compare_and_set_fails_on_unexpected_metadata,
+    update_and_whereis_on_a_group_are_unsupported,
+    every_write_rejects_an_invalid_key,
+    unregistered_holder_is_never_returned_again,
+    absent_registry_value_differs_from_null,
+    oversized_keys_and_metadata_are_rejected_without_effect,
 }
 
 fn tier(tier: i64) -> Metadata {
     Metadata::new().with("tier", tier)
 }
 
-async fn a14_only_the_owner_may_take_away_or_change<R: Runtime>(fixture: Fixture<R>) {
+async fn owner_only_mode_rejects_changes_by_others(fixture: Fixture) {
     let fixture = fixture.owner_only().await;
-    let (p, q) = (fixture.player("p"), fixture.player("q"));
-    fixture.give_with("k", p, tier(1)).await;
+    let (p, q) = (fixture.process("p"), fixture.process("q"));
+    fixture.register_with("k", p, tier(1)).await;
     let before = fixture.entries();
     let not_owner = |by| {
         Err(RegistryError::NotOwner {
@@ -46,94 +44,73 @@ async fn a14_only_the_owner_may_take_away_or_change<R: Runtime>(fixture: Fixture
     };
     for by in [Some(q), None] {
         let removal = Removal::new(NAMES, "k").by(by);
-        same(
-            &fixture.bench,
-            &fixture.registry.unregister(removal).await,
-            &not_owner(by),
-        );
+        assert_eq!(fixture.registry.unregister(removal).await, not_owner(by));
         let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2))).by(by);
-        let answer = fixture
+        let result = fixture
             .registry
             .update(update)
             .await
             .map(|updated| updated.entry);
-        same(&fixture.bench, &answer, &not_owner(by));
+        assert_eq!(result, not_owner(by));
     }
     let on_behalf = Registration::new(NAMES, "other", p).by(Some(q));
-    let refused = fixture.registry.register(on_behalf).await;
+    let rejected = fixture.registry.register(on_behalf).await;
     assert!(
-        matches!(refused, Err(RegistryError::NotOwner { .. })),
-        "{refused:?}"
+        matches!(rejected, Err(RegistryError::NotOwner { .. })),
+        "{rejected:?}"
     );
-    same(&fixture.bench, &fixture.entries(), &before);
+    assert_eq!(fixture.entries(), before);
     let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2))).of(p);
     assert!(fixture.registry.update(update).await.is_ok());
     let gone = fixture
         .registry
         .unregister(Removal::new(NAMES, "k").of(p))
         .await;
-    same(
-        &fixture.bench,
-        &gone.map(|entry| entry.metadata.clone()),
-        &Ok(tier(2)),
-    );
+    assert_eq!(gone.map(|entry| entry.metadata.clone()), Ok(tier(2)));
 }
 
-async fn a14_without_owner_only_mode_anyone_may<R: Runtime>(fixture: Fixture<R>) {
-    let p = fixture.player("p");
-    fixture.give_with("k", p, tier(1)).await;
+async fn default_mode_allows_changes_by_others(fixture: Fixture) {
+    let p = fixture.process("p");
+    fixture.register_with("k", p, tier(1)).await;
     let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2)));
     let updated = fixture.registry.update(update).await.expect("anyone may");
-    same(&fixture.bench, &updated.before, &tier(1));
+    assert_eq!(updated.before, tier(1));
     let gone = fixture.registry.unregister(Removal::new(NAMES, "k")).await;
-    same(&fixture.bench, &gone.map(|entry| entry.process), &Ok(p));
-    same(&fixture.bench, &fixture.holder("k"), &None);
+    assert_eq!(gone.map(|entry| entry.process), Ok(p));
+    assert_eq!(fixture.holder("k"), None);
     let again = fixture.registry.unregister(Removal::new(NAMES, "k")).await;
     let nobody = RegistryError::NotRegistered {
         key: RegistryKey::new(NAMES, "k"),
     };
-    same(&fixture.bench, &again, &Err(nobody));
+    assert_eq!(again, Err(nobody));
 }
 
-async fn a15_a_function_is_called_once_and_both_old_and_new_are_answered<R: Runtime>(
-    fixture: Fixture<R>,
-) {
-    let p = fixture.player("p");
-    fixture.give_with("k", p, tier(1)).await;
+async fn update_function_runs_once_and_returns_old_and_new_metadata(fixture: Fixture) {
+    let p = fixture.process("p");
+    fixture.register_with("k", p, tier(1)).await;
     let calls = Arc::new(AtomicU64::new(0));
     let counted = calls.clone();
-    let add = MetadataUpdate::With(Box::new(move |before: &Metadata| {
+    let add = Update::with(NAMES, "k", move |before: &Metadata| {
         counted.fetch_add(1, Ordering::Relaxed);
         before.clone().with("tier", 2)
-    }));
-    let updated = fixture
-        .registry
-        .update(Update::new(NAMES, "k", add).of(p))
-        .await;
+    });
+    let updated = fixture.registry.update(add.of(p)).await;
     let updated = updated.expect("p holds k");
-    same(&fixture.bench, &calls.load(Ordering::Relaxed), &1);
-    same(&fixture.bench, &updated.before, &tier(1));
-    same(&fixture.bench, &updated.entry.metadata, &tier(2));
-    same(&fixture.bench, &fixture.entries(), &vec![updated.entry]);
-    same(
-        &fixture.bench,
-        &fixture.select(&Query::all().is("tier", 1)),
-        &Vec::new(),
-    );
-    same(
-        &fixture.bench,
-        &fixture.select(&Query::all().is("tier", 2)).len(),
-        &1,
-    );
-    fixture.sound();
+    assert_eq!(calls.load(Ordering::Relaxed), 1);
+    assert_eq!(updated.before, tier(1));
+    assert_eq!(updated.entry.metadata, tier(2));
+    assert_eq!(fixture.entries(), [updated.entry]);
+    assert_eq!(fixture.select(&Query::all().is("tier", 1)), []);
+    assert_eq!(fixture.select(&Query::all().is("tier", 2)).len(), 1);
+    fixture.assert_consistent();
 }
 
-async fn a15_a_function_that_panics_changes_nothing<R: Runtime>(fixture: Fixture<R>) {
-    let p = fixture.player("p");
-    fixture.give_with("k", p, tier(1)).await;
+async fn panicking_update_function_changes_nothing(fixture: Fixture) {
+    let p = fixture.process("p");
+    fixture.register_with("k", p, tier(1)).await;
     let before = fixture.entries();
     let panics = MetadataUpdate::With(Box::new(|_before: &Metadata| panic!("no idea")));
-    let answer = fixture
+    let result = fixture
         .registry
         .update(Update::new(NAMES, "k", panics))
         .await;
@@ -141,28 +118,28 @@ async fn a15_a_function_that_panics_changes_nothing<R: Runtime>(fixture: Fixture
         key: RegistryKey::new(NAMES, "k"),
         text: "no idea".into(),
     };
-    same(&fixture.bench, &answer, &Err(expected));
+    assert_eq!(result, Err(expected));
     let heavy = MetadataUpdate::With(Box::new(|_before: &Metadata| {
         Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX))
     }));
-    let answer = fixture
+    let result = fixture
         .registry
         .update(Update::new(NAMES, "k", heavy))
         .await;
     assert!(
-        matches!(answer, Err(RegistryError::InvalidMetadata { .. })),
-        "{answer:?}"
+        matches!(result, Err(RegistryError::InvalidMetadata { .. })),
+        "{result:?}"
     );
-    same(&fixture.bench, &fixture.entries(), &before);
-    fixture.give("k2", p).await;
-    fixture.sound();
+    assert_eq!(fixture.entries(), before);
+    fixture.register("k2", p).await;
+    fixture.assert_consistent();
 }
 
-async fn a15_concurrent_functions_lose_no_update<R: Runtime>(fixture: Fixture<R>) {
-    let p = fixture.player("p");
-    fixture.give_with("k", p, tier(0)).await;
-    let answers = fixture
-        .race(20, |_context: Context<R>, registry| async move {
+async fn concurrent_update_functions_lose_no_update(fixture: Fixture) {
+    let p = fixture.process("p");
+    fixture.register_with("k", p, tier(0)).await;
+    let results = fixture
+        .race(20, |_context: Context, registry| async move {
             let add = MetadataUpdate::With(Box::new(|before: &Metadata| {
                 let Some(MetadataValue::Int(tier)) = before.get("tier") else {
                     panic!("{before} has a tier");
@@ -172,45 +149,35 @@ async fn a15_concurrent_functions_lose_no_update<R: Runtime>(fixture: Fixture<R>
             registry.update(Update::new(NAMES, "k", add)).await
         })
         .await;
-    assert!(answers.iter().all(Result::is_ok), "{answers:?}");
-    same(&fixture.bench, &fixture.entries()[0].metadata, &tier(20));
+    assert!(results.iter().all(Result::is_ok), "{results:?}");
+    assert_eq!(fixture.entries()[0].metadata, tier(20));
 }
 
-async fn a15_compare_and_set_changes_only_what_was_expected<R: Runtime>(fixture: Fixture<R>) {
-    let p = fixture.player("p");
-    fixture.give_with("k", p, tier(1)).await;
-    let set = |from, to| {
-        Update::new(
-            NAMES,
-            "k",
-            MetadataUpdate::CompareAndSet(tier(from), tier(to)),
-        )
-    };
-    let answer = fixture.registry.update(set(1, 2)).await;
-    same(
-        &fixture.bench,
-        &answer.map(|updated| updated.before),
-        &Ok(tier(1)),
-    );
-    let answer = fixture.registry.update(set(1, 3)).await;
+async fn compare_and_set_fails_on_unexpected_metadata(fixture: Fixture) {
+    let p = fixture.process("p");
+    fixture.register_with("k", p, tier(1)).await;
+    let set = |from, to| Update::compare_and_set(NAMES, "k", tier(from), tier(to));
+    let result = fixture.registry.update(set(1, 2)).await;
+    assert_eq!(result.map(|updated| updated.before), Ok(tier(1)));
+    let result = fixture.registry.update(set(1, 3)).await;
     let changed = RegistryError::Changed {
         key: RegistryKey::new(NAMES, "k"),
         actual: tier(2),
     };
-    same(&fixture.bench, &answer, &Err(changed));
-    same(&fixture.bench, &fixture.entries()[0].metadata, &tier(2));
+    assert_eq!(result, Err(changed));
+    assert_eq!(fixture.entries()[0].metadata, tier(2));
 }
 
-async fn a16_a_group_has_no_metadata_of_its_own<R: Runtime>(fixture: Fixture<R>) {
-    let p = fixture.player("p");
+async fn update_and_whereis_on_a_group_are_unsupported(fixture: Fixture) {
+    let p = fixture.process("p");
     fixture.join("g", p).await;
-    let answer = fixture
+    let result = fixture
         .registry
         .update(Update::new(GROUPS, "g", MetadataUpdate::Replace(tier(1))))
         .await;
     assert!(
-        matches!(answer, Err(RegistryError::Unsupported { .. })),
-        "{answer:?}"
+        matches!(result, Err(RegistryError::Unsupported { .. })),
+        "{result:?}"
     );
     let whereis = fixture.registry.whereis(GROUPS, "g");
     assert!(
@@ -219,21 +186,19 @@ async fn a16_a_group_has_no_metadata_of_its_own<R: Runtime>(fixture: Fixture<R>)
     );
 }
 
-async fn a24_a_name_that_was_let_go_or_replaced_is_never_seen_again<R: Runtime>(
-    fixture: Fixture<R>,
-) {
-    let (p, q) = (fixture.player("p"), fixture.player("q"));
+async fn unregistered_holder_is_never_returned_again(fixture: Fixture) {
+    let (p, q) = (fixture.process("p"), fixture.process("q"));
     for _ in 0..20 {
-        fixture.give("k", p).await;
-        same(&fixture.bench, &fixture.holder("k"), &Some(p));
+        fixture.register("k", p).await;
+        assert_eq!(fixture.holder("k"), Some(p));
         let gone = fixture
             .registry
             .unregister(Removal::new(NAMES, "k").of(p))
             .await;
         assert!(gone.is_ok(), "{gone:?}");
-        same(&fixture.bench, &fixture.holder("k"), &None);
-        fixture.give("k", q).await;
-        same(&fixture.bench, &fixture.holder("k"), &Some(q));
+        assert_eq!(fixture.holder("k"), None);
+        fixture.register("k", q).await;
+        assert_eq!(fixture.holder("k"), Some(q));
         let not_p = fixture
             .registry
             .unregister(Removal::new(NAMES, "k").of(p))
@@ -242,86 +207,93 @@ async fn a24_a_name_that_was_let_go_or_replaced_is_never_seen_again<R: Runtime>(
         let gone = fixture.registry.unregister(Removal::new(NAMES, "k")).await;
         assert!(gone.is_ok(), "{gone:?}");
     }
-    fixture.end("p", p, ExitReason::Normal).await;
-    same(&fixture.bench, &fixture.holder("k"), &None);
+    fixture.exit("p", p, ExitReason::Normal).await;
+    assert_eq!(fixture.holder("k"), None);
 }
 
-async fn a45_what_is_absent_is_not_null<R: Runtime>(fixture: Fixture<R>) {
-    same(&fixture.bench, &fixture.registry.meta("field"), &None);
+async fn absent_registry_value_differs_from_null(fixture: Fixture) {
+    assert_eq!(fixture.registry.meta("field"), None);
     let put = fixture
         .registry
         .put_meta("field", MetadataValue::Null)
         .await;
-    same(&fixture.bench, &put, &Ok(None));
-    same(
-        &fixture.bench,
-        &fixture.registry.meta("field"),
-        &Some(MetadataValue::Null),
-    );
+    assert_eq!(put, Ok(None));
+    assert_eq!(fixture.registry.meta("field"), Some(MetadataValue::Null));
     let put = fixture
         .registry
         .put_meta("field", MetadataValue::Int(1))
         .await;
-    same(&fixture.bench, &put, &Ok(Some(MetadataValue::Null)));
+    assert_eq!(put, Ok(Some(MetadataValue::Null)));
     let deleted = fixture.registry.delete_meta("field").await;
-    same(&fixture.bench, &deleted, &Ok(Some(MetadataValue::Int(1))));
+    assert_eq!(deleted, Ok(Some(MetadataValue::Int(1))));
     let deleted = fixture.registry.delete_meta("field").await;
-    same(&fixture.bench, &deleted, &Ok(None));
-    same(&fixture.bench, &fixture.registry.meta("field"), &None);
-}
-
-async fn a27_a_name_never_ends_like_a_prefix<R: Runtime>(fixture: Fixture<R>) {
-    let p = fixture.player("p");
-    for scope in [NAMES, GROUPS] {
-        let join = Registration::new(scope, "a/", p);
-        let answer = fixture.registry.register(join).await.err();
-        let invalid = matches!(answer, Some(RegistryError::InvalidKey { .. }));
-        assert!(invalid, "{answer:?}");
-        let leave = Removal::new(scope, "a/").of(p);
-        let answer = fixture.registry.unregister(leave).await.err();
-        let invalid = matches!(answer, Some(RegistryError::InvalidKey { .. }));
-        assert!(invalid, "{answer:?}");
-    }
-    fixture.give("a/b", p).await;
-    same(
-        &fixture.bench,
-        &fixture.select(&Query::all().prefix("a/")).len(),
-        &1,
+    assert_eq!(deleted, Ok(None));
+    assert_eq!(fixture.registry.meta("field"), None);
+    let unnamed = fixture.registry.put_meta("", 1).await;
+    assert!(
+        matches!(unnamed, Err(RegistryError::InvalidMetadata { .. })),
+        "{unnamed:?}"
     );
 }
 
-async fn bounds_of_keys_and_metadata_are_checked_before_anything_changes<R: Runtime>(
-    fixture: Fixture<R>,
-) {
-    let p = fixture.player("p");
+async fn every_write_rejects_an_invalid_key(fixture: Fixture) {
+    let p = fixture.process("p");
+    let registry = &fixture.registry;
+    for (scope, name) in [(NAMES, "a/"), (GROUPS, "a/"), (NAMES, ""), ("", "a")] {
+        for error in [
+            registry
+                .register(Registration::new(scope, name, p))
+                .await
+                .err(),
+            registry
+                .unregister(Removal::new(scope, name).of(p))
+                .await
+                .err(),
+            registry
+                .update(Update::replace(scope, name, tier(1)))
+                .await
+                .err(),
+        ] {
+            assert!(
+                matches!(error, Some(RegistryError::InvalidKey { .. })),
+                "{error:?}"
+            );
+        }
+    }
+    fixture.register("a/b", p).await;
+    assert_eq!(fixture.select(&Query::all().prefix("a/")).len(), 1);
+}
+
+async fn oversized_keys_and_metadata_are_rejected_without_effect(fixture: Fixture) {
+    let p = fixture.process("p");
     let long = "x".repeat(RegistryKey::LEN_MAX + 1);
     for name in ["", "prefix/", &long] {
-        let answer = fixture
+        let result = fixture
             .registry
             .register(Registration::new(NAMES, name, p))
             .await;
         assert!(
-            matches!(answer, Err(RegistryError::InvalidKey { .. })),
-            "{answer:?}"
+            matches!(result, Err(RegistryError::InvalidKey { .. })),
+            "{result:?}"
         );
     }
     let heavy = Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX));
-    let answer = fixture
+    let result = fixture
         .registry
         .register(Registration::new(NAMES, "k", p).metadata(heavy.clone()))
         .await;
     assert!(
-        matches!(answer, Err(RegistryError::InvalidMetadata { .. })),
-        "{answer:?}"
+        matches!(result, Err(RegistryError::InvalidMetadata { .. })),
+        "{result:?}"
     );
-    fixture.gone(p);
-    fixture.give("k", p).await;
-    let answer = fixture
+    fixture.assert_no_entries(p);
+    fixture.register("k", p).await;
+    let result = fixture
         .registry
         .update(Update::new(NAMES, "k", MetadataUpdate::Replace(heavy)))
         .await;
     assert!(
-        matches!(answer, Err(RegistryError::InvalidMetadata { .. })),
-        "{answer:?}"
+        matches!(result, Err(RegistryError::InvalidMetadata { .. })),
+        "{result:?}"
     );
 }

@@ -7,22 +7,22 @@ use steadfast::registry::{
     Cause, Metadata, MetadataUpdate, Notice, Query, Registration, RegistryChange, RegistryEntry,
     RegistryError, RegistrySubscription, Removal, Update,
 };
-use steadfast::runtime::Runtime;
+use steadfast::runtime::Clock as _;
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
-use crate::conformance::harness::{LONG, same};
+use crate::conformance::harness::LONG;
 
 registry_cases! {
-    a12_letting_go_is_told_once_with_the_last_metadata,
-    a29_every_change_is_told_in_order_with_name_holder_and_metadata,
-    a30_filters_that_overlap_tell_a_change_once,
-    a31_a_filter_added_twice_is_taken_away_once,
-    a32_a_process_is_told_of_its_own_registration,
-    a34_the_end_of_a_process_is_one_batch_per_partition,
-    a35_one_change_is_a_batch_of_one,
-    a52_waiting_for_a_name_ends_when_it_comes_or_at_the_limit,
-    a_snapshot_and_what_follows_have_no_gap_and_nothing_twice,
+    unregistration_is_delivered_once_with_the_last_metadata,
+    changes_are_delivered_in_order_with_holder_and_metadata,
+    overlapping_filters_deliver_a_change_once,
+    duplicate_filter_is_removed_by_one_call,
+    subscriber_receives_its_own_registration,
+    exit_is_delivered_as_one_batch_per_partition,
+    single_change_is_a_batch_of_one,
+    await_registered_returns_on_registration_or_timeout,
+    snapshot_and_changes_have_no_gap_or_duplicate,
 }
 
 /// Returns the pending changes, by batch.
@@ -47,10 +47,10 @@ fn snapshot(subscription: &mut RegistrySubscription) -> Vec<RegistryEntry> {
 }
 
 /// A subscription to everything in the scope of names, which is empty.
-fn watch<R: Runtime>(fixture: &Fixture<R>) -> RegistrySubscription {
+fn watch(fixture: &Fixture) -> RegistrySubscription {
     let subscription = fixture.registry.watch(NAMES, Query::all());
     let mut subscription = subscription.expect("the scope is open");
-    same(&fixture.bench, &snapshot(&mut subscription), &Vec::new());
+    assert_eq!(snapshot(&mut subscription), []);
     subscription
 }
 
@@ -69,7 +69,7 @@ fn words(batches: &[Vec<RegistryChange>]) -> Vec<String> {
     words.collect()
 }
 
-async fn let_go<R: Runtime>(fixture: &Fixture<R>, name: &str) {
+async fn unregister(fixture: &Fixture, name: &str) {
     let gone = fixture.registry.unregister(Removal::new(NAMES, name)).await;
     assert!(gone.is_ok(), "{gone:?}");
 }
@@ -78,44 +78,38 @@ fn tier(tier: i64) -> Metadata {
     Metadata::new().with("tier", tier)
 }
 
-async fn a12_letting_go_is_told_once_with_the_last_metadata<R: Runtime>(fixture: Fixture<R>) {
-    let p = fixture.player("p");
-    fixture.give_with("k", p, tier(1)).await;
+async fn unregistration_is_delivered_once_with_the_last_metadata(fixture: Fixture) {
+    let p = fixture.process("p");
+    fixture.register_with("k", p, tier(1)).await;
     let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2)));
     assert!(fixture.registry.update(update).await.is_ok());
     let mut subscription = fixture
         .registry
         .watch(NAMES, Query::all())
         .expect("it is open");
-    same(
-        &fixture.bench,
-        &snapshot(&mut subscription),
-        &fixture.entries(),
-    );
+    assert_eq!(snapshot(&mut subscription), fixture.entries());
     let gone = fixture
         .registry
         .unregister(Removal::new(NAMES, "k").of(p))
         .await;
     let entry = gone.expect("p holds k");
-    same(&fixture.bench, &entry.metadata, &tier(2));
-    same(&fixture.bench, &fixture.holder("k"), &None);
+    assert_eq!(entry.metadata, tier(2));
+    assert_eq!(fixture.holder("k"), None);
     let cause = Cause::Unregistered;
-    let told = vec![vec![RegistryChange::Unregistered { entry, cause }]];
-    same(&fixture.bench, &batches(&mut subscription), &told);
+    let received = vec![vec![RegistryChange::Unregistered { entry, cause }]];
+    assert_eq!(batches(&mut subscription), received);
 }
 
-async fn a29_every_change_is_told_in_order_with_name_holder_and_metadata<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn changes_are_delivered_in_order_with_holder_and_metadata(fixture: Fixture) {
     let mut subscription = watch(&fixture);
-    let (p, q) = (fixture.player("p"), fixture.player("q"));
-    fixture.give_with("a", p, tier(1)).await;
+    let (p, q) = (fixture.process("p"), fixture.process("q"));
+    fixture.register_with("a", p, tier(1)).await;
     let update = Update::new(NAMES, "a", MetadataUpdate::Replace(tier(2)));
     assert!(fixture.registry.update(update).await.is_ok());
-    let_go(&fixture, "a").await;
-    fixture.give_with("a", q, tier(3)).await;
-    fixture.end("q", q, ExitReason::Normal).await;
-    let told = batches(&mut subscription);
+    unregister(&fixture, "a").await;
+    fixture.register_with("a", q, tier(3)).await;
+    fixture.exit("q", q, ExitReason::Normal).await;
+    let received = batches(&mut subscription);
     let expected = [
         "held a {tier: 1}",
         "updated a {tier: 2}",
@@ -123,18 +117,14 @@ async fn a29_every_change_is_told_in_order_with_name_holder_and_metadata<R: Runt
         "held a {tier: 3}",
         "left a {tier: 3}",
     ];
-    same(
-        &fixture.bench,
-        &words(&told),
-        &expected.map(str::to_owned).to_vec(),
-    );
-    let holders: Vec<_> = told
+    assert_eq!(words(&received), expected.map(str::to_owned).to_vec());
+    let holders: Vec<_> = received
         .iter()
         .flatten()
         .map(|change| change.entry().process)
         .collect();
-    same(&fixture.bench, &holders, &vec![p, p, p, q, q]);
-    let last = told.last().and_then(|batch| batch.last());
+    assert_eq!(holders, [p, p, p, q, q]);
+    let last = received.last().and_then(|batch| batch.last());
     let exited = matches!(
         last,
         Some(RegistryChange::Unregistered {
@@ -144,17 +134,16 @@ async fn a29_every_change_is_told_in_order_with_name_holder_and_metadata<R: Runt
     );
     assert!(exited, "{last:?}");
     // A no-op update produces no notification.
-    fixture.give_with("b", p, tier(1)).await;
+    fixture.register_with("b", p, tier(1)).await;
     let update = Update::new(NAMES, "b", MetadataUpdate::Replace(tier(1)));
     assert!(fixture.registry.update(update).await.is_ok());
-    same(
-        &fixture.bench,
-        &words(&batches(&mut subscription)),
-        &vec!["held b {tier: 1}".to_owned()],
+    assert_eq!(
+        words(&batches(&mut subscription)),
+        ["held b {tier: 1}".to_owned()]
     );
 }
 
-async fn a30_filters_that_overlap_tell_a_change_once<R: Runtime>(fixture: Fixture<R>) {
+async fn overlapping_filters_deliver_a_change_once(fixture: Fixture) {
     let mut subscription = watch(&fixture);
     for query in [
         Query::all().name("k"),
@@ -162,107 +151,99 @@ async fn a30_filters_that_overlap_tell_a_change_once<R: Runtime>(fixture: Fixtur
         Query::all().is("tier", 1),
     ] {
         let added = subscription.add(NAMES, query);
-        same(&fixture.bench, &added, &Ok(()));
-        same(&fixture.bench, &snapshot(&mut subscription), &Vec::new());
+        assert_eq!(added, Ok(()));
+        assert_eq!(snapshot(&mut subscription), []);
     }
-    let p = fixture.player("p");
-    fixture.give_with("k", p, tier(1)).await;
-    let_go(&fixture, "k").await;
+    let p = fixture.process("p");
+    fixture.register_with("k", p, tier(1)).await;
+    unregister(&fixture, "k").await;
     let expected = ["held k {tier: 1}", "left k {tier: 1}"];
-    let told = words(&batches(&mut subscription));
-    same(&fixture.bench, &told, &expected.map(str::to_owned).to_vec());
+    let received = words(&batches(&mut subscription));
+    assert_eq!(received, expected.map(str::to_owned).to_vec());
+    // The same name in another scope is another change.
+    assert_eq!(subscription.add(GROUPS, Query::all()), Ok(()));
+    assert_eq!(snapshot(&mut subscription), []);
+    fixture.register("k", p).await;
+    fixture.join("k", p).await;
+    assert_eq!(words(&batches(&mut subscription)), ["held k {}"; 2]);
 }
 
-async fn a31_a_filter_added_twice_is_taken_away_once<R: Runtime>(fixture: Fixture<R>) {
+async fn duplicate_filter_is_removed_by_one_call(fixture: Fixture) {
     let mut subscription = watch(&fixture);
-    same(
-        &fixture.bench,
-        &subscription.add(NAMES, Query::all()),
-        &Ok(()),
-    );
+    assert_eq!(subscription.add(NAMES, Query::all()), Ok(()));
     assert!(subscription.try_next().is_none());
-    let p = fixture.player("p");
-    fixture.give("a", p).await;
-    same(&fixture.bench, &batches(&mut subscription).len(), &1);
+    let p = fixture.process("p");
+    fixture.register("a", p).await;
+    assert_eq!(batches(&mut subscription).len(), 1);
     assert!(subscription.remove(NAMES, &Query::all()));
     assert!(!subscription.remove(NAMES, &Query::all()));
-    fixture.give("b", p).await;
-    same(&fixture.bench, &batches(&mut subscription), &Vec::new());
+    fixture.register("b", p).await;
+    assert!(batches(&mut subscription).is_empty());
 }
 
-async fn a32_a_process_is_told_of_its_own_registration<R: Runtime>(fixture: Fixture<R>) {
-    let answers = fixture
-        .race(1, |context: Context<R>, registry| async move {
+async fn subscriber_receives_its_own_registration(fixture: Fixture) {
+    let results = fixture
+        .race(1, |context: Context, registry| async move {
             let mut subscription = registry.watch(NAMES, Query::all()).expect("it is open");
             assert!(snapshot(&mut subscription).is_empty());
-            let wanted = Registration::new(NAMES, "k", context.id());
-            let given = registry.register(wanted).await.expect("k is free");
-            (given.entry, batches(&mut subscription))
+            let registration = Registration::new(NAMES, "k", context.id());
+            let result = registry.register(registration).await.expect("k is free");
+            (result.entry, batches(&mut subscription))
         })
         .await;
-    for (entry, told) in answers {
-        same(
-            &fixture.bench,
-            &told,
-            &vec![vec![RegistryChange::Registered(entry)]],
-        );
+    for (entry, received) in results {
+        assert_eq!(received, [vec![RegistryChange::Registered(entry)]]);
     }
 }
 
-async fn a34_the_end_of_a_process_is_one_batch_per_partition<R: Runtime>(fixture: Fixture<R>) {
-    let p = fixture.player("p");
+async fn exit_is_delivered_as_one_batch_per_partition(fixture: Fixture) {
+    let p = fixture.process("p");
     for number in 0..30 {
-        fixture.give(&format!("k{number:02}"), p).await;
+        fixture.register(&format!("k{number:02}"), p).await;
     }
     let mut subscription = fixture
         .registry
         .watch(NAMES, Query::all())
         .expect("it is open");
-    same(&fixture.bench, &snapshot(&mut subscription).len(), &30);
-    fixture.end("p", p, ExitReason::Killed).await;
-    let told = batches(&mut subscription);
+    assert_eq!(snapshot(&mut subscription).len(), 30);
+    fixture.exit("p", p, ExitReason::Killed).await;
+    let received = batches(&mut subscription);
     let partitions = fixture.registry.stats().partitions.len();
-    assert!(told.len() <= partitions, "{} batches", told.len());
-    let mut left = words(&told);
+    assert!(received.len() <= partitions, "{} batches", received.len());
+    let mut left = words(&received);
     left.sort_unstable();
     let expected: Vec<_> = (0..30)
         .map(|number| format!("left k{number:02} {{}}"))
         .collect();
-    same(&fixture.bench, &left, &expected);
+    assert_eq!(left, expected);
 }
 
-async fn a35_one_change_is_a_batch_of_one<R: Runtime>(fixture: Fixture<R>) {
+async fn single_change_is_a_batch_of_one(fixture: Fixture) {
     let mut subscription = watch(&fixture);
-    let p = fixture.player("p");
+    let p = fixture.process("p");
     for number in 0..10 {
-        fixture.give(&format!("k{number}"), p).await;
+        fixture.register(&format!("k{number}"), p).await;
     }
     fixture.join("g", p).await;
-    let refused = fixture
+    let rejected = fixture
         .registry
-        .register(Registration::new(NAMES, "k0", fixture.player("q")))
+        .register(Registration::new(NAMES, "k0", fixture.process("q")))
         .await;
-    assert!(refused.is_err());
+    assert!(rejected.is_err());
     let sizes: Vec<_> = batches(&mut subscription).iter().map(Vec::len).collect();
-    same(&fixture.bench, &sizes, &vec![1; 10]);
+    assert_eq!(sizes, [1; 10]);
 }
 
-async fn a52_waiting_for_a_name_ends_when_it_comes_or_at_the_limit<R: Runtime>(
-    fixture: Fixture<R>,
-) {
+async fn await_registered_returns_on_registration_or_timeout(fixture: Fixture) {
     let limit = Duration::from_secs(3);
     // Measure the backend's background work in that time, such as polling its peers.
     let polls = fixture.bench.polls();
-    fixture.bench.pass(limit).await;
+    fixture.bench.sleep(limit).await;
     let idle = fixture.bench.polls() - polls;
     let start = fixture.bench.now();
     let polls = fixture.bench.polls();
-    let answer = fixture.registry.await_registered(NAMES, "k", limit).await;
-    same(
-        &fixture.bench,
-        &answer,
-        &Err(RegistryError::DeadlineExceeded { limit }),
-    );
+    let result = fixture.registry.await_registered(NAMES, "k", limit).await;
+    assert_eq!(result, Err(RegistryError::DeadlineExceeded { limit }));
     let passed = fixture.bench.now().since(start);
     assert!(
         passed >= limit && passed < limit + Duration::from_secs(1),
@@ -273,56 +254,50 @@ async fn a52_waiting_for_a_name_ends_when_it_comes_or_at_the_limit<R: Runtime>(
         work < idle + 5,
         "{work} polls of tasks while nothing happened, and {idle} without waiting"
     );
-    let p = fixture.player("p");
+    let p = fixture.process("p");
     let registry = fixture.registry.clone();
     let waiter = fixture.bench.start(
         steadfast::process::ProcessSpec::new("waiter"),
-        move |_context: Context<R>| async move {
+        move |_context: Context| async move {
             let entry = registry.await_registered(NAMES, "k", LONG).await;
             assert!(entry.is_ok_and(|entry| entry.process == p));
         },
     );
-    fixture.bench.quiet().await;
+    fixture.bench.settle().await;
     let before = fixture.bench.now();
-    fixture.give("k", p).await;
-    same(
-        &fixture.bench,
-        &fixture.bench.exit_of(waiter).await,
-        &ExitReason::Normal,
-    );
+    fixture.register("k", p).await;
+    assert_eq!(fixture.bench.exit_of(waiter).await, ExitReason::Normal);
     let passed = fixture.bench.now().since(before);
     assert!(passed < Duration::from_millis(10), "{passed:?}");
     let there = fixture
         .registry
         .await_registered(NAMES, "k", Duration::ZERO)
         .await;
-    same(&fixture.bench, &there.map(|entry| entry.process), &Ok(p));
+    assert_eq!(there.map(|entry| entry.process), Ok(p));
 }
 
-async fn a_snapshot_and_what_follows_have_no_gap_and_nothing_twice<R: Runtime>(
-    fixture: Fixture<R>,
-) {
-    let told = fixture
-        .race(12, |context: Context<R>, registry| async move {
+async fn snapshot_and_changes_have_no_gap_or_duplicate(fixture: Fixture) {
+    let received = fixture
+        .race(12, |context: Context, registry| async move {
             let name = format!("k{}", context.id().local);
-            let given = registry
+            let result = registry
                 .register(Registration::new(NAMES, name.clone(), context.id()))
                 .await;
-            assert!(given.is_ok(), "{given:?}");
+            assert!(result.is_ok(), "{result:?}");
             let mut subscription = registry.watch(NAMES, Query::all()).expect("it is open");
             let mut seen = snapshot(&mut subscription);
-            let wanted = Registration::new(NAMES, format!("{name}b"), context.id());
-            assert!(registry.register(wanted).await.is_ok());
+            let registration = Registration::new(NAMES, format!("{name}b"), context.id());
+            assert!(registry.register(registration).await.is_ok());
             context.runtime().sleep(Duration::from_millis(1)).await;
             for change in batches(&mut subscription).into_iter().flatten() {
                 match change {
                     RegistryChange::Registered(entry) => {
-                        assert!(!seen.contains(&entry), "{entry:?} was told twice");
+                        assert!(!seen.contains(&entry), "{entry:?} was delivered twice");
                         seen.push(entry);
                     }
                     RegistryChange::Unregistered { entry, .. } => {
                         let known = seen.iter().position(|seen| *seen == entry);
-                        seen.remove(known.expect("only what was told can go"));
+                        seen.remove(known.expect("only what was delivered can go"));
                     }
                     RegistryChange::Updated { entry, .. } => panic!("nobody updated {entry:?}"),
                 }
@@ -334,12 +309,8 @@ async fn a_snapshot_and_what_follows_have_no_gap_and_nothing_twice<R: Runtime>(
             )
         })
         .await;
-    for (seen, there) in told {
-        same(&fixture.bench, &seen, &there);
+    for (seen, there) in received {
+        assert_eq!(seen, there);
     }
-    same(
-        &fixture.bench,
-        &fixture.registry.count(GROUPS, &Query::all()),
-        &Ok(0),
-    );
+    assert_eq!(fixture.registry.count(GROUPS, &Query::all()), Ok(0));
 }

@@ -1,0 +1,223 @@
+//! Tests with stores that do not respond or that reject requests.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use super::fixture::{Fixture, LONG, TTL};
+use crate::coordination::{
+    Barrier, BarrierError, CloseError, CoordinatorOptions, DoubleBarrier, Election, ElectionError,
+    LockError, Mutex, ReleaseError, SessionEnd,
+};
+use crate::runtime::{Clock as _, timeout};
+use crate::store::between::Between;
+use crate::store::{
+    Engine, LeaseError, LeaseId, Operation, Pending, Read, ReadError, Reading, Revoked, Store,
+    TransactError, Transacted, Transaction, Unavailable, Unknown,
+};
+use crate::testing::run;
+
+/// The active faults of a store.
+#[derive(Default)]
+struct Faults {
+    /// Writes and lease revocations never get a response.
+    silent: AtomicBool,
+    /// Reads fail with a non-retryable error.
+    forbidden: AtomicBool,
+    /// The store has no capacity for another key.
+    full: AtomicBool,
+    /// A put to a full store takes effect despite the error.
+    lying: AtomicBool,
+}
+
+struct Broken {
+    inner: Arc<dyn Engine>,
+    faults: Arc<Faults>,
+}
+
+impl fmt::Debug for Broken {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Broken")
+    }
+}
+
+impl Between for Broken {
+    fn inner(&self) -> &dyn Engine {
+        &*self.inner
+    }
+
+    fn read(&self, read: Read, limit: Duration) -> Pending<'_, Reading, ReadError> {
+        if self.faults.forbidden.load(Ordering::Acquire) {
+            let reason = "permission denied".to_owned();
+            let rejected = ReadError::from(Unavailable::Failed { reason });
+            return Box::pin(std::future::ready(Err(rejected)));
+        }
+        self.inner.read(read, limit)
+    }
+
+    fn transact(
+        &self,
+        transaction: Transaction,
+        limit: Duration,
+    ) -> Pending<'_, Transacted, TransactError> {
+        if self.faults.silent.load(Ordering::Acquire) {
+            return Box::pin(std::future::pending());
+        }
+        let puts = |step: &Operation| matches!(step, Operation::Put { .. });
+        if self.faults.full.load(Ordering::Acquire) && transaction.success.iter().any(puts) {
+            let lies = self.faults.lying.load(Ordering::Acquire);
+            return Box::pin(async move {
+                if lies {
+                    self.inner.transact(transaction, limit).await?;
+                }
+                let reason = "no space".to_owned();
+                Err(Unknown::Full { reason }.into())
+            });
+        }
+        self.inner.transact(transaction, limit)
+    }
+
+    fn revoke(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Revoked, LeaseError> {
+        if self.faults.silent.load(Ordering::Acquire) {
+            return Box::pin(std::future::pending());
+        }
+        self.inner.revoke(lease, limit)
+    }
+}
+
+/// Runs a test on a store whose faults the test controls.
+fn for_all_seeds<F: Future<Output = ()>>(body: impl Fn(Fixture, Arc<Faults>) -> F) {
+    for seed in 0..10 {
+        run(seed, async |node| {
+            let faults = Arc::new(Faults::default());
+            let own = faults.clone();
+            let through = |store: &Store| {
+                let inner = store.engine().clone();
+                Store::new(Arc::new(Broken { inner, faults: own }))
+            };
+            let fixture = Fixture::over(node, CoordinatorOptions::default(), through).await;
+            body(fixture, faults).await;
+        });
+    }
+}
+
+#[test]
+fn close_waits_for_an_unresponsive_store_until_the_lease_expires() {
+    for_all_seeds(async |fixture, faults| {
+        let session = fixture.session().await;
+        let started_at = fixture.node.runtime().now();
+        faults.silent.store(true, Ordering::Release);
+        let closed = session.close().await;
+        let unconfirmed = matches!(closed, Err(CloseError::Unconfirmed(LeaseError::Unknown(_))));
+        assert!(unconfirmed, "{closed:?}");
+        assert!(fixture.node.runtime().now().since(started_at) > TTL / 2);
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn release_is_unconfirmed_if_the_session_ends_first() {
+    for_all_seeds(async |fixture, faults| {
+        let session = fixture.session().await;
+        let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
+        faults.silent.store(true, Ordering::Release);
+        let ends = session.clone();
+        let runtime = fixture.node.runtime().clone();
+        fixture.spawn(async move {
+            runtime.sleep(Duration::from_millis(10)).await;
+            ends.orphan();
+        });
+        let end = SessionEnd::Orphaned;
+        assert_eq!(
+            held.release().await,
+            Err(ReleaseError::SessionEnded { end })
+        );
+        assert_eq!(fixture.keys().await.len(), 1);
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn permanent_read_error_fails_instead_of_waiting() {
+    for_all_seeds(async |fixture, faults| {
+        let (a, b) = (fixture.session().await, fixture.session().await);
+        let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
+        faults.forbidden.store(true, Ordering::Release);
+        let runtime = fixture.node.runtime();
+        let election = Election::new(&a, "y");
+        let seen = timeout(runtime, TTL, election.observe().next()).await;
+        let seen = seen.expect("it answers");
+        assert!(
+            matches!(seen, Err(ElectionError::Unreadable { .. })),
+            "{seen:?}"
+        );
+        let passed = Barrier::new(&a, "z").wait(TTL).await;
+        assert!(
+            matches!(passed, Err(BarrierError::Unreadable { .. })),
+            "{passed:?}"
+        );
+        // A waiter reads again once the preceding queue entry is deleted.
+        let runtime = runtime.clone();
+        fixture.spawn(async move {
+            runtime.sleep(Duration::from_millis(10)).await;
+            held.release().await.unwrap();
+        });
+        let locked = Mutex::new(&b, "x").lock(TTL).await.map(drop);
+        assert!(
+            matches!(locked, Err(LockError::Unreadable { .. })),
+            "{locked:?}"
+        );
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn full_store_rejects_a_request_unless_its_key_was_written() {
+    for_all_seeds(async |fixture, faults| {
+        let session = fixture.session().await;
+        faults.full.store(true, Ordering::Release);
+        let started_at = fixture.node.runtime().now();
+        let locked = Mutex::new(&session, "x").lock(LONG).await.map(drop);
+        let rejected = matches!(
+            locked,
+            Err(LockError::Refused {
+                source: TransactError::Unknown(Unknown::Full { .. }),
+                ..
+            })
+        );
+        assert!(rejected, "{locked:?}");
+        let entered = DoubleBarrier::new(&session, "x", 1).enter(LONG).await;
+        let rejected = matches!(entered, Err(BarrierError::Refused { .. }));
+        assert!(rejected, "{entered:?}");
+        assert_eq!(fixture.keys().await, Vec::<String>::new());
+        faults.lying.store(true, Ordering::Release);
+        let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
+        held.release().await.unwrap();
+        assert_eq!(fixture.keys().await, Vec::<String>::new());
+        assert_eq!(fixture.node.runtime().now(), started_at);
+        fixture.finish().await;
+    });
+}
+
+#[test]
+fn indeterminate_request_does_not_block_other_withdrawals() {
+    for_all_seeds(async |fixture, faults| {
+        let session = fixture.session().await;
+        let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
+        faults.silent.store(true, Ordering::Release);
+        let second = Duration::from_secs(1);
+        let locked = Mutex::new(&session, "y").lock(second).await.map(drop);
+        assert!(
+            matches!(locked, Err(LockError::TimedOut { .. })),
+            "{locked:?}"
+        );
+        // The withdrawal has started and is waiting for a response that never arrives.
+        fixture.settle().await;
+        faults.silent.store(false, Ordering::Release);
+        drop(held);
+        fixture.settle().await;
+        assert_eq!(fixture.keys().await, Vec::<String>::new());
+        fixture.finish().await;
+    });
+}

@@ -1,0 +1,584 @@
+//! Tests of the store over a simulated etcd cluster: it satisfies the engine contract,
+//! fails over between members, and its watches miss no events despite crashes and broken
+//! connections.
+
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex};
+use std::task::Poll;
+use std::time::Duration;
+
+use steadfast::coordination::{
+    Coordinator, CoordinatorOptions, Mutex as Lock, Session, SessionOptions,
+};
+use steadfast::process::Node;
+use steadfast::runtime::{Identity as _, NodeId, Port};
+use steadfast::store::contract::{Harness, cases};
+use steadfast::store::etcd::{EtcdOptions, EtcdStore};
+use steadfast::store::{
+    CompactError, Compare, KeyRange, Limits, LocalOptions, LocalStore, Operation, RaftOptions,
+    RaftStore, Read, ReadError, Revision, Store, TransactError, Transaction, Unavailable,
+};
+use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
+use steadfast_sim::etcd::{Member, MemberWire, Restrictions};
+use steadfast_sim::fault::{Episode, Fault, Start, Target};
+use steadfast_sim::{Key, SimRuntime, TestError, World, test};
+
+/// The timeout per seed, allowing for a busy machine.
+const WATCHDOG: Duration = Duration::from_secs(300);
+
+const MEMBER_PORT: Port = Port(2_379);
+const RESPONSE_PORT: Port = Port(2_378);
+
+fn supervisor() -> SupervisorSpec<SimRuntime> {
+    SupervisorSpec::new(Strategy::RestForOne).intensity(100, Duration::from_secs(1))
+}
+
+/// Returns a store on `node` that connects to `members`.
+fn over(node: &Node<SimRuntime>, members: &[NodeId]) -> Result<Store, TestError> {
+    let runtime = node.runtime().clone();
+    let members = members.iter().copied();
+    let wire = MemberWire::open(&runtime, members, MEMBER_PORT, RESPONSE_PORT)?;
+    let limits = Limits::default().history_len_max(150);
+    let options = EtcdOptions::default().limits(limits);
+    Ok(EtcdStore::over(runtime, Arc::new(wire), options))
+}
+
+/// One member on n1 and its client on n2.
+struct OneMember {
+    server: Node<SimRuntime>,
+    supervisor: SupervisorRef<SimRuntime>,
+    client: Node<SimRuntime>,
+    store: Store,
+}
+
+impl OneMember {
+    async fn start(world: &World) -> Result<Self, TestError> {
+        Self::restricted(world, Restrictions::default()).await
+    }
+
+    async fn restricted(world: &World, restrictions: Restrictions) -> Result<Self, TestError> {
+        let server = world.node(NodeId(1)).ok_or("n1 is down")?;
+        let client = world.node(NodeId(2)).ok_or("n2 is down")?;
+        let limits = Limits::default().history_len_max(150);
+        let options = LocalOptions::default().limits(limits);
+        let (behind, store) = LocalStore::child_spec(server.runtime(), "store", options);
+        let runtime = server.runtime();
+        let member = Member::restricted(runtime, "etcd", store, MEMBER_PORT, restrictions);
+        let spec = supervisor().child(behind).child(member);
+        let supervisor = Supervisor::start(&server, "stores", spec).await?;
+        let store = over(&client, &[NodeId(1)])?;
+        Ok(Self {
+            server,
+            supervisor,
+            client,
+            store,
+        })
+    }
+}
+
+impl Harness for OneMember {
+    type Clock = SimRuntime;
+
+    async fn store(&self) -> Store {
+        self.store.clone()
+    }
+
+    fn clock(&self) -> SimRuntime {
+        self.client.runtime().clone()
+    }
+
+    async fn depose(&self) {
+        // The member stops with the store.
+        let child = self.supervisor.which_child("store").await;
+        let process = child.expect("the supervisor runs").process;
+        let process = process.expect("the store runs");
+        self.server.kill(process);
+        drop(self.server.exited(process).await);
+    }
+
+    fn ttl(&self) -> Duration {
+        Duration::from_secs(1)
+    }
+
+    fn slack(&self) -> Duration {
+        Duration::from_millis(200)
+    }
+}
+
+/// Number of schedules per case.
+const SCHEDULES: u64 = 3;
+
+#[test]
+fn etcd_engine_satisfies_the_store_contract() {
+    let count = cases::<OneMember>().len() as u64;
+    test("etcd_contract")
+        .nodes(2)
+        .seeds(0..count * SCHEDULES)
+        .plan(|plan| plan.limits.safety = Duration::from_secs(180))
+        .run(|world| async move {
+            let cases = cases::<OneMember>();
+            let case = &cases[(world.plan().seed % cases.len() as u64) as usize];
+            let verdict = case.run(Arc::new(OneMember::start(&world).await?)).await;
+            verdict
+                .map_err(|broken| format!("{}: {} But: {broken}", case.id(), case.claim()).into())
+        });
+}
+
+/// The members of a cluster with durable disks, and its client n4.
+const MEMBERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+const CLIENT: NodeId = NodeId(4);
+
+/// Starts one node's member of a cluster of `members`, in every incarnation.
+async fn boot(node: Node<SimRuntime>, members: &[NodeId]) -> Result<(), TestError> {
+    if !members.contains(&node.runtime().node()) {
+        return Ok(());
+    }
+    start(node, members, Restrictions::default()).await
+}
+
+async fn start(
+    node: Node<SimRuntime>,
+    members: &[NodeId],
+    restrictions: Restrictions,
+) -> Result<(), TestError> {
+    let options = RaftOptions::new(members.iter().copied());
+    let (behind, raft) = RaftStore::child_spec(node.runtime(), "store", options);
+    let (runtime, store) = (node.runtime(), raft.store());
+    let member = Member::restricted(runtime, "etcd", store, MEMBER_PORT, restrictions);
+    let spec = supervisor().child(behind).child(member);
+    Supervisor::start(&node, "stores", spec).await?;
+    Ok(())
+}
+
+/// The writes and watch events observed in one run.
+#[derive(Default)]
+struct Observed {
+    /// The acknowledged revision of each key.
+    put: BTreeMap<String, Revision>,
+    /// Keys whose write was indeterminate.
+    unknown: Vec<String>,
+    increments: u64,
+    increments_unknown: u64,
+    events: Vec<(Revision, String)>,
+}
+
+/// Writes its own keys and increments a shared counter.
+async fn writer(
+    world: &World,
+    store: Store,
+    name: &str,
+    observed: &Mutex<Observed>,
+    until: Duration,
+) {
+    let store = store.within(Duration::from_secs(2));
+    let mut number = 0_u64;
+    while world.time() < until {
+        number += 1;
+        let key = format!("w/{name}/{number}");
+        let put = store.put(key.as_str(), number.to_string()).await;
+        let counted = increment(&store).await;
+        {
+            let mut observed = observed.lock().expect("no test panics here");
+            match put {
+                Ok(revision) => drop(observed.put.insert(key, revision)),
+                Err(TransactError::Unknown(_)) => observed.unknown.push(key),
+                Err(_) => {}
+            }
+            match counted {
+                Ok(done) => observed.increments += u64::from(done),
+                Err(TransactError::Unknown(_)) => observed.increments_unknown += 1,
+                Err(_) => {}
+            }
+        }
+        world.sleep(Duration::from_millis(30)).await;
+    }
+}
+
+/// Increments the counter unless it was modified concurrently.
+async fn increment(store: &Store) -> Result<bool, TransactError> {
+    let Ok(found) = store.get("counter").await else {
+        return Ok(false);
+    };
+    let value = found.as_ref().map_or(0, |entry| {
+        entry.value.to_string().parse::<u64>().unwrap_or(0)
+    });
+    let revision = found.map_or(Revision::NONE, |entry| entry.mod_revision);
+    let transaction = Transaction::when([Compare::mod_revision("counter", revision)])
+        .then([Operation::put("counter", (value + 1).to_string())]);
+    Ok(store.transact(transaction).await?.succeeded)
+}
+
+/// Consumes a single watch without ever recreating it.
+async fn watcher(world: &World, store: Store, observed: &Mutex<Observed>) -> TestError {
+    let mut watch = loop {
+        match store.watch_from(KeyRange::prefix("w/"), Revision(1)).await {
+            Ok(watch) => break watch,
+            Err(_) => world.sleep(Duration::from_millis(50)).await,
+        }
+    };
+    loop {
+        match watch.next().await {
+            Ok(changes) => {
+                let mut observed = observed.lock().expect("no test panics here");
+                for change in &changes.changes {
+                    observed
+                        .events
+                        .push((changes.revision, change.key().to_string()));
+                }
+            }
+            Err(error) => return error.into(),
+        }
+    }
+}
+
+/// Runs all writers to completion, and the watcher until it has received every event or
+/// `limit` is reached.
+async fn run_workload(
+    world: &World,
+    members: &[NodeId],
+    until: Duration,
+    limit: Duration,
+) -> Result<Observed, TestError> {
+    let client = world.node(CLIENT).ok_or("the client is down")?;
+    let store = over(&client, members)?;
+    let observed = Mutex::new(Observed::default());
+    {
+        let mut writers: Vec<Pin<Box<dyn Future<Output = ()> + Send + '_>>> = ["a", "b", "c"]
+            .map(|name| -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+                Box::pin(writer(world, store.clone(), name, &observed, until))
+            })
+            .into();
+        let mut watcher = Box::pin(watcher(world, store.clone(), &observed));
+        let mut end = Box::pin(world.sleep_until(limit));
+        std::future::poll_fn(|task| {
+            if let Poll::Ready(error) = watcher.as_mut().poll(task) {
+                return Poll::Ready(Err(error));
+            }
+            writers.retain_mut(|writer| writer.as_mut().poll(task).is_pending());
+            end.as_mut().poll(task).map(Ok)
+        })
+        .await?;
+        if !writers.is_empty() {
+            return Err("a writer does not come to an end".into());
+        }
+    }
+    audit(&store, &observed).await?;
+    Ok(observed.into_inner()?)
+}
+
+/// Checks that each acknowledged write was applied once and that the watch reported every
+/// stored key.
+async fn audit(store: &Store, observed: &Mutex<Observed>) -> Result<(), TestError> {
+    let reading = store.read(Read::new(KeyRange::prefix("w/"))).await?;
+    let counter = store.get("counter").await?;
+    let observed = observed.lock().expect("no test panics here");
+    let present: BTreeMap<_, _> = reading
+        .entries
+        .iter()
+        .map(|entry| (entry.key.to_string(), entry.mod_revision))
+        .collect();
+    for (key, revision) in &observed.put {
+        if present.get(key) != Some(revision) {
+            return Err(format!("{key} was put at {revision}: {:?}", present.get(key)).into());
+        }
+    }
+    if let Some(key) = present
+        .keys()
+        .find(|key| !observed.put.contains_key(*key) && !observed.unknown.contains(key))
+    {
+        return Err(format!("{key} is there, and nobody may have put it").into());
+    }
+    let mut expected: Vec<_> = present.into_iter().map(|(key, at)| (at, key)).collect();
+    expected.sort_unstable();
+    if observed.events != expected {
+        return Err(format!(
+            "the watch told {} changes, and there were {}",
+            observed.events.len(),
+            expected.len()
+        )
+        .into());
+    }
+    let counter = counter.map_or(0, |entry| entry.value.to_string().parse().unwrap_or(0));
+    let (done, unknown) = (observed.increments, observed.increments_unknown);
+    if counter < done || counter > done + unknown {
+        return Err(format!("{done} increments, {unknown} unknown, and {counter}").into());
+    }
+    Ok(())
+}
+
+fn episode(fault: Fault, target: NodeId, at: u64, duration: u64) -> Episode {
+    let time = Duration::from_millis(at)..Duration::from_millis(at + duration);
+    Episode::during(fault, Target::Node(target), time)
+}
+
+/// Returns faults that crash or isolate one member at a time, with message loss and
+/// duplication.
+fn random_faults(seed: u64, members: &[NodeId]) -> Vec<Episode> {
+    let key = Key::new(seed, "weather");
+    let always = |fault| Episode {
+        fault,
+        target: Target::All,
+        start: Start::At(Duration::ZERO),
+        duration: None,
+    };
+    let mut episodes = vec![
+        always(Fault::TornTail),
+        always(Fault::Duplicate { probability: 0.2 }),
+    ];
+    for round in 0..3_u64 {
+        let draw = |what: &str, bound: u64| key.with_text(what).with(round).below(bound);
+        let fault = match draw("fault", 4) {
+            0 => Fault::Cut { in_flight: true },
+            1 => Fault::Drop { probability: 0.2 },
+            _ => Fault::Crash { wipe_disk: false },
+        };
+        let target = members[draw("member", members.len() as u64) as usize];
+        let at = 1_500 + round * 2_500 + draw("at", 800);
+        episodes.push(episode(fault, target, at, 300 + draw("for", 1_000)));
+    }
+    episodes
+}
+
+/// The workload duration, and the deadline for watches to deliver all events.
+const WORKLOAD: Duration = Duration::from_secs(10);
+const DEADLINE: Duration = Duration::from_secs(16);
+
+#[test]
+fn watch_misses_nothing_while_members_crash() {
+    test("etcd_cluster")
+        .nodes(4)
+        .seeds(0..4)
+        .watchdog(WATCHDOG)
+        .boot(|node| async move { boot(node, &MEMBERS).await })
+        .faults(|seed| random_faults(seed, &MEMBERS))
+        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
+        .run(|world| async move {
+            let observed = run_workload(&world, &MEMBERS, WORKLOAD, DEADLINE).await?;
+            if observed.put.len() < 60 {
+                return Err(format!("only {} keys were put", observed.put.len()).into());
+            }
+            Ok(())
+        });
+}
+
+#[test]
+fn watch_misses_nothing_while_the_only_member_restarts() {
+    test("etcd_restart")
+        .nodes(4)
+        .seeds(0..6)
+        .watchdog(WATCHDOG)
+        .boot(|node| async move { boot(node, &MEMBERS[..1]).await })
+        .faults(|seed| random_faults(seed, &MEMBERS[..1]))
+        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
+        .run(|world| async move {
+            let observed = run_workload(&world, &MEMBERS[..1], WORKLOAD, DEADLINE).await?;
+            if observed.put.len() < 60 {
+                return Err(format!("only {} keys were put", observed.put.len()).into());
+            }
+            Ok(())
+        });
+}
+
+#[test]
+fn client_fails_over_when_its_member_is_partitioned() {
+    test("etcd_failover")
+        .nodes(4)
+        .seeds(0..3)
+        .watchdog(WATCHDOG)
+        .boot(|node| async move { boot(node, &MEMBERS).await })
+        .faults(|_| {
+            vec![episode(
+                Fault::Cut { in_flight: true },
+                MEMBERS[0],
+                3_000,
+                20_000,
+            )]
+        })
+        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
+        .run(|world| async move {
+            let client = world.node(CLIENT).ok_or("the client is down")?;
+            let store = over(&client, &MEMBERS)?;
+            world.sleep_until(Duration::from_secs(2)).await;
+            let before = store.put("a", "1").await?;
+            let mut watch = store.watch(KeyRange::key("a")).await?;
+            world.sleep_until(Duration::from_secs(4)).await;
+            // A read fails over to the next member when the first does not respond.
+            let found = store.get("a").await?;
+            if found.map(|entry| entry.mod_revision) != Some(before) {
+                return Err("what was put is not there".into());
+            }
+            let after = store.put("a", "2").await?;
+            let events = watch.next().await?;
+            if events.revision != after || world.time() > Duration::from_secs(15) {
+                return Err(format!("told {events:?}, put at {after}").into());
+            }
+            Ok(())
+        });
+}
+
+/// Starts all members of a cluster and returns a handle that controls which requests it
+/// rejects.
+async fn restricted_cluster(world: &World) -> Result<Restrictions, TestError> {
+    let restrictions = Restrictions::default();
+    for member in MEMBERS {
+        let node = world.node(member).ok_or("a member is down")?;
+        start(node, &MEMBERS, restrictions.clone()).await?;
+    }
+    Ok(restrictions)
+}
+
+/// Runs the workload while `change` alters the cluster's restrictions.
+async fn run_workload_during(
+    world: &World,
+    change: impl Future<Output = ()>,
+) -> Result<Observed, TestError> {
+    let mut run_workload = std::pin::pin!(run_workload(world, &MEMBERS, WORKLOAD, DEADLINE));
+    let mut change = std::pin::pin!(change);
+    let mut changed = false;
+    std::future::poll_fn(|task| {
+        changed = changed || change.as_mut().poll(task).is_ready();
+        run_workload.as_mut().poll(task)
+    })
+    .await
+}
+
+#[test]
+fn writes_rejected_by_a_full_cluster_are_absent() {
+    test("etcd_room")
+        .nodes(4)
+        .seeds(0..6)
+        .watchdog(WATCHDOG)
+        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
+        .run(|world| async move {
+            let restrictions = restricted_cluster(&world).await?;
+            let change = async {
+                for second in [3, 6] {
+                    world.sleep_until(Duration::from_secs(second)).await;
+                    restrictions.run_out_of_room();
+                    world.sleep(Duration::from_secs(1)).await;
+                    restrictions.make_room();
+                }
+            };
+            let observed = run_workload_during(&world, change).await?;
+            if observed.put.len() < 60 || observed.unknown.is_empty() {
+                let (put, unknown) = (observed.put.len(), observed.unknown.len());
+                return Err(format!("{put} keys were put, and of {unknown} nobody knows").into());
+            }
+            Ok(())
+        });
+}
+
+#[test]
+fn client_survives_auth_changes_and_demoted_members() {
+    test("etcd_users")
+        .nodes(4)
+        .seeds(0..4)
+        .watchdog(WATCHDOG)
+        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
+        .run(|world| async move {
+            let restrictions = restricted_cluster(&world).await?;
+            let change = async {
+                for (round, member) in MEMBERS.into_iter().enumerate() {
+                    world
+                        .sleep_until(Duration::from_secs(2 * (round as u64 + 1)))
+                        .await;
+                    restrictions.change_users();
+                    restrictions.demote(member);
+                    world.sleep(Duration::from_secs(1)).await;
+                    restrictions.promote(member);
+                }
+            };
+            let observed = run_workload_during(&world, change).await?;
+            if observed.put.len() < 60 || !observed.unknown.is_empty() {
+                let (put, unknown) = (observed.put.len(), observed.unknown.len());
+                return Err(format!("{put} keys were put, and of {unknown} nobody knows").into());
+            }
+            Ok(())
+        });
+}
+
+#[test]
+fn prefix_permission_is_sufficient_for_all_operations() {
+    test("etcd_permissions")
+        .nodes(2)
+        .seeds(0..2)
+        .run(|world| async move {
+            let restrictions = Restrictions::default();
+            let member = OneMember::restricted(&world, restrictions.clone()).await?;
+            let (store, mine) = (&member.store, KeyRange::prefix("mine/"));
+            restrictions.permit_only(mine.clone());
+            let denied = store.put("other", "").await;
+            let denied = matches!(
+                denied,
+                Err(TransactError::Unavailable(Unavailable::Failed { .. }))
+            );
+            assert!(denied, "another key was put");
+            let mut watch = store.watch(mine.clone()).await?;
+            let lease = store.grant(Duration::from_secs(9)).await?.lease;
+            let first = store.put("mine/a", "1").await?;
+            assert_eq!(watch.next().await?.revision, first);
+            assert_eq!(store.leases().await?, [lease]);
+            let second = store.put("mine/a", "2").await?;
+            store.compact(second).await?;
+            let past = store.read(Read::new(mine.clone()).at(first)).await;
+            assert!(matches!(past, Err(ReadError::Compacted { .. })), "{past:?}");
+            let later = store.read(Read::new(mine).at(Revision(99))).await;
+            assert!(matches!(later, Err(ReadError::Future { .. })), "{later:?}");
+            let again = store.compact(first).await;
+            let expected = CompactError::Compacted {
+                requested: first,
+                compacted: first,
+            };
+            assert_eq!(again, Err(expected));
+            let later = store.compact(Revision(99)).await;
+            let expected = CompactError::Future {
+                requested: Revision(99),
+                current: second,
+            };
+            assert_eq!(later, Err(expected));
+            Ok(())
+        });
+}
+
+/// A session of a coordinator on a node.
+async fn session(world: &World, node: NodeId) -> Result<Session<SimRuntime>, TestError> {
+    let node = world.node(node).ok_or("a client is down")?;
+    let store = over(&node, &[NodeId(1)])?;
+    let options = CoordinatorOptions::default();
+    let coordinator = Coordinator::start(&node, "coordination", store, options).await?;
+    let options = SessionOptions::ttl(Duration::from_secs(5));
+    Ok(coordinator.session(options).await?)
+}
+
+#[test]
+fn lock_rejected_by_a_full_store_is_free_afterwards() {
+    test("etcd_locks_without_room")
+        .nodes(4)
+        .seeds(0..6)
+        .run(|world| async move {
+            let restrictions = Restrictions::default();
+            let member = OneMember::restricted(&world, restrictions.clone()).await?;
+            let (one, two) = (
+                session(&world, NodeId(3)).await?,
+                session(&world, NodeId(4)).await?,
+            );
+            let limit = Duration::from_secs(3);
+            let held = Lock::new(&one, "held").lock(limit).await?;
+            restrictions.run_out_of_room();
+            // The queue entry was created anyway: it is either found and granted, or
+            // withdrawn.
+            drop(Lock::new(&one, "refused").lock(limit).await);
+            let refused = Lock::new(&one, "refused again").lock(limit).await;
+            assert!(refused.is_err(), "{refused:?}");
+            // Operations that need no space still succeed.
+            held.release().await?;
+            restrictions.make_room();
+            for lock in ["held", "refused", "refused again"] {
+                drop(Lock::new(&two, lock).lock(limit).await?);
+            }
+            assert!(one.is_alive(), "the session of the refused one ended");
+            drop(member);
+            Ok(())
+        });
+}

@@ -1,0 +1,72 @@
+//! Runs behaviours on tokio and in the simulator.
+
+use std::fmt::Debug;
+use std::future::Future;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use steadfast_sim::SimRuntime;
+use tokio::runtime::Builder;
+
+/// The timeout of a behaviour, in simulated time.
+const LIMIT: Duration = Duration::from_secs(120);
+
+/// The clock of a behaviour on tokio.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Clock {
+    /// Advances automatically when the runtime is idle.
+    Paused,
+    /// The machine's clock, which real sockets require.
+    Real,
+}
+
+/// Whether a behaviour has ended.
+#[derive(Default)]
+struct Ended(AtomicBool);
+
+/// Runs a behaviour on both backends.
+pub(crate) fn compare<F>(name: &'static str, clock: Clock, behaviour: fn() -> F)
+where
+    F: Future<Output: Debug> + 'static,
+{
+    let expected = crate::expected::observation(name);
+    assert_eq!(
+        on_tokio(clock, behaviour),
+        expected,
+        "left: outside of a simulation"
+    );
+    let simulated = move || async move {
+        assert_eq!(
+            format!("{:?}", behaviour().await),
+            expected,
+            "left: simulated"
+        );
+        let node = SimRuntime::current().expect("the program runs on a node");
+        node.shared_state::<Ended>()
+            .0
+            .store(true, Ordering::Relaxed);
+    };
+    steadfast_sim::test(name)
+        .seeds(0..5)
+        .jobs(1)
+        .shrink(Duration::ZERO)
+        .duration(LIMIT)
+        .host("program", simulated)
+        .client("observer", || async {
+            let node = SimRuntime::current().expect("a client runs on a host");
+            let ended = node.shared_state::<Ended>();
+            while !ended.0.load(Ordering::Relaxed) {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        })
+        .run_programs();
+}
+
+fn on_tokio<F: Future<Output: Debug>>(clock: Clock, behaviour: fn() -> F) -> String {
+    let runtime = Builder::new_current_thread()
+        .enable_all()
+        .start_paused(clock == Clock::Paused)
+        .build()
+        .expect("a runtime can be built");
+    format!("{:?}", runtime.block_on(behaviour()))
+}

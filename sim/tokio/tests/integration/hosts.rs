@@ -1,0 +1,417 @@
+//! Plain programs as hosts and clients of a simulated test.
+
+use std::future::pending;
+use std::io;
+use std::panic::{UnwindSafe, catch_unwind};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::time::Duration;
+
+use steadfast::runtime::Identity as _;
+use steadfast::runtime::NodeId;
+use steadfast_sim::fault::{Episode, Fault, FaultKind, Swarm, Target};
+use steadfast_sim::{SimRuntime, Test, test};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::{Instant, sleep, timeout};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn quick(name: &'static str) -> Test {
+    test(name)
+        .seeds(0..3)
+        .jobs(1)
+        .shrink(Duration::ZERO)
+        .duration(5 * SECOND)
+}
+
+/// Returns the failure message of a test.
+fn failure(run: impl FnOnce() + UnwindSafe) -> String {
+    let payload = catch_unwind(run).expect_err("the test fails");
+    let text = payload.downcast_ref::<String>().expect("with a text");
+    text.trim().to_owned()
+}
+
+fn node() -> SimRuntime {
+    SimRuntime::current().expect("this runs on a node")
+}
+
+/// State that programs report to the test.
+#[derive(Default)]
+struct Observed {
+    starts: AtomicU32,
+    order: Mutex<Vec<&'static str>>,
+}
+
+fn record(what: &'static str) {
+    let observed = node().shared_state::<Observed>();
+    observed.order.lock().unwrap().push(what);
+}
+
+fn crash(from: Duration, to: Duration) -> Vec<Episode> {
+    let fault = Fault::Crash { wipe_disk: false };
+    vec![Episode::during(fault, Target::Node(NodeId(1)), from..to)]
+}
+
+#[test]
+fn host_runs_at_each_start_of_its_node() {
+    quick("restarts")
+        .faults(|_seed| crash(SECOND, 2 * SECOND))
+        .host("server", || async {
+            node()
+                .shared_state::<Observed>()
+                .starts
+                .fetch_add(1, Relaxed);
+            pending::<()>().await;
+        })
+        .run(|world| async move {
+            let observed = world.shared_state::<Observed>();
+            world.sleep(SECOND / 2).await;
+            assert_eq!(observed.starts.load(Relaxed), 1);
+            world.sleep(SECOND).await;
+            assert!(!world.is_up(NodeId(1)));
+            world.sleep(SECOND).await;
+            assert_eq!(observed.starts.load(Relaxed), 2);
+            Ok(())
+        });
+}
+
+#[test]
+fn host_error_fails_a_test_without_faults() {
+    let text = failure(|| {
+        quick("broken")
+            .host("server", || async {
+                Err::<(), _>(io::Error::other("no such port"))
+            })
+            .run(|_world| async { Ok(()) });
+    });
+    assert!(text.starts_with("broken seed 0: violated"), "{text}");
+    assert!(text.contains("server on n1: no such port"), "{text}");
+}
+
+#[test]
+fn host_that_is_allowed_to_fail_goes_down_and_its_error_is_traced() {
+    quick("gives_up")
+        .allow_failure("server")
+        .host("server", || async {
+            sleep(SECOND).await;
+            Err::<(), _>("the disk is gone")
+        })
+        .run(|world| async move {
+            world.sleep(SECOND / 2).await;
+            assert!(world.is_up(NodeId(1)));
+            world.sleep(SECOND).await;
+            assert!(!world.is_up(NodeId(1)), "its program has ended");
+            Ok(())
+        });
+    let log = quick("gives_up")
+        .allow_failure("server")
+        .faults(|_seed| crash(3 * SECOND, 4 * SECOND))
+        .host("server", || async { Err::<(), _>("the disk is gone") })
+        .event_log(0);
+    assert!(
+        log.contains("server has ended with an error: the disk is gone"),
+        "{log}"
+    );
+}
+
+/// A server that fails 100 ms after each start in `broken`.
+async fn fails_in(broken: std::ops::Range<u32>) -> Result<(), &'static str> {
+    sleep(SECOND / 10).await;
+    if broken.contains(&node().incarnation().0) {
+        return Err("the state file is damaged");
+    }
+    pending().await
+}
+
+#[test]
+fn host_that_cannot_start_after_a_crash_fails_the_test_with_its_error() {
+    // The client finishes after the restart, during the crash, or not in time.
+    let cases = [
+        (Some(SECOND), 4 * SECOND),
+        (Some(SECOND), 3 * SECOND / 2),
+        (None, 3 * SECOND),
+        (Some(SECOND), 60 * SECOND),
+    ];
+    for (duration, client) in cases {
+        // Some of these seeds leave the host outside the healed quorum.
+        for seed in 0..4 {
+            let mut episodes = crash(SECOND, 2 * SECOND);
+            episodes[0].duration = duration;
+            let text = failure(|| {
+                quick("dead")
+                    .nodes(3)
+                    .seeds(seed..seed + 1)
+                    .faults(move |_| episodes.clone())
+                    .host("server", || fails_in(2..u32::MAX))
+                    .client("client", move || sleep(client))
+                    .run_programs();
+            });
+            let expected = "server on n1 exited with an error and stayed down: the state file";
+            assert!(text.contains(expected), "{text}");
+        }
+    }
+}
+
+#[test]
+fn failed_host_is_restarted_up_to_the_limit() {
+    let restarted = |limit| {
+        quick("restarted")
+            .faults(|_| crash(SECOND, 2 * SECOND))
+            .host("server", || fails_in(2..5))
+            .client("client", || sleep(2 * SECOND))
+            .restart_on_failure(limit, SECOND / 2)
+            .run_programs();
+    };
+    restarted(3);
+    let text = failure(|| restarted(2));
+    assert!(text.contains("used up its restarts (2)"), "{text}");
+}
+
+async fn sevens() -> io::Result<()> {
+    let listener = TcpListener::bind("0.0.0.0:80").await?;
+    loop {
+        drop(listener.accept().await?.0.write_u8(7).await);
+    }
+}
+
+async fn retries_until_served() {
+    for _ in 0..10 {
+        let request = || async { TcpStream::connect("server:80").await?.read_u8().await };
+        while !matches!(timeout(SECOND, request()).await, Ok(Ok(7))) {
+            sleep(SECOND / 10).await;
+        }
+        sleep(SECOND).await;
+    }
+}
+
+#[test]
+fn client_that_retries_outlasts_a_swarm_unless_a_fault_is_permanent() {
+    let swarm = Swarm::of(FaultKind::MESSAGES).and(FaultKind::NODES);
+    let run = |swarm| {
+        quick("retries")
+            .seeds(0..20)
+            .duration(60 * SECOND)
+            .swarm(swarm)
+            .host("server", sevens)
+            .client("client", retries_until_served)
+            .run_programs();
+    };
+    run(swarm.clone());
+    let text = failure(|| run(swarm.unhealed(0.1)));
+    assert!(
+        text.contains("permanent faults outlast the workload"),
+        "{text}"
+    );
+}
+
+#[test]
+fn stall_names_each_waiting_program_and_what_it_waits_for() {
+    let text = failure(|| {
+        quick("stalls")
+            .host("server", || async {
+                let listener = TcpListener::bind("0.0.0.0:80").await?;
+                let _silent = listener.accept().await?;
+                listener.accept().await
+            })
+            .client("quick", || sleep(SECOND))
+            .client("stuck", pending::<()>)
+            .client("sleeper", || sleep(60 * SECOND))
+            .client("reader", || async {
+                TcpStream::connect("server:80").await?.read_u8().await
+            })
+            .run_programs();
+    });
+    for line in [
+        r#"client "stuck" is waiting for a channel, a lock, a signal or another task"#,
+        r#"client "sleeper" is waiting for a timer due at +60.00"#,
+        r#"client "reader" is waiting for data from n1:80"#,
+        r#"n1.1 host "server" is waiting for a connection on port 80"#,
+    ] {
+        assert!(text.contains(line), "{line}: {text}");
+    }
+    assert!(
+        !text.contains(r#""quick""#) && !text.contains("n2.1"),
+        "{text}"
+    );
+}
+
+#[test]
+fn blocked_worker_is_reported_with_its_location() {
+    let text = failure(|| {
+        let client = || async {
+            let (_sender, mut queue) = tokio::sync::mpsc::channel::<()>(1);
+            tokio::task::spawn_blocking(move || queue.blocking_recv()).await
+        };
+        let test = quick("blocks").seeds(0..1).watchdog(SECOND / 2);
+        test.client("client", client).run_programs();
+    });
+    for part in [
+        "blocks the simulation's only thread",
+        "integration/hosts.rs:",
+    ] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}
+
+#[test]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the program under test spawns a thread"
+)]
+fn thread_spawn_is_reported_before_the_panic_it_causes() {
+    let client = || async { std::thread::spawn(|| {}).join().unwrap() };
+    let text = failure(|| quick("thread").client("client", client).run_programs());
+    let start = "thread seed 0: panicked\n  the code spawns a thread";
+    assert!(
+        text.starts_with(start) && !text.contains("left: -1"),
+        "{text}"
+    );
+}
+
+#[test]
+fn test_ends_when_its_clients_finish() {
+    quick("short")
+        .duration(3_600 * SECOND)
+        .host("server", pending::<()>)
+        .client("one", || sleep(SECOND))
+        .client("other", || sleep(2 * SECOND))
+        .settle(|world| async move {
+            assert!(
+                (2 * SECOND..3 * SECOND).contains(&world.time()),
+                "{:?}",
+                world.time()
+            );
+            Ok(())
+        })
+        .run_programs();
+}
+
+#[test]
+fn client_error_fails_the_test() {
+    let text = failure(|| {
+        quick("asks")
+            .client("client", || async { Err::<(), _>("a wrong answer") })
+            .run_programs();
+    });
+    assert!(text.contains("client: a wrong answer"), "{text}");
+    let text = failure(|| {
+        let client = || async { assert_eq!(1, 2, "sums") };
+        quick("asks").client("client", client).run_programs();
+    });
+    assert!(
+        text.contains("panicked") && text.contains("integration/hosts.rs:"),
+        "{text}"
+    );
+}
+
+#[test]
+fn lost_panic_fails_the_test_with_its_location() {
+    let program = || async {
+        drop(tokio::spawn(async {
+            sleep(SECOND).await;
+            panic!("nobody hears this");
+        }));
+        pending::<()>().await;
+    };
+    let text = failure(|| {
+        quick("lost")
+            .host("server", program)
+            .run(|_world| async { Ok(()) });
+    });
+    assert!(text.contains("nobody hears this"), "{text}");
+    assert!(text.contains("integration/hosts.rs:"), "{text}");
+    let ignores = quick("lost").host("server", program).ignore_lost_panics();
+    ignores.run(|_world| async { Ok(()) });
+}
+
+#[test]
+fn awaited_panic_does_not_fail_the_test() {
+    quick("heard")
+        .host("server", || async {
+            let task = tokio::spawn(async { panic!("somebody hears this") });
+            sleep(SECOND).await;
+            assert!(task.await.is_err_and(|error| error.is_panic()));
+            pending::<()>().await;
+        })
+        .run(|_world| async { Ok(()) });
+}
+
+#[test]
+fn host_receives_sigterm_at_the_end_of_a_run() {
+    let test = quick("orderly").seeds(0..1).host("server", || async {
+        let mut terminate = signal(SignalKind::terminate())?;
+        tokio::select! {
+            _ = terminate.recv() => record("terminate"),
+            () = pending() => {}
+        }
+        // The program finishes its remaining work and then exits by itself.
+        sleep(SECOND / 10).await;
+        node().note("the last words");
+        io::Result::Ok(())
+    });
+    let log = test.event_log(0);
+    assert!(log.contains("the last words"), "{log}");
+    assert!(log.contains("server has ended"), "{log}");
+}
+
+#[test]
+fn host_that_ignores_the_shutdown_signal_fails_the_test() {
+    let text = failure(|| {
+        let server = || async {
+            tokio::signal::ctrl_c().await?;
+            pending::<io::Result<()>>().await
+        };
+        quick("stubborn")
+            .host("server", server)
+            .run(|_world| async { Ok(()) });
+    });
+    assert!(text.contains("a_node_stops_in_time"), "{text}");
+}
+
+#[test]
+fn unsupported_runtime_calls_name_the_alternative() {
+    quick("refuses")
+        .client("client", || async {
+            let error = tokio::runtime::Runtime::new().unwrap_err();
+            assert!(
+                error.to_string().contains("call the async function"),
+                "{error}"
+            );
+            let handle = tokio::runtime::Handle::current();
+            assert_eq!(handle.block_on(async { 1 }), 1);
+            let blocked = tokio::spawn(async move { handle.block_on(sleep(SECOND)) }).await;
+            let payload = blocked.unwrap_err().into_panic();
+            let text = payload.downcast_ref::<&str>().unwrap();
+            assert!(text.contains("`.await` the future"), "{text}");
+        })
+        .run_programs();
+}
+
+#[test]
+fn drifting_clock_agrees_with_its_timers() {
+    quick("drifts")
+        .faults(|seed| {
+            let rate_ppm = if seed % 2 == 0 { 50_000 } else { -50_000 };
+            let fault = Fault::ClockDrift { rate_ppm };
+            vec![Episode::during(
+                fault,
+                Target::Node(NodeId(1)),
+                SECOND..4 * SECOND,
+            )]
+        })
+        .host("server", || async {
+            for _ in 0..20 {
+                let start = Instant::now();
+                sleep(SECOND / 5).await;
+                let slept = start.elapsed();
+                assert!((200..=202).contains(&slept.as_millis()), "{slept:?}");
+            }
+            pending::<()>().await;
+        })
+        .run(|world| async move {
+            world.sleep(4 * SECOND).await;
+            Ok(())
+        });
+}

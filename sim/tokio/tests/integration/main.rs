@@ -1,0 +1,52 @@
+//! Tests of this package on tokio and in the simulator.
+//!
+//! The functions listed in `behaviours!` return their observations, which must match those on
+//! tokio itself (`expected.txt`) on both backends.
+
+#![expect(
+    clippy::disallowed_macros,
+    clippy::disallowed_types,
+    clippy::unwrap_used,
+    reason = "these are programs under test, written as people write them"
+)]
+
+extern crate steadfast_tokio as tokio;
+extern crate tokio as real_tokio;
+
+mod backends;
+mod datagrams;
+mod determinism;
+mod expected;
+mod faults;
+mod files;
+mod hosts;
+mod intervals;
+mod join_sets;
+mod library_tasks;
+mod node_limits;
+mod release_warning;
+mod selects;
+mod streams;
+mod sync;
+mod tasks;
+mod time;
+
+/// Turns each function into a test that must observe the same on both backends.
+macro_rules! behaviours {
+    ($clock:ident: $($name:ident)*) => {
+        mod on_both_backends {
+            $(
+                #[test]
+                fn $name() {
+                    crate::backends::compare(
+                        stringify!($name),
+                        crate::backends::Clock::$clock,
+                        super::$name,
+                    );
+                }
+            )*
+        }
+    };
+}
+
+use behaviours;

@@ -1,0 +1,139 @@
+//! Lookup of and messaging to holders on remote nodes.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use steadfast::process::{FullPolicy, ProcessSpec};
+use steadfast::registry::{
+    Metadata, MetadataUpdate, Outcome, Query, Registration, RegistryError, Update,
+};
+
+use super::fixture::{Fixture, GROUPS, NAMES, Setup, cluster_cases, nodes};
+
+cluster_cases! {
+    address_of_a_remote_holder_fails_with_not_local: nodes(2),
+    dispatch_reports_remote_members: nodes(2),
+    indexes_match_a_scan_during_and_after_a_partition: partitioned(),
+}
+
+fn partitioned() -> Setup {
+    nodes(3).split(&[1], &[2, 3], 15)
+}
+
+async fn address_of_a_remote_holder_fails_with_not_local(fixture: Fixture) {
+    let process = fixture.register(2, "k").await.expect("free");
+    fixture.converge_on("k", Some(process)).await;
+    let registry = fixture.handles(1).registry;
+    let address = registry.address::<u32>(NAMES, "k");
+    assert_eq!(address.map(drop), Err(RegistryError::NotLocal { process }));
+    let own = fixture.handles(2).registry.address::<u32>(NAMES, "k");
+    assert!(
+        matches!(own, Err(RegistryError::NoHandle { .. })),
+        "{own:?}"
+    );
+}
+
+async fn dispatch_reports_remote_members(fixture: Fixture) {
+    let far = fixture.process(2);
+    let joined = fixture
+        .register_with(2, Registration::new(GROUPS, "g", far))
+        .await;
+    assert!(joined.is_ok(), "{joined:?}");
+    let heard = Arc::new(AtomicU32::new(0));
+    let (registry, ear) = (fixture.handles(1).registry, heard.clone());
+    let started = fixture
+        .node(1)
+        .start(ProcessSpec::new("member"), move |context| async move {
+            let (address, mut mailbox) = context.mailbox::<u32>(4, FullPolicy::Reject);
+            let registration = Registration::new(GROUPS, "g", context.id()).address(&address);
+            assert!(registry.register(registration).await.is_ok());
+            while let Some(message) = mailbox.receive().await {
+                ear.store(message, Ordering::Release);
+            }
+        });
+    let near = started.expect("the node is running");
+    let registry = fixture.handles(1).registry;
+    let both = || {
+        registry
+            .members(GROUPS, "g")
+            .is_ok_and(|all| all.len() == 2)
+    };
+    assert!(fixture.world.until(Duration::from_secs(30), both).await);
+    let received = registry
+        .dispatch(GROUPS, "g", &7_u32)
+        .expect("the scope is open");
+    let received: Vec<_> = received
+        .into_iter()
+        .map(|it| (it.process, it.outcome))
+        .collect();
+    assert_eq!(
+        received,
+        [(near, Outcome::Delivered), (far, Outcome::Elsewhere)]
+    );
+    let received = || heard.load(Ordering::Acquire) == 7;
+    assert!(fixture.world.until(Duration::from_secs(1), received).await);
+    let acted = registry.dispatch_with(GROUPS, "g", |entry| entry.process);
+    let acted: Vec<_> = acted
+        .expect("the scope is open")
+        .into_iter()
+        .map(|it| it.done)
+        .collect();
+    assert_eq!(acted, [Ok(near)], "nothing is called for those elsewhere");
+}
+
+/// Asserts that indexed queries by tier match a full scan on every node.
+fn assert_index_matches_scan(fixture: &Fixture) {
+    for node in fixture.up() {
+        let registry = fixture.handles(node).registry;
+        let all = registry
+            .select(NAMES, &Query::all())
+            .expect("the scope is open");
+        for tier in 0..4_i64 {
+            let registration = Some(&tier.into());
+            let scanned = all
+                .iter()
+                .filter(|entry| entry.metadata.get("tier") == registration);
+            let scanned: Vec<_> = scanned.cloned().collect();
+            let query = Query::all().is("tier", tier);
+            assert_eq!(
+                registry.select(NAMES, &query),
+                Ok(scanned.clone()),
+                "n{node}"
+            );
+            assert_eq!(registry.count(NAMES, &query), Ok(scanned.len()), "n{node}");
+        }
+    }
+    fixture.audit();
+}
+
+async fn indexes_match_a_scan_during_and_after_a_partition(fixture: Fixture) {
+    fixture.world.note("split");
+    for step in 0..24_u32 {
+        // Both sides register the same names with different tiers.
+        for node in 1..=2 {
+            let process = fixture.process(node);
+            let tier = i64::from(step % 3) + i64::from(node == 2);
+            let metadata = Metadata::new().with("tier", tier);
+            let registration = Registration::new(NAMES, format!("k{}", step % 8), process);
+            // If the name is already held, update its tier instead.
+            if fixture
+                .register_with(node, registration.metadata(metadata))
+                .await
+                .is_err()
+            {
+                let metadata = Metadata::new().with("tier", 3 - i64::from(step % 2));
+                let name = format!("k{}", step % 8);
+                let update = Update::new(NAMES, name, MetadataUpdate::Replace(metadata));
+                // Fails if the holder is remote.
+                drop(fixture.handles(node).registry.update(update).await);
+            }
+        }
+        fixture.sleep_secs(1).await;
+        assert_index_matches_scan(&fixture);
+    }
+    for name in 0..8 {
+        fixture.converged_holder(&format!("k{name}")).await;
+    }
+    assert_index_matches_scan(&fixture);
+}

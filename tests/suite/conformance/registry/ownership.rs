@@ -1,0 +1,345 @@
+//! Name ownership, and release when the holder exits.
+
+use std::sync::{Arc, Mutex};
+use std::task::{Context as TaskContext, Poll, Waker};
+
+use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
+use steadfast::registry::{
+    Keys, Metadata, Query, Registration, Registry, RegistryEntry, RegistryError, RegistryKey,
+    Removal,
+};
+
+use super::fixture::{Fixture, GROUPS, NAMES, assert_taken};
+use super::registry_cases;
+use crate::conformance::harness::Command;
+
+registry_cases! {
+    registering_a_free_name_succeeds,
+    registering_a_held_name_fails_without_effect,
+    one_concurrent_registration_wins_and_the_rest_see_the_holder,
+    name_is_free_once_the_exit_of_its_holder_is_observable,
+    rejected_registrations_use_no_memory,
+    every_exit_reason_removes_all_entries,
+    kill_right_after_registration_leaves_no_entry,
+    exiting_process_cannot_register,
+    dead_process_cannot_register,
+    rejected_process_leaves_no_entry_when_it_exits,
+    entries_outlive_the_first_user_of_the_registry,
+    unregister_racing_with_an_exit_removes_the_name_once,
+    registering_again_replaces_metadata,
+}
+
+async fn registering_a_free_name_succeeds(fixture: Fixture) {
+    let p = fixture.process("p");
+    let registration = Registration::new(NAMES, "k", p);
+    let result = fixture
+        .registry
+        .register(registration)
+        .await
+        .expect("k is free");
+    assert!(result.fresh);
+    assert_eq!(fixture.holder("k"), Some(p));
+    assert_eq!(fixture.registry.held_by(p), [RegistryKey::new(NAMES, "k")]);
+    assert_eq!(fixture.entries(), [result.entry]);
+    fixture.assert_consistent();
+}
+
+async fn registering_a_held_name_fails_without_effect(fixture: Fixture) {
+    let (p, q) = (fixture.process("p"), fixture.process("q"));
+    fixture
+        .register_with("k", p, Metadata::new().with("of", "p"))
+        .await;
+    let before = fixture.entries();
+    let registration = Registration::new(NAMES, "k", q).metadata(Metadata::new().with("of", "q"));
+    assert_taken(&fixture.registry.register(registration).await, p);
+    assert_eq!(fixture.entries(), before);
+    fixture.assert_no_entries(q);
+}
+
+async fn one_concurrent_registration_wins_and_the_rest_see_the_holder(fixture: Fixture) {
+    let stay = Arc::new(Mutex::new(Vec::new()));
+    let mut racers = Vec::new();
+    for _ in 0..20 {
+        let (registry, results) = (fixture.registry.clone(), stay.clone());
+        racers.push(fixture.bench.start(
+            ProcessSpec::new("racer"),
+            |context: Context| async move {
+                let registration = Registration::new(NAMES, "k", context.id());
+                let result = registry.register(registration).await;
+                results
+                    .lock()
+                    .expect("no holder panics")
+                    .push((context.id(), result));
+                std::future::pending::<()>().await;
+            },
+        ));
+    }
+    fixture.bench.settle().await;
+    let results = stay.lock().expect("no holder panics");
+    assert_eq!(results.len(), racers.len());
+    let winners: Vec<_> = results
+        .iter()
+        .filter(|(_, result)| result.is_ok())
+        .collect();
+    let [(winner, _)] = winners[..] else {
+        panic!("the winners are {winners:?}");
+    };
+    for (racer, result) in results.iter().filter(|(racer, _)| racer != winner) {
+        assert_taken(result, *winner);
+        fixture.assert_no_entries(*racer);
+    }
+    assert_eq!(fixture.holder("k"), Some(*winner));
+}
+
+async fn name_is_free_once_the_exit_of_its_holder_is_observable(fixture: Fixture) {
+    let p = fixture.process("p");
+    fixture.register("k", p).await;
+    let registry = fixture.registry.clone();
+    let result = Arc::new(Mutex::new(None));
+    let seen = result.clone();
+    let q = fixture
+        .bench
+        .start(ProcessSpec::new("q"), move |context: Context| async move {
+            context.monitor(p);
+            while !matches!(context.signal().await, Signal::Down { .. }) {}
+            // Register as soon as the exit is observable.
+            let registration = Registration::new(NAMES, "k", context.id());
+            let response = registry.register(registration).await;
+            *seen.lock().expect("no holder panics") = Some(response.map(|returned| returned.fresh));
+            std::future::pending::<()>().await;
+        });
+    fixture.bench.settle().await;
+    fixture.exit("p", p, ExitReason::failed("gone")).await;
+    fixture.bench.settle().await;
+    assert_eq!(*result.lock().expect("no holder panics"), Some(Ok(true)));
+    assert_eq!(fixture.holder("k"), Some(q));
+    fixture.assert_no_entries(p);
+}
+
+async fn rejected_registrations_use_no_memory(fixture: Fixture) {
+    let (p, q) = (fixture.process("p"), fixture.process("q"));
+    fixture.register("k", p).await;
+    let before = fixture.registry.stats();
+    for _ in 0..1_000 {
+        let registration = Registration::new(NAMES, "k", q);
+        assert_taken(&fixture.registry.register(registration).await, p);
+    }
+    let after = fixture.registry.stats();
+    assert_eq!(after.bytes, before.bytes);
+    assert_eq!(after.scopes, before.scopes);
+    fixture.assert_no_entries(q);
+}
+
+async fn every_exit_reason_removes_all_entries(fixture: Fixture) {
+    let bystander = fixture.process("bystander");
+    fixture
+        .register_with("other", bystander, Metadata::new().with("tier", 1))
+        .await;
+    let ends = [
+        Command::Exit(ExitReason::Normal),
+        Command::Exit(ExitReason::SHUTDOWN),
+        Command::Exit(ExitReason::failed("broken")),
+        Command::Panic("boom"),
+    ];
+    for command in ends {
+        let p = register_many(&fixture).await;
+        fixture.bench.command("p", command);
+        fixture.bench.exit_of(p).await;
+        fixture.assert_no_entries(p);
+    }
+    let p = register_many(&fixture).await;
+    fixture.bench.node().kill(p);
+    fixture.bench.exit_of(p).await;
+    fixture.assert_no_entries(p);
+    let left = fixture.select(&Query::all().is("tier", 1));
+    assert_eq!(Fixture::names_of(&left), ["other".to_owned()]);
+}
+
+/// Many names and memberships for one process.
+async fn register_many(fixture: &Fixture) -> ProcessId {
+    let p = fixture.process("p");
+    for number in 0..50 {
+        let metadata = Metadata::new().with("tier", number % 3);
+        fixture
+            .register_with(&format!("k{number}"), p, metadata)
+            .await;
+        fixture.join("g", p).await;
+    }
+    assert_eq!(fixture.registry.held_by(p).len(), 51);
+    p
+}
+
+async fn kill_right_after_registration_leaves_no_entry(fixture: Fixture) {
+    for number in 0..50 {
+        let registry = fixture.registry.clone();
+        let p = fixture
+            .bench
+            .start(ProcessSpec::new("p"), move |context: Context| async move {
+                let name = format!("k{number}");
+                let result = registry
+                    .register(Registration::new(NAMES, name, context.id()))
+                    .await;
+                assert!(result.is_ok(), "{result:?}");
+                context.node().kill(context.id());
+                std::future::pending::<()>().await;
+            });
+        assert_eq!(fixture.bench.exit_of(p).await, ExitReason::Killed);
+        fixture.assert_no_entries(p);
+    }
+    assert_eq!(fixture.entries(), Vec::<RegistryEntry>::new());
+}
+
+/// Registers its parent when it is dropped, which is while the parent is ending.
+struct RegisterOnDrop {
+    registry: Registry,
+    parent: ProcessId,
+    result: Arc<Mutex<Option<RegistryError>>>,
+}
+
+impl Drop for RegisterOnDrop {
+    fn drop(&mut self) {
+        let registration = Registration::new(NAMES, "late", self.parent);
+        let result = now(self.registry.register(registration));
+        let rejected = result.and_then(Result::err);
+        *self.result.lock().expect("no holder panics") = rejected;
+    }
+}
+
+/// Polls a future once and returns its output if it is ready.
+fn now<T>(future: impl Future<Output = T>) -> Option<T> {
+    let mut future = Box::pin(future);
+    match future
+        .as_mut()
+        .poll(&mut TaskContext::from_waker(Waker::noop()))
+    {
+        Poll::Ready(result) => Some(result),
+        Poll::Pending => None,
+    }
+}
+
+async fn exiting_process_cannot_register(fixture: Fixture) {
+    let result = Arc::new(Mutex::new(None));
+    let guard = (fixture.registry.clone(), result.clone());
+    let p = fixture
+        .bench
+        .start(ProcessSpec::new("p"), |context: Context| async move {
+            let (registry, result) = guard;
+            let guard = RegisterOnDrop {
+                registry,
+                parent: context.id(),
+                result,
+            };
+            let child =
+                context.spawn_child(ProcessSpec::new("child"), move |_context| async move {
+                    let _guard = guard;
+                    std::future::pending::<()>().await;
+                });
+            child.expect("the process may have children");
+            std::future::pending::<()>().await;
+        });
+    fixture.bench.settle().await;
+    fixture.bench.node().kill(p);
+    fixture.bench.exit_of(p).await;
+    let expected = Some(RegistryError::NoProcess { process: p });
+    assert_eq!(*result.lock().expect("no holder panics"), expected);
+    assert_eq!(fixture.holder("late"), None);
+}
+
+async fn dead_process_cannot_register(fixture: Fixture) {
+    let p = fixture.process("p");
+    fixture.exit("p", p, ExitReason::Normal).await;
+    for scope in [NAMES, GROUPS] {
+        let result = fixture
+            .registry
+            .register(Registration::new(scope, "k", p))
+            .await;
+        assert_eq!(result, Err(RegistryError::NoProcess { process: p }));
+    }
+    fixture.assert_no_entries(p);
+}
+
+async fn rejected_process_leaves_no_entry_when_it_exits(fixture: Fixture) {
+    let p = fixture.process("p");
+    fixture.register("k", p).await;
+    let rejected = fixture
+        .race(1, |context: Context, registry| async move {
+            let registration = Registration::new(NAMES, "k", context.id());
+            (context.id(), registry.register(registration).await)
+        })
+        .await;
+    for (q, result) in rejected {
+        assert_taken(&result, p);
+        assert!(!fixture.bench.node().is_alive(q));
+        fixture.assert_no_entries(q);
+    }
+    assert_eq!(fixture.holder("k"), Some(p));
+}
+
+async fn entries_outlive_the_first_user_of_the_registry(fixture: Fixture) {
+    let first = fixture.process("first");
+    fixture.open("young", Keys::Unique).await;
+    let registration = Registration::new("young", "first", first);
+    let result = fixture.registry.register(registration).await;
+    assert!(result.is_ok(), "{result:?}");
+    let second = fixture.process("second");
+    let registration = Registration::new("young", "second", second);
+    let result = fixture.registry.register(registration).await;
+    assert!(result.is_ok(), "{result:?}");
+    fixture
+        .exit("first", first, ExitReason::failed("gone"))
+        .await;
+    let holder = fixture.registry.whereis("young", "second");
+    assert_eq!(holder, Ok(Some(second)));
+    fixture.assert_no_entries(first);
+}
+
+async fn unregister_racing_with_an_exit_removes_the_name_once(fixture: Fixture) {
+    let mark = fixture.bench.mark();
+    for _ in 0..20 {
+        let registry = fixture.registry.clone();
+        let p = fixture
+            .bench
+            .start(ProcessSpec::new("p"), move |context: Context| async move {
+                let result = registry
+                    .register(Registration::new(NAMES, "k", context.id()))
+                    .await;
+                assert!(result.is_ok(), "{result:?}");
+                context.node().kill(context.id());
+                let removal = Removal::new(NAMES, "k").of(context.id());
+                let gone = registry.unregister(removal).await;
+                assert!(gone.is_ok(), "{gone:?}");
+            });
+        fixture.bench.exit_of(p).await;
+        fixture.assert_no_entries(p);
+    }
+    let gone = |event: &steadfast::event::RegistryEvent| {
+        matches!(
+            event,
+            steadfast::event::RegistryEvent::NameUnregistered { .. }
+        )
+    };
+    let gone = fixture
+        .events(mark)
+        .iter()
+        .filter(|event| gone(event))
+        .count();
+    assert_eq!(gone, 20);
+}
+
+async fn registering_again_replaces_metadata(fixture: Fixture) {
+    let p = fixture.process("p");
+    fixture
+        .register_with("k", p, Metadata::new().with("old", 1))
+        .await;
+    let registration = Registration::new(NAMES, "k", p).metadata(Metadata::new().with("new", 2));
+    let again = fixture
+        .registry
+        .register(registration)
+        .await
+        .expect("it is its own name");
+    assert!(!again.fresh);
+    assert_eq!(again.entry.metadata, Metadata::new().with("new", 2));
+    assert_eq!(fixture.entries(), [again.entry]);
+    assert_eq!(fixture.select(&Query::all().is("old", 1)), []);
+    fixture.assert_consistent();
+}
