@@ -8,7 +8,7 @@ use steadfast::runtime::NodeId;
 use super::features::Features;
 use super::node_phases::NodePhases;
 use super::protocol_phase::ProtocolPhase;
-use crate::fault::{Fault, Target};
+use crate::fault::{ExtendedFault, Fault, Target};
 use crate::trace::{EventKind, FaultEvent, NodeEvent, Record, RunEvent, TraceEvent};
 
 /// The coverage of one run, computed from its trace.
@@ -170,6 +170,7 @@ fn faults_on(node: NodeId, holding: &BTreeMap<u32, Holding>) -> u64 {
         bits | 1
             << match held.fault {
                 _ if held.target.is_disk() => 0,
+                _ if held.fault.extended().is_some_and(ExtendedFault::is_on_disk) => 0,
                 Fault::Cut { .. } | Fault::Drop { .. } => 1,
                 Fault::Delay(_) | Fault::Hold | Fault::Duplicate { .. } | Fault::Reorder { .. } => {
                     2

@@ -1,5 +1,6 @@
 //! The combined effect of all active episodes on one node.
 
+use super::extended::ExtendedFault;
 use super::kind::{Delay, Fault};
 
 /// The active faults of one node. Each list holds the contributing episodes.
@@ -21,6 +22,15 @@ pub(crate) struct Condition {
     pub(crate) disk_full: Vec<u32>,
     pub(crate) disk_stall: Vec<u32>,
     pub(crate) disk_delay: Vec<DiskDelay>,
+    /// The lowest limit of the disk's throughput.
+    pub(crate) disk_throughput: Option<DiskThroughput>,
+}
+
+/// An active fault that limits the throughput of a disk. Lower rates compare less.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct DiskThroughput {
+    pub(crate) bytes_per_second: u64,
+    pub(crate) episode: u32,
 }
 
 /// An active fault that makes disk operations fail at random.
@@ -73,6 +83,13 @@ impl Condition {
 
     /// Adds a fault that targets the node.
     pub(crate) fn add(&mut self, episode: u32, key: u64, fault: &Fault) {
+        if let Some(ExtendedFault::DiskThroughput { bytes_per_second }) = fault.extended() {
+            let limit = DiskThroughput {
+                bytes_per_second,
+                episode,
+            };
+            self.disk_throughput = Some(self.disk_throughput.map_or(limit, |it| it.min(limit)));
+        }
         match *fault {
             Fault::Crash { .. } => self.crash.push(episode),
             Fault::Pause => self.pause.push(episode),
@@ -124,6 +141,7 @@ impl Default for Condition {
             disk_full: Vec::new(),
             disk_stall: Vec::new(),
             disk_delay: Vec::new(),
+            disk_throughput: None,
         }
     }
 }

@@ -8,6 +8,7 @@ use steadfast::runtime::NodeId;
 use super::condition::Condition;
 use super::episode::{Episode, Places, Start, Target};
 use super::event_subject::peer;
+use super::extended::ExtendedFault;
 use super::kind::Fault;
 use super::trigger::Awaited;
 use crate::keyed::Key;
@@ -261,6 +262,11 @@ impl Injector {
         }
     }
 
+    /// Returns an episode's contribution to the keys of its decisions.
+    pub(crate) fn key(&self, index: u32) -> u64 {
+        self.courses[index as usize].key
+    }
+
     /// Returns the active faults of a node.
     pub(crate) fn condition(&self, node: NodeId) -> Condition {
         let mut condition = Condition::default();
@@ -288,11 +294,18 @@ impl Injector {
         if !self.healed.is_empty() && is_healed(from) && is_healed(to) {
             return Vec::new();
         }
-        let active = (0..).zip(&self.courses).filter(|(_, course)| {
-            course.active
-                && course.episode.fault.is_on_links()
-                && course.episode.target.covers_link(from, to)
-        });
+        let applies = |Episode { fault, target, .. }: &Episode| {
+            if matches!(
+                fault.extended(),
+                Some(ExtendedFault::UplinkBandwidth { .. })
+            ) {
+                return target.covers_node(from) && !is_healed(from);
+            }
+            fault.is_on_links() && target.covers_link(from, to)
+        };
+        let active = (0..)
+            .zip(&self.courses)
+            .filter(|(_, course)| course.active && applies(&course.episode));
         active
             .map(|(episode, course)| LinkFault {
                 episode,

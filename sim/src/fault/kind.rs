@@ -5,6 +5,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::episode::Target;
+use super::extended::ExtendedFault;
+use super::stored::StoredFault;
 
 /// The distribution of the latency that [`Fault::Delay`] adds to messages or disk
 /// operations.
@@ -36,7 +38,11 @@ pub enum Delay {
 /// A fault that can be injected. Message faults apply to the links of the episode's target;
 /// node and disk faults apply to its nodes. [`Hold`](Self::Hold) and [`Delay`](Self::Delay)
 /// can also target a disk; see [`Target::disk`].
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+///
+/// Corruption of synced data, limited bandwidth and limited disk throughput are variants of
+/// [`ExtendedFault`], which converts into this type; see [`extended`](Self::extended).
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[serde(from = "StoredFault", into = "StoredFault")]
 pub enum Fault {
     /// Messages are dropped at random.
     Drop {
@@ -87,9 +93,9 @@ pub enum Fault {
         /// The drift in parts per million, from -900,000 to 900,000.
         rate_ppm: i64,
     },
-    /// If the node crashes, a prefix of each file's unsynced data survives (a torn tail).
-    /// In [path-based files](crate::files), any subset of the unsynced pages and directory
-    /// entries may survive instead. Without this fault, all unsynced data is lost.
+    /// If the node crashes, part of each file's unsynced data survives (a torn tail): a
+    /// prefix, or any subset of its pages. In [path-based files](crate::files), so does any
+    /// subset of the directory entries. Without this fault, all unsynced data is lost.
     TornTail,
     /// The node's disk operations fail at random.
     DiskError {
@@ -104,6 +110,9 @@ impl Fault {
     /// Returns a one-word name for tables and traces.
     #[must_use]
     pub const fn word(&self) -> &'static str {
+        if let Some(extended) = self.extended() {
+            return extended.word();
+        }
         match self {
             Self::Drop { .. } => "drop",
             Self::Delay(Delay::Uniform { .. }) => "delay_uniform",
@@ -140,6 +149,9 @@ impl Fault {
 
     /// Returns whether the fault affects messages rather than nodes.
     pub(crate) const fn is_on_links(&self) -> bool {
+        if let Some(extended) = self.extended() {
+            return matches!(extended, ExtendedFault::LinkBandwidth { .. });
+        }
         match self {
             Self::Drop { .. }
             | Self::Delay(_)
@@ -160,6 +172,12 @@ impl Fault {
 
     /// Checks the parameters. The error holds the field, its value and its allowed range.
     pub(crate) fn validate(&self) -> Result<(), (&'static str, String, &'static str)> {
+        if let Some(extended) = self.extended() {
+            return match extended.rate() {
+                Some(0) => Err(("bytes_per_second", "0".to_owned(), "at least 1")),
+                Some(_) | None => Ok(()),
+            };
+        }
         let unit = |what, value: f64| {
             if (0.0..=1.0).contains(&value) {
                 Ok(())

@@ -3,8 +3,10 @@
 mod condition;
 mod episode;
 mod event_subject;
+mod extended;
 mod injector;
 mod kind;
+mod stored;
 mod swarm;
 #[cfg(test)]
 mod tests;
@@ -13,6 +15,7 @@ mod trigger;
 pub(crate) use condition::Condition;
 pub(crate) use episode::node_words;
 pub use episode::{Episode, Start, Target, Trigger};
+pub use extended::{Corruption, ExtendedFault, ExtendedFaultKind};
 pub(crate) use injector::{Change, Injector, LinkFault};
 pub use kind::{Delay, Fault};
 pub use swarm::{FaultKind, Swarm};

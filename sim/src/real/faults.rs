@@ -20,6 +20,8 @@ use crate::trace::{FaultEvent, NodeEvent, RunEvent, TraceEvent};
 /// of their faults.
 pub(super) fn leave_out(plan: &mut Plan, loses_packets: bool) -> Vec<String> {
     let can_be = |episode: &Episode| match episode.fault {
+        // The proxy and the disk wrapper do not implement extended faults.
+        _ if episode.fault.extended().is_some() => false,
         Fault::Cut { .. }
         | Fault::Hold
         | Fault::Delay(_)

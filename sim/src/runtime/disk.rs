@@ -7,6 +7,7 @@ use steadfast::runtime::FileName;
 use super::file_content::{FileContent, Survivors, SyncPoint};
 use super::file_tree::FileTree;
 use crate::keyed::Key;
+use crate::plan::SimulationModel;
 
 #[derive(Debug, Default)]
 struct File {
@@ -37,6 +38,8 @@ pub(crate) struct Disk {
     lists: BTreeMap<String, u64>,
     /// The path-based file system.
     pub(super) tree: FileTree,
+    /// The time until which a limited throughput is reserved, in nanoseconds.
+    pub(super) busy_until: u64,
 }
 
 impl Disk {
@@ -45,6 +48,7 @@ impl Disk {
             files: BTreeMap::new(),
             lists: BTreeMap::new(),
             tree: FileTree::new(),
+            busy_until: 0,
         }
     }
 
@@ -87,6 +91,10 @@ impl Disk {
         self.file(file).content.remove();
     }
 
+    pub(super) fn content(&mut self, file: &FileName) -> &mut FileContent {
+        &mut self.file(file).content
+    }
+
     /// Starts a sync that covers all changes so far.
     pub(crate) fn begin_sync(&mut self, file: &FileName) -> SyncPoint {
         self.file(file).content.begin_sync()
@@ -113,13 +121,21 @@ impl Disk {
     }
 
     /// Discards unsynced changes, as in a crash. With a `torn` key, a pseudorandom prefix
-    /// of the changes survives, and its last append may be partial. The path-based file
-    /// system has more outcomes; see [`FileTree::crash`].
-    pub(crate) fn crash(&mut self, torn: Option<Key>) -> Vec<Loss> {
+    /// of the changes survives, and its last append may be partial. From
+    /// [`SimulationModel::V2`] on, any subset of appended pages may survive instead. The
+    /// path-based file system has more outcomes; see [`FileTree::crash`].
+    pub(crate) fn crash(&mut self, torn: Option<Key>, model: SimulationModel) -> Vec<Loss> {
         let mut losses = Vec::new();
         for (name, file) in &mut self.files {
-            let key = torn.map(|key| key.with_text(name.as_str()));
-            let survivors = key.map_or(Survivors::Nothing, Survivors::Prefix);
+            // A replacement or removal is atomic, and ordered with the appends around it.
+            let reorders = model >= SimulationModel::V2 && file.content.has_only_appends();
+            let survivors = match torn.map(|key| key.with_text(name.as_str())) {
+                None => Survivors::Nothing,
+                Some(key) if reorders && key.with_text("order").chance(0.6) => {
+                    Survivors::Subset(key)
+                }
+                Some(key) => Survivors::Prefix(key),
+            };
             if let Some((len, torn)) = file.content.crash(survivors) {
                 let file = name.clone();
                 losses.push(Loss { file, len, torn });
@@ -168,7 +184,7 @@ mod tests {
         sync(&mut disk, &file);
         disk.append(&file, b"lost");
         assert_eq!(disk.read(&file), Some(&b"kept lost"[..]));
-        let losses = disk.crash(None);
+        let losses = disk.crash(None, SimulationModel::V2);
         assert_eq!(disk.read(&file), Some(&b"kept "[..]));
         let expected = Loss {
             file,
@@ -176,14 +192,14 @@ mod tests {
             torn: false,
         };
         assert_eq!(losses, [expected]);
-        assert!(disk.crash(None).is_empty());
+        assert!(disk.crash(None, SimulationModel::V2).is_empty());
     }
 
     #[test]
     fn a_file_that_was_never_synced_is_gone_after_a_crash() {
         let (mut disk, file) = (Disk::new(), name("a"));
         disk.replace(&file, b"x");
-        disk.crash(None);
+        disk.crash(None, SimulationModel::V2);
         assert_eq!(disk.read(&file), None);
         assert!(disk.list("").is_empty());
     }
@@ -194,15 +210,15 @@ mod tests {
         disk.replace(&file, b"old");
         sync(&mut disk, &file);
         disk.replace(&file, b"new");
-        disk.crash(None);
+        disk.crash(None, SimulationModel::V2);
         assert_eq!(disk.read(&file), Some(&b"old"[..]));
         disk.remove(&file);
         assert_eq!(disk.read(&file), None);
-        disk.crash(None);
+        disk.crash(None, SimulationModel::V2);
         assert_eq!(disk.read(&file), Some(&b"old"[..]));
         disk.remove(&file);
         sync(&mut disk, &file);
-        disk.crash(None);
+        disk.crash(None, SimulationModel::V2);
         assert_eq!(disk.read(&file), None);
     }
 
@@ -213,7 +229,7 @@ mod tests {
         let point = disk.begin_sync(&file);
         disk.append(&file, b"2");
         assert_eq!(disk.finish_sync(&file, point), 1);
-        disk.crash(None);
+        disk.crash(None, SimulationModel::V2);
         assert_eq!(disk.read(&file), Some(&b"1"[..]));
     }
 
@@ -226,11 +242,11 @@ mod tests {
         disk.append(&file, b"3");
         sync(&mut disk, &file);
         assert_eq!(disk.read(&file), Some(&b"123"[..]));
-        disk.crash(None);
+        disk.crash(None, SimulationModel::V2);
         assert_eq!(disk.read(&file), Some(&b"\0\x003"[..]));
         disk.replace(&file, b"again");
         sync(&mut disk, &file);
-        disk.crash(None);
+        disk.crash(None, SimulationModel::V2);
         assert_eq!(disk.read(&file), Some(&b"again"[..]));
     }
 
@@ -244,7 +260,7 @@ mod tests {
             disk.append(&file, b"abc");
             disk.replace(&file, b"new");
             disk.append(&file, b"xyz");
-            disk.crash(Some(Key::new(seed, "crash")));
+            disk.crash(Some(Key::new(seed, "crash")), SimulationModel::V2);
             let content = disk.read(&file).unwrap().to_vec();
             seen.insert(String::from_utf8(content).unwrap());
         }
@@ -262,7 +278,7 @@ mod tests {
         disk.append(&file, b"1");
         sync(&mut disk, &file);
         assert!(disk.wipe());
-        disk.crash(None);
+        disk.crash(None, SimulationModel::V2);
         assert_eq!(disk.read(&file), None);
         assert_eq!(disk.next_operation(&file), 2);
     }

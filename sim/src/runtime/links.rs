@@ -54,6 +54,16 @@ pub(crate) enum Packet {
     Socket(Box<SocketPacket>),
 }
 
+impl Packet {
+    /// Returns the length of the payload, in bytes.
+    pub(crate) fn payload_len(&self) -> u64 {
+        match self {
+            Self::Message { payload, .. } => payload.len() as u64,
+            Self::Socket(packet) => packet.content().map_or(0, |(_, bytes)| bytes.len() as u64),
+        }
+    }
+}
+
 /// A message in flight.
 #[derive(Debug)]
 pub(crate) struct InFlight {
@@ -64,6 +74,8 @@ pub(crate) struct InFlight {
     pub(crate) sequence: u64,
     /// The episode that holds it back.
     pub(crate) held: Option<u32>,
+    /// Whether a bandwidth limit determined its arrival time.
+    pub(crate) is_throttled: bool,
 }
 
 impl InFlight {
@@ -74,6 +86,7 @@ impl InFlight {
             copy,
             sequence: 0,
             held,
+            is_throttled: false,
         }
     }
 }
@@ -159,11 +172,18 @@ impl Links {
     }
 
     /// Associates the message in this slot with its arrival entry in the event queue.
-    pub(crate) fn arrives(&mut self, slot: u32, sequence: u64) {
+    pub(crate) fn arrives(&mut self, slot: u32, sequence: u64, is_throttled: bool) {
         if let Some(message) = self.under_way.get_mut(slot) {
             message.sequence = sequence;
             message.held = None;
+            message.is_throttled = is_throttled;
         }
+    }
+
+    /// Returns the payload length of the message in this slot.
+    pub(crate) fn payload_len(&self, slot: u32) -> u64 {
+        let message = self.under_way.get(slot);
+        message.map_or(0, |message| message.packet.payload_len())
     }
 
     /// Marks the message in this slot as held by `episode`.

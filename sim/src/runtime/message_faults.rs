@@ -30,7 +30,8 @@ pub(crate) fn decide(
     copy_delay_max: u64,
 ) -> MessageEffect {
     let mut effect = MessageEffect::default();
-    for link_fault in faults {
+    // Bandwidth limits depend on earlier messages; see `bandwidth.rs`.
+    for link_fault in faults.iter().filter(|it| it.fault.extended().is_none()) {
         let key = Key::new(seed, "message")
             .with(link_fault.key)
             .with(u64::from(message.from.0))

@@ -5,9 +5,12 @@
 //! links, and disks that lose unsynced data. All pending events are in one queue, and a
 //! single pump task dispatches them.
 
+mod bandwidth;
 mod board;
+mod corruption;
 mod current;
 mod disk;
+mod disk_throughput;
 mod event_queue;
 mod file_content;
 mod file_tree;
@@ -30,6 +33,7 @@ mod sleep;
 mod state;
 mod std_clocks;
 mod storage;
+mod sync_history;
 mod task;
 mod tokio_runtime;
 mod tokio_task;

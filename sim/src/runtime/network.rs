@@ -207,7 +207,7 @@ impl State {
         effect: Option<MessageEffect>,
     ) {
         let Some(effect) = effect else {
-            self.dispatch(now, due, InFlight::new(id, packet, 0, None));
+            self.dispatch(now, due, InFlight::new(id, packet, 0, None), false);
             return;
         };
         for episode in &effect.effective {
@@ -217,12 +217,18 @@ impl State {
             self.lose(now, id.from, id, &packet, cause);
             return;
         }
-        let due = due.saturating_add(effect.extra);
+        // A held message is queued when it is released.
+        let throttled = match effect.held {
+            Some(_) => None,
+            None => self.throttle(now, due, id, packet.payload_len()),
+        };
+        let due = throttled.unwrap_or(due).saturating_add(effect.extra);
         if let Some(behind) = effect.copy {
             let copy = InFlight::new(id, packet.clone(), 1, effect.held);
-            self.dispatch(now, due.saturating_add(behind), copy);
+            self.dispatch(now, due.saturating_add(behind), copy, throttled.is_some());
         }
-        self.dispatch(now, due, InFlight::new(id, packet, 0, effect.held));
+        let original = InFlight::new(id, packet, 0, effect.held);
+        self.dispatch(now, due, original, throttled.is_some());
     }
 
     /// Returns the port and payload of a packet if it is traced. Loopback traffic and
@@ -355,19 +361,21 @@ impl State {
                     self.mark_effective(now, episode);
                 }
                 None => {
-                    let sequence = self.event_queue.push(now, now, Due::Message(slot));
-                    self.links.arrives(slot, sequence);
+                    let throttled = self.throttle(now, now, id, self.links.payload_len(slot));
+                    let due = throttled.unwrap_or(now);
+                    let sequence = self.event_queue.push(now, due, Due::Message(slot));
+                    self.links.arrives(slot, sequence, throttled.is_some());
                 }
             }
         }
     }
 
-    fn dispatch(&mut self, now: u64, due: u64, message: InFlight) {
+    fn dispatch(&mut self, now: u64, due: u64, message: InFlight, is_throttled: bool) {
         let is_held = message.held.is_some();
         let slot = self.links.put(message);
         if !is_held {
             let sequence = self.event_queue.push(now, due, Due::Message(slot));
-            self.links.arrives(slot, sequence);
+            self.links.arrives(slot, sequence, is_throttled);
         }
     }
 

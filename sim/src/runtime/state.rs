@@ -14,6 +14,7 @@ use madsim::time::TimeHandle;
 use steadfast::process::Node;
 use steadfast::runtime::{InboxSender, Incarnation, NodeId, Port};
 
+use super::bandwidth::Bandwidth;
 use super::disk::Disk;
 use super::event_queue::{Due, Entry, EventQueue};
 use super::journal::Journal;
@@ -24,7 +25,7 @@ use super::node_instance::{NodeInstance, SimRuntime};
 use super::program::{Program, end_of_program};
 use super::shared::Shared;
 use super::task::{LiveTask, Places, TaskPanic};
-use crate::fault::{Change, Condition, Episode, Fault, Injector};
+use crate::fault::{Change, Condition, Episode, ExtendedFault, Fault, Injector};
 use crate::keyed::Key;
 use crate::outcome::Outcome;
 use crate::plan::{Plan, SimulationModel};
@@ -70,6 +71,7 @@ pub(crate) struct State {
     /// The nodes of the plan, followed by the workload's host.
     pub(crate) nodes: Vec<NodeState>,
     pub(crate) links: Links,
+    pub(super) bandwidth: Bandwidth,
     pub(crate) sockets: Sockets,
     pub(crate) injector: Injector,
     /// The world's own clock, which reads simulated time.
@@ -130,6 +132,7 @@ impl State {
             event_queue: EventQueue::new(time),
             nodes: ids.iter().map(node).collect(),
             links: Links::new(plan),
+            bandwidth: Bandwidth::default(),
             sockets: Sockets::new(ids.len()),
             injector: Injector::new(plan),
             clock: NodeClock::new(0, 0),
@@ -376,13 +379,13 @@ impl State {
     /// down.
     pub(crate) fn crash(&mut self, now: u64, node: NodeId, wiped: bool) -> Option<Remains> {
         let (incarnation, mut remains) = self.forget(node)?;
-        let seed = self.seed;
+        let (seed, model) = (self.seed, self.model);
         let state = self.node_mut(node);
         let torn = !state.condition.torn_tail.is_empty();
         let key = Key::new(seed, "crash")
             .with(u64::from(node.0))
             .with(u64::from(incarnation.0));
-        let losses = state.disk.crash(torn.then_some(key));
+        let losses = state.disk.crash(torn.then_some(key), model);
         let tails = losses.iter().any(|loss| loss.torn);
         if wiped {
             state.disk.wipe();
@@ -487,6 +490,10 @@ impl State {
                 if self.lose_in_flight(now, |from, to| target.covers_link(from, to)) {
                     self.mark_effective(now, index);
                 }
+            }
+        } else if let Some(ExtendedFault::Corrupt(how)) = episode.fault.extended() {
+            for node in self.ids().filter(|node| episode.target.covers_node(*node)) {
+                self.corrupt(now, index, node, how);
             }
         } else {
             self.crash_targets(now, index, &episode, acts);
@@ -634,6 +641,7 @@ impl State {
         for &(episode, after) in episodes {
             self.record_fault(now, FaultEvent::Healed { episode, after });
         }
+        self.release_throttled(now);
         self.release_held(now);
         self.update_nodes(now, acts);
     }

@@ -55,6 +55,8 @@ impl Storage for SimRuntime {
         });
         self.disk_takes(OPERATION_TIME, file.as_str(), Some(file))
             .await;
+        self.disk_transfers(answer.as_ref().map_or(0, |content| content.len() as u64))
+            .await;
         answer
     }
 
@@ -89,6 +91,7 @@ impl Storage for SimRuntime {
         });
         self.disk_takes(OPERATION_TIME, file.as_str(), Some(file))
             .await;
+        self.disk_transfers(data.len() as u64).await;
         answer
     }
 
@@ -118,6 +121,7 @@ impl Storage for SimRuntime {
         });
         self.disk_takes(OPERATION_TIME, file.as_str(), Some(file))
             .await;
+        self.disk_transfers(data.len() as u64).await;
         answer
     }
 
@@ -150,9 +154,10 @@ impl Storage for SimRuntime {
             )
             .await;
         }
-        let point = self.begin_sync(file)?;
+        let (point, len) = self.begin_sync(file)?;
         // The sync takes effect when it completes, so a crash in the meantime may lose all
         // of the data.
+        self.disk_transfers(len).await;
         self.disk_takes(SYNC_TIME, file.as_str(), Some(file)).await;
         let operation = StorageOperation::Sync;
         self.on_disk(operation, file, |disk| {
@@ -364,13 +369,15 @@ impl SimRuntime {
         })
     }
 
-    fn begin_sync(&self, file: &FileName) -> Result<SyncPoint, StorageError> {
+    /// Starts a sync, and returns its extent and the number of bytes that it covers.
+    fn begin_sync(&self, file: &FileName) -> Result<(SyncPoint, u64), StorageError> {
         let instance = &self.0;
         let mut state = instance.shared.lock();
         if !instance.is_alive() {
             return Err(self.dead(StorageOperation::Sync, file.as_str()));
         }
-        Ok(state.node_mut(instance.node).disk.begin_sync(file))
+        let disk = &mut state.node_mut(instance.node).disk;
+        Ok((disk.begin_sync(file), disk.content(file).unsynced_len()))
     }
 
     /// Performs and records an operation on the path-based file system.

@@ -4,16 +4,22 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use crate::fault::{Delay, Fault, Target};
+use crate::fault::{Corruption, Delay, ExtendedFault, Fault, Target};
 
 /// The maximum number of single nodes tried in place of `Target::All`.
 const NODES_TRIED_MAX: u32 = 5;
+
+/// The highest rate tried, in bytes per second.
+const RATE_MAX: u64 = 1_000_000_000;
 
 /// Returns simpler faults that may have the same effect. A disk fault is only replaced by
 /// disk faults.
 pub(super) fn faults(fault: &Fault, is_on_disk: bool) -> Vec<Fault> {
     const CRASH: Fault = Fault::Crash { wipe_disk: false };
     const CUT: Fault = Fault::Cut { in_flight: false };
+    if let Some(fault) = fault.extended() {
+        return extended(fault).into_iter().map(Fault::from).collect();
+    }
     let certain = 1.0;
     let simplest = if is_on_disk { Fault::Hold } else { CUT };
     let mut simpler = match *fault {
@@ -76,6 +82,23 @@ pub(super) fn faults(fault: &Fault, is_on_disk: bool) -> Vec<Fault> {
     };
     simpler.retain(|other| other != fault);
     simpler
+}
+
+/// Returns milder or rounder forms of an extended fault. A rate is never lowered, because a
+/// correct program may fail at a lower one.
+fn extended(fault: ExtendedFault) -> Vec<ExtendedFault> {
+    const FLIP: ExtendedFault = ExtendedFault::Corrupt(Corruption::FlipBit);
+    let Some(rate) = fault.rate() else {
+        return Vec::from_iter((fault != FLIP).then_some(FLIP));
+    };
+    if !(1..RATE_MAX).contains(&rate) {
+        return Vec::new();
+    }
+    let magnitude = 10_u64.pow(rate.ilog10());
+    let mut rates = vec![magnitude * 10, rate.next_multiple_of(magnitude)];
+    rates.dedup();
+    let higher = rates.into_iter().filter(|higher| *higher > rate);
+    higher.map(|rate| fault.with_rate(rate)).collect()
 }
 
 /// Returns targets that are narrower, or equivalent and simpler.

@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use proptest::prelude::{Just, Strategy};
 use proptest::strategy::{BoxedStrategy, Union};
-use proptest::{bool, collection, prop_oneof};
+use proptest::{bool, collection, prop_oneof, sample};
 use steadfast::runtime::NodeId;
 
-use crate::fault::{Delay, Episode, Fault, FaultKind, Start, Target};
+use crate::fault::{
+    Corruption, Delay, Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind, Start, Target,
+};
 
 /// Maximum number of episodes in a plan.
 const EPISODES_MAX: usize = 8;
@@ -29,7 +31,6 @@ pub fn episodes(
     nodes: u32,
     last: Duration,
 ) -> impl Strategy<Value = Vec<Episode>> + use<> {
-    let last = u64::try_from(last.as_millis()).unwrap_or(u64::MAX);
     let of_kinds = kinds.iter().map(|kind| {
         let target = if FaultKind::MESSAGES.contains(kind) {
             links(nodes)
@@ -38,7 +39,38 @@ pub fn episodes(
         };
         (of_kind(*kind), target).boxed()
     });
-    let episode = (Union::new(of_kinds), 0..=last, 1..=LENGTH_MAX);
+    timed(Union::new(of_kinds), last)
+}
+
+/// Like [`episodes`], for [extended faults](ExtendedFault). Rates range from 100 kB/s to
+/// 100 MB/s, and shrink towards the highest.
+///
+/// # Panics
+///
+/// Panics if `kinds` is empty or `nodes` is zero.
+pub fn extended_episodes(
+    kinds: &[ExtendedFaultKind],
+    nodes: u32,
+    last: Duration,
+) -> impl Strategy<Value = Vec<Episode>> + use<> {
+    let of_kinds = kinds.iter().map(|kind| {
+        let target = if *kind == ExtendedFaultKind::LinkBandwidth {
+            links(nodes)
+        } else {
+            node(nodes).prop_map(Target::Node).boxed()
+        };
+        (of_extended_kind(*kind).prop_map(Fault::from), target).boxed()
+    });
+    timed(Union::new(of_kinds), last)
+}
+
+/// Generates episodes that give these faults a start and a duration.
+fn timed(
+    faults: Union<BoxedStrategy<(Fault, Target)>>,
+    last: Duration,
+) -> impl Strategy<Value = Vec<Episode>> {
+    let last = u64::try_from(last.as_millis()).unwrap_or(u64::MAX);
+    let episode = (faults, 0..=last, 1..=LENGTH_MAX);
     let episode = episode.prop_map(|((fault, target), start, length)| Episode {
         fault,
         target,
@@ -96,6 +128,24 @@ fn of_kind(kind: FaultKind) -> BoxedStrategy<Fault> {
             .prop_map(|probability| Fault::DiskError { probability })
             .boxed(),
         FaultKind::DiskFull => Just(Fault::DiskFull).boxed(),
+    }
+}
+
+fn of_extended_kind(kind: ExtendedFaultKind) -> BoxedStrategy<ExtendedFault> {
+    let rate = (0..=10_u32).prop_map(|halvings| 102_400_000_u64 >> halvings);
+    match kind {
+        ExtendedFaultKind::Corrupt => sample::select(Corruption::ALL)
+            .prop_map(ExtendedFault::Corrupt)
+            .boxed(),
+        ExtendedFaultKind::LinkBandwidth => rate
+            .prop_map(|bytes_per_second| ExtendedFault::LinkBandwidth { bytes_per_second })
+            .boxed(),
+        ExtendedFaultKind::UplinkBandwidth => rate
+            .prop_map(|bytes_per_second| ExtendedFault::UplinkBandwidth { bytes_per_second })
+            .boxed(),
+        ExtendedFaultKind::DiskThroughput => rate
+            .prop_map(|bytes_per_second| ExtendedFault::DiskThroughput { bytes_per_second })
+            .boxed(),
     }
 }
 

@@ -182,6 +182,9 @@ impl<C: Checker> Checker for PerNamespace<C> {
             | TraceEvent::Node(NodeEvent::Paused | NodeEvent::Crashed { wiped: true, .. }) => {
                 self.is_disturbed = true;
             }
+            TraceEvent::Fault(FaultEvent::Fired { fault, .. }) if fault.corrupts() => {
+                self.is_disturbed = true;
+            }
             TraceEvent::Run(_) | TraceEvent::Node(_) if !self.is_disturbed => {
                 let parts = self.parts.values_mut();
                 parts.for_each(|part| part.check(Some(record)));

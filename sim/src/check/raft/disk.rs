@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use steadfast::event::{LogEntry, LogPosition};
 
 /// One node's copy of a log.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Disk {
     /// The entries, including known ones that precede the snapshot.
     entries: BTreeMap<u64, LogEntry>,
@@ -24,6 +24,11 @@ impl Disk {
     pub(super) fn holds(&self, entry: &LogEntry) -> bool {
         let index = entry.at.index;
         self.entry(index) == Some(entry) || self.snapshot.is_some_and(|last| index <= last.index)
+    }
+
+    /// Returns whether this snapshot is at least as recent as that of `other`.
+    pub(super) fn covers_snapshot_of(&self, other: &Self) -> bool {
+        self.snapshot.map(|last| last.index) >= other.snapshot.map(|last| last.index)
     }
 
     /// Returns the entries at and after `index`.

@@ -24,6 +24,8 @@ struct Log {
     /// The contents of wiped disks. A leader still counts entries that were acknowledged
     /// before the wipe.
     lost: BTreeMap<NodeId, Disk>,
+    /// The nodes whose files were corrupted. Each may restart once without some entries.
+    corrupted: BTreeSet<NodeId>,
     /// The content at each position, and the author of the preceding entry.
     written: BTreeMap<LogPosition, (u64, Option<Author>)>,
     /// The entries that some node has treated as committed, without gaps.
@@ -43,7 +45,7 @@ struct Log {
 /// | `committed_stays` | an applied entry differs from the committed one, or a committed entry is truncated without a snapshot replacing it |
 /// | `one_change_at_a_time` | a leader changes the voters before the previous change is committed |
 /// | `applied_in_order` | a node applies an entry twice, skips one, or applies one that it does not have |
-/// | `synced_survives` | a restarted node lacks an entry that it had on disk |
+/// | `synced_survives` | a restarted node lacks an entry that it had on disk, and its files were not corrupted |
 ///
 /// Memory is bounded by the number of entries in the run.
 #[derive(Debug, Default)]
@@ -209,7 +211,14 @@ impl Log {
     ) {
         self.cut.remove(&node);
         let disk = self.disks.entry(node).or_default();
-        if let Some(lost) = disk.open(snapshot, entries) {
+        let before = self.corrupted.contains(&node).then(|| disk.clone());
+        let lost = disk.open(snapshot, entries);
+        if let Some(before) = before {
+            if lost.is_some() || !disk.covers_snapshot_of(&before) {
+                self.corrupted.remove(&node);
+                self.lost.insert(node, before);
+            }
+        } else if let Some(lost) = lost {
             let detail = format!(
                 "{node} restarts without {}, which it had on disk",
                 at(lost.at)
@@ -247,6 +256,13 @@ impl Checker for RaftLogs {
                         log.disks
                             .extract_if(.., |node, _| target.covers_node(*node)),
                     );
+                }
+                return;
+            }
+            Some(Step::Corrupted(target)) => {
+                for log in self.logs.values_mut() {
+                    let nodes = log.disks.keys().filter(|node| target.covers_node(**node));
+                    log.corrupted.extend(nodes);
                 }
                 return;
             }

@@ -12,6 +12,8 @@ pub(super) enum Step<'a> {
     Fact(NodeId, &'a StoreEvent),
     /// These nodes lost their disks.
     Wiped(Target),
+    /// The files of these nodes were corrupted, which shows when they are next opened.
+    Corrupted(&'a Target),
 }
 
 impl<'a> Step<'a> {
@@ -28,6 +30,9 @@ impl<'a> Step<'a> {
                 target,
                 ..
             }) => Some(Self::Wiped(target.clone())),
+            TraceEvent::Fault(FaultEvent::Fired { fault, target, .. }) if fault.corrupts() => {
+                Some(Self::Corrupted(target))
+            }
             TraceEvent::Core(_)
             | TraceEvent::Run(_)
             | TraceEvent::Node(_)

@@ -23,6 +23,8 @@ struct Votes {
     voted: BTreeMap<Candidacy, BTreeSet<NodeId>>,
     /// The latest vote of each node.
     last: BTreeMap<NodeId, Candidacy>,
+    /// The nodes whose files were corrupted. Each may restart once in an earlier term.
+    corrupted: BTreeSet<NodeId>,
     /// The configuration changes in each node's log, by index.
     changes: BTreeMap<NodeId, BTreeMap<u64, Voters>>,
     /// The changes that some node has applied.
@@ -41,7 +43,7 @@ struct Votes {
 /// | `elected_by_a_quorum` | a node becomes leader without the votes of a majority |
 /// | `a_lead_begins_once` | a node becomes leader twice in one term |
 /// | `votes_grow` | a node votes for an earlier candidacy than before |
-/// | `votes_survive` | a restarted node has lost a vote |
+/// | `votes_survive` | a restarted node has lost a vote, and its files were not corrupted |
 ///
 /// Memory is bounded by the number of votes and configuration changes in the run.
 #[derive(Debug, Default)]
@@ -96,6 +98,12 @@ impl Votes {
 
     fn opened(&mut self, node: NodeId, term: u64, findings: &mut Findings) {
         self.led.remove(&node);
+        if self.corrupted.contains(&node)
+            && let Some((before, _)) = self.last.remove(&node)
+            && before > term
+        {
+            self.corrupted.remove(&node);
+        }
         if let Some((before, _)) = self.last.get(&node).filter(|(before, _)| *before > term) {
             let detail = format!("{node} restarts in term {term}, after a vote in term {before}");
             findings.violated("votes_survive", detail);
@@ -142,6 +150,13 @@ impl Checker for RaftTerms {
             Some(Step::Wiped(target)) => {
                 for votes in self.stores.values_mut() {
                     votes.last.retain(|node, _| !target.covers_node(*node));
+                }
+                return;
+            }
+            Some(Step::Corrupted(target)) => {
+                for votes in self.stores.values_mut() {
+                    let nodes = votes.last.keys().filter(|node| target.covers_node(**node));
+                    votes.corrupted.extend(nodes);
                 }
                 return;
             }

@@ -5,6 +5,7 @@ use std::time::Duration;
 use steadfast::runtime::NodeId;
 
 use super::event_draw::at_events;
+use super::extended_draw::extended;
 use super::fault_kind::FaultKind;
 use super::recipe::Swarm;
 use super::sequence_draw::sequences;
@@ -38,6 +39,7 @@ impl<'a> Draw<'a> {
         episodes.extend(self.slow_disks());
         episodes.extend(at_events(self));
         episodes.extend(sequences(self));
+        episodes.extend(extended(self));
         episodes.truncate(Swarm::EPISODES_MAX);
         episodes.sort_by_key(|episode| match episode.start {
             Start::At(at) => (0, at),
@@ -133,7 +135,7 @@ impl<'a> Draw<'a> {
         }
     }
 
-    fn duration(&self, key: Key) -> Option<Duration> {
+    pub(super) fn duration(&self, key: Key) -> Option<Duration> {
         let heals = !key.with_text("heals").chance(self.swarm.unhealed);
         heals.then(|| self.length(key))
     }
@@ -143,7 +145,7 @@ impl<'a> Draw<'a> {
         logarithmic(key.with_text("length"), shortest, longest)
     }
 
-    fn start(&self, key: Key) -> Start {
+    pub(super) fn start(&self, key: Key) -> Start {
         let triggers = &self.swarm.triggers;
         if !triggers.is_empty() && key.chance(self.swarm.triggered) {
             let index = key.with(1).below(triggers.len() as u64) as usize;

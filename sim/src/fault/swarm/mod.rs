@@ -2,6 +2,7 @@
 
 mod draw;
 mod event_draw;
+mod extended_draw;
 mod fault_kind;
 mod recipe;
 mod sequence_draw;

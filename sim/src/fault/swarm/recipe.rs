@@ -6,7 +6,7 @@ use steadfast::runtime::NodeId;
 
 use super::draw::Draw;
 use super::fault_kind::FaultKind;
-use crate::fault::{Episode, Trigger};
+use crate::fault::{Episode, ExtendedFaultKind, Trigger};
 use crate::plan::Topology;
 
 /// A generator of random fault episodes.
@@ -46,6 +46,8 @@ pub struct Swarm {
     pub(super) events: Vec<Trigger>,
     pub(super) at_events: f64,
     pub(super) sequences: f64,
+    pub(super) extended: f64,
+    pub(super) extended_kinds: Vec<ExtendedFaultKind>,
     pub(super) uniform: bool,
 }
 
@@ -75,6 +77,8 @@ impl Swarm {
             events: Vec::new(),
             at_events: 0.0,
             sequences: 0.0,
+            extended: 0.0,
+            extended_kinds: Vec::new(),
             uniform: false,
         };
         swarm.and(kinds)
@@ -165,8 +169,8 @@ impl Swarm {
     /// [`intensity`](Self::intensity) controls. Defaults to 0.05.
     ///
     /// The additional episodes of [`slow_disks`](Self::slow_disks),
-    /// [`on_events`](Self::on_events) and [`sequences`](Self::sequences) are drawn
-    /// independently, so `calm(1.0)` leaves only those.
+    /// [`on_events`](Self::on_events), [`sequences`](Self::sequences) and
+    /// [`extended`](Self::extended) are drawn independently, so `calm(1.0)` leaves only those.
     #[must_use]
     pub const fn calm(mut self, probability: f64) -> Self {
         self.calm = probability;
@@ -216,6 +220,29 @@ impl Swarm {
     #[must_use]
     pub const fn sequences(mut self, sequences: f64) -> Self {
         self.sequences = sequences;
+        self
+    }
+
+    /// Sets the average number of additional episodes with
+    /// [extended faults](crate::fault::ExtendedFault) of these kinds. A seed gets from none
+    /// to twice as many. Defaults to 0. The seed's other episodes are unaffected.
+    ///
+    /// Rates are log-uniform from 100 kB/s to 100 MB/s. If the swarm includes
+    /// [`FaultKind::Crash`], most corruptions follow a crash of their node, so that the
+    /// program reads the damaged file. Several nodes may be corrupted in one run; use
+    /// [`nodes`](Self::nodes) to stay within what the program tolerates.
+    ///
+    /// ```
+    /// use steadfast_sim::fault::{ExtendedFaultKind, FaultKind, Swarm};
+    ///
+    /// let swarm = Swarm::of(&[FaultKind::Crash]).extended(1.0, &[ExtendedFaultKind::Corrupt]);
+    /// # let plan = steadfast_sim::Plan::new("doc", 1, 3);
+    /// # assert!((0..9).any(|seed| !swarm.draw(seed, &plan.topology).is_empty()));
+    /// ```
+    #[must_use]
+    pub fn extended(mut self, episodes: f64, kinds: &[ExtendedFaultKind]) -> Self {
+        self.extended = episodes;
+        self.extended_kinds = kinds.to_vec();
         self
     }
 

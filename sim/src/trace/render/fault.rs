@@ -54,6 +54,9 @@ fn group(nodes: &[NodeId]) -> String {
 
 /// Describes the parameters of a fault, if it has any.
 pub(crate) fn strength(fault: &Fault) -> Option<String> {
+    if let Some(extended) = fault.extended() {
+        return extended.rate().map(|rate| format!("{rate} bytes/s"));
+    }
     match fault {
         Fault::Drop { probability }
         | Fault::Duplicate { probability }
