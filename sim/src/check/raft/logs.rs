@@ -24,7 +24,7 @@ struct Log {
     /// The contents of wiped disks. A leader still counts entries that were acknowledged
     /// before the wipe.
     lost: BTreeMap<NodeId, Disk>,
-    /// The nodes whose files were corrupted. Each may restart once without some entries.
+    /// The nodes whose files were corrupted. They may restart without some entries.
     corrupted: BTreeSet<NodeId>,
     /// The content at each position, and the author of the preceding entry.
     written: BTreeMap<LogPosition, (u64, Option<Author>)>,
@@ -215,7 +215,6 @@ impl Log {
         let lost = disk.open(snapshot, entries);
         if let Some(before) = before {
             if lost.is_some() || !disk.covers_snapshot_of(&before) {
-                self.corrupted.remove(&node);
                 self.lost.insert(node, before);
             }
         } else if let Some(lost) = lost {

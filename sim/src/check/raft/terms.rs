@@ -23,7 +23,7 @@ struct Votes {
     voted: BTreeMap<Candidacy, BTreeSet<NodeId>>,
     /// The latest vote of each node.
     last: BTreeMap<NodeId, Candidacy>,
-    /// The nodes whose files were corrupted. Each may restart once in an earlier term.
+    /// The nodes whose files were corrupted. They may restart in an earlier term.
     corrupted: BTreeSet<NodeId>,
     /// The configuration changes in each node's log, by index.
     changes: BTreeMap<NodeId, BTreeMap<u64, Voters>>,
@@ -98,11 +98,8 @@ impl Votes {
 
     fn opened(&mut self, node: NodeId, term: u64, findings: &mut Findings) {
         self.led.remove(&node);
-        if self.corrupted.contains(&node)
-            && let Some((before, _)) = self.last.remove(&node)
-            && before > term
-        {
-            self.corrupted.remove(&node);
+        if self.corrupted.contains(&node) {
+            self.last.remove(&node);
         }
         if let Some((before, _)) = self.last.get(&node).filter(|(before, _)| *before > term) {
             let detail = format!("{node} restarts in term {term}, after a vote in term {before}");

@@ -7,6 +7,7 @@ use steadfast::runtime::{Incarnation, NodeId};
 
 use super::history::History;
 use crate::check::{Checker, RaftLogs, RaftTerms};
+use crate::fault::{Corruption, ExtendedFault, Target};
 use crate::trace::{NodeEvent, TraceEvent};
 
 const fn at(term: u64, index: u64) -> LogPosition {
@@ -90,6 +91,11 @@ impl History {
     fn violates(self, mut checker: impl Checker, invariant: &str) {
         let broken = self.broken(&mut checker);
         assert_eq!(broken.first().map(String::as_str), Some(invariant));
+    }
+
+    fn corrupted(self, node: u32) -> Self {
+        let fault = ExtendedFault::Corrupt(Corruption::Truncate);
+        self.fired(0, fault.into(), Target::Node(NodeId(node)))
     }
 
     fn wiped(self, node: u32) -> Self {
@@ -328,4 +334,19 @@ fn a_vote_is_not_forgotten() {
     forgotten.violates(RaftTerms::new(), "votes_survive");
     let wiped = history.wiped(1).on(1, 2).log_opened(0, None, &[]);
     wiped.passes(RaftTerms::new());
+}
+
+#[test]
+fn only_a_corrupted_node_may_restart_without_its_entries() {
+    let running = group().corrupted(2).on(2, 1).applied(0, at(1, 2));
+    let restart = |node| running.clone().on(node, 2).log_opened(0, None, &[]);
+    restart(2).passes(RaftLogs::new());
+    restart(1).violates(RaftLogs::new(), "synced_survives");
+}
+
+#[test]
+fn only_a_corrupted_node_may_restart_without_its_vote() {
+    let restart = |history: History| history.on(1, 2).log_opened(0, None, &[]);
+    restart(candidacy().corrupted(1)).passes(RaftTerms::new());
+    restart(candidacy().corrupted(2)).violates(RaftTerms::new(), "votes_survive");
 }
