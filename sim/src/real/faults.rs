@@ -304,3 +304,24 @@ impl Play<'_> {
         self.record(None, TraceEvent::Fault(event));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fault::{Corruption, ExtendedFault, Target};
+
+    #[test]
+    fn extended_faults_are_left_out_and_named() {
+        let bytes_per_second = 1;
+        let faults = [
+            ExtendedFault::LinkBandwidth { bytes_per_second }.into(),
+            Fault::Pause,
+            ExtendedFault::Corrupt(Corruption::FlipBit).into(),
+        ];
+        let during = |fault| Episode::during(fault, Target::All, Duration::ZERO..Duration::MAX);
+        let mut plan = Plan::new("real", 0, 3);
+        plan.episodes = faults.map(during).into();
+        assert_eq!(leave_out(&mut plan, true), ["flip_bit", "link_bandwidth"]);
+        assert_eq!(plan.episodes, [during(Fault::Pause)]);
+    }
+}

@@ -10,7 +10,7 @@ use steadfast::runtime::NodeId;
 use super::smallest::{Attempts, smallest};
 use super::variants::with_fewer_nodes;
 use super::{ShrinkLimits, Shrunk, shrink};
-use crate::fault::{Episode, Fault, Target};
+use crate::fault::{Episode, ExtendedFault, Fault, Target};
 use crate::isolation::relay;
 use crate::outcome::{Outcome, Violation};
 use crate::plan::{Operation, Plan};
@@ -141,6 +141,22 @@ fn what_a_failure_needs_is_left_and_made_simple() {
     };
     assert_eq!((write.at, write.node), (Duration::ZERO, NodeId(1)));
     assert!((3..20).contains(&write.value), "{write:?}");
+}
+
+#[test]
+fn rate_shrinks_to_the_mildest_round_one_that_fails() {
+    let limit = |bytes_per_second| Fault::from(ExtendedFault::LinkBandwidth { bytes_per_second });
+    let mut plan = busy_plan();
+    plan.episodes[3].fault = limit(123_456);
+    let (plan, finished, _) = reduced(plan, u64::MAX, |plan| {
+        let mut rates = plan
+            .episodes
+            .iter()
+            .filter_map(|it| it.fault.extended()?.rate());
+        rates.any(|rate| rate < 5_000_000)
+    });
+    let faults: Vec<_> = plan.episodes.iter().map(|it| it.fault).collect();
+    assert_eq!((faults, finished), (vec![limit(1_000_000)], true));
 }
 
 #[test]

@@ -7,8 +7,8 @@ use proptest::strategy::Strategy;
 use proptest::test_runner::{Config, RngAlgorithm, TestCaseError, TestError, TestRng, TestRunner};
 use steadfast::runtime::NodeId;
 
-use super::{episodes, faults, operations, plans};
-use crate::fault::{Episode, Fault, FaultKind, Target};
+use super::{episodes, extended_episodes, faults, operations, plans};
+use crate::fault::{Episode, ExtendedFault, ExtendedFaultKind, Fault, FaultKind, Target};
 use crate::plan::Plan;
 use crate::scenario::ScenarioBuilder;
 use crate::{assert_passes, test};
@@ -114,4 +114,25 @@ fn single_faults_and_operations_can_be_drawn() {
     let none = operations(&["act"], 3, 3, SECOND);
     let (none, _) = smallest(&none, |_| Err(TestCaseError::fail("never")));
     assert!(none.is_empty());
+}
+
+#[test]
+fn extended_episodes_are_valid_and_shrink_to_the_mildest_failing_rate() {
+    let strategy = extended_episodes(ExtendedFaultKind::ALL, 3, SECOND);
+    let (smallest, _) = smallest(&strategy, |episodes| {
+        let mut plan = Plan::new("extended", 1, 3);
+        plan.episodes = episodes;
+        assert_eq!(plan.validate(), Ok(()));
+        let mut faults = plan.episodes.iter().filter_map(|it| it.fault.extended());
+        if faults.any(|it| it.is_on_disk() && it.rate().is_some_and(|rate| rate < 1_000_000)) {
+            return Err(TestCaseError::fail("the disk is slow"));
+        }
+        Ok(())
+    });
+    let faults: Vec<_> = smallest.iter().map(|it| it.fault.extended()).collect();
+    let bytes_per_second = 800_000;
+    assert_eq!(
+        faults,
+        [Some(ExtendedFault::DiskThroughput { bytes_per_second })]
+    );
 }

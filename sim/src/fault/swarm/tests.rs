@@ -6,7 +6,7 @@ use std::time::Duration;
 use steadfast::runtime::NodeId;
 
 use super::{FaultKind, Swarm};
-use crate::fault::{Episode, Fault, Start, Target, Trigger};
+use crate::fault::{Episode, ExtendedFaultKind, Fault, Start, Target, Trigger};
 use crate::plan::{Plan, Topology};
 
 const SEEDS: u64 = 600;
@@ -148,6 +148,38 @@ fn episodes_are_permanent_only_on_request_and_nothing_else_changes() {
         assert_eq!(mixed, finite, "seed {seed}");
     }
     assert!(permanent > 0);
+}
+
+#[test]
+fn extended_faults_are_valid_and_leave_the_other_episodes_unchanged() {
+    let swarm = everything().on_events(1.0, ["disk.sync"]);
+    let extended = swarm.clone().extended(2.0, ExtendedFaultKind::ALL);
+    let (mut faults, mut crashes) = (BTreeSet::new(), 0);
+    for seed in 0..SEEDS {
+        let mut plan = Plan::new("swarm", seed, 5);
+        plan.episodes = draw(&extended, seed);
+        assert_eq!(plan.validate(), Ok(()), "seed {seed}");
+        let mut usual = draw(&swarm, seed).into_iter().peekable();
+        let mut added = plan.episodes;
+        added.retain(|episode| usual.next_if_eq(episode).is_none());
+        assert_eq!(usual.next(), None, "seed {seed}");
+        for (index, episode) in added.iter().enumerate() {
+            if episode.fault.extended().is_some() {
+                faults.insert(episode.fault.word());
+                continue;
+            }
+            let next = &added[index + 1];
+            assert_eq!(episode.fault.word(), "crash");
+            assert!(next.fault.corrupts());
+            assert_eq!(
+                (&next.target, &next.start),
+                (&episode.target, &episode.start)
+            );
+            crashes += 1;
+        }
+    }
+    assert_eq!(faults.len(), 7, "{faults:?}");
+    assert!(crashes > 0);
 }
 
 #[test]

@@ -107,23 +107,28 @@ fn a_crash_that_wipes_the_disk_leaves_nothing() {
 }
 
 #[test]
-fn a_torn_tail_leaves_a_prefix_that_the_seed_decides() {
+fn torn_tail_leaves_a_prefix_or_zeros_that_the_seed_decides() {
     let torn = || episode(Fault::TornTail, node(1), 100, 900);
     let mut seen = std::collections::BTreeSet::new();
     for seed in 0..40 {
         let (run, left) = survivors(vec![torn(), crash(false)], seed);
         let left = left.expect("the synced part is there");
+        let kept = left.trim_end_matches('\0');
         assert!(
-            "synced not synced".starts_with(&left) && left.len() >= 7,
+            "synced not synced".starts_with(kept) && kept.len() >= 7,
             "{left}"
         );
         assert_eq!(run.report.episodes[0].effective, left.len() > 7);
-        assert_eq!(losses(&run), [(17 - left.len() as u64, left.len() > 7)]);
+        assert_eq!(losses(&run), [(17 - kept.len() as u64, left.len() > 7)]);
         let (_, again) = survivors(vec![torn(), crash(false)], seed);
         assert_eq!(again.as_deref(), Some(left.as_str()));
         seen.insert(left);
     }
     assert!(seen.len() > 5, "{seen:?}");
+    assert!(
+        seen.contains(&format!("synced {}", "\0".repeat(10))),
+        "{seen:?}"
+    );
 }
 
 #[test]

@@ -2,11 +2,14 @@
 
 mod clocks;
 mod composition;
+mod corruption;
 mod disks;
 mod events;
+mod extended;
 mod messages;
 mod nodes;
 mod observed;
+mod rates;
 
 use std::time::Duration;
 
