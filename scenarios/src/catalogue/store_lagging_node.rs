@@ -39,7 +39,7 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
     .plan(|plan| {
         plan.limits.safety = SAFETY;
         let [lag, crash] = cues(plan);
-        let bytes_per_second = Draw::new(plan.seed, "disk").between(200_000, 2_000_000);
+        let bytes_per_second = Draw::new(plan.seed, "disk").between(100_000, 1_000_000);
         let slow = ExtendedFault::DiskThroughput { bytes_per_second };
         plan.episodes = vec![
             lag.starts(CUT, LAGGING, LAG),
@@ -77,8 +77,8 @@ async fn drive(world: World) -> Result<(), TestError> {
         let status = replicas.status(LAGGING);
         status.is_ok_and(|status| status.purged_index > status.snapshot_index)
     };
-    world.until(draw.time(LAG / 10, LAG), installs).await;
-    world.sleep(draw.time(Duration::ZERO, LAG / 10)).await;
+    world.until(draw.time(LAG / 10, LAG * 3), installs).await;
+    world.sleep(draw.time(Duration::ZERO, LAG / 20)).await;
     crash.fire(&world);
     world.sleep(Duration::from_millis(10)).await;
     replicas.converge().await?;

@@ -9,19 +9,19 @@ use steadfast_sim::{Plan, Scenario, TestError, World};
 
 use crate::draw::Draw;
 use crate::store::{
-    CRASH, Load, Replicas, SAFETY, VOTERS, boot_replica, frequent_snapshots, scripted,
+    CRASH, Load, Replicas, SAFETY, boot_replica, frequent_snapshots, scripted, shuffled_voters,
 };
 
 /// The number of power failures.
 const OUTAGES: u32 = 4;
 
 /// The time for which clients write.
-const LENGTH: Duration = Duration::from_secs(4);
+const LENGTH: Duration = Duration::from_millis(2_500);
 
 /// Most appends span several pages.
 const LOAD: Load = Load {
-    pause_max: 200,
-    len_max: 14_000,
+    pause_max: 80,
+    len_max: 9_000,
     lease: None,
 };
 
@@ -42,13 +42,17 @@ fn plan(plan: &mut Plan) {
     let mut draw = Draw::new(plan.seed, "power");
     let throughout = |fault, target| Episode::during(fault, target, Duration::ZERO..SAFETY);
     plan.episodes = vec![throughout(Fault::TornTail, Target::All)];
-    // Slow syncs leave unsynced data on several nodes at the same time.
-    let (min, max) = (Duration::ZERO, Duration::from_millis(draw.between(1, 8)));
-    let slow = Fault::Delay(Delay::Uniform { min, max });
-    let disks = VOTERS.map(|node| throughout(slow, Target::disk(node)));
-    plan.episodes.extend(disks);
-    let stalls = Swarm::of(&[]).slow_disks(0.5).between(min, LENGTH);
-    let stalls = stalls.lengths(max, Duration::from_millis(300));
+    // Slow syncs leave unsynced data on several nodes at the same time. The slowest node
+    // falls behind, and appends several entries at once.
+    for (node, millis) in shuffled_voters(&mut draw).into_iter().zip([2, 5, 40]) {
+        let max = Duration::from_millis(millis);
+        let slow = Fault::Delay(Delay::Uniform { min: max / 2, max });
+        plan.episodes.push(throughout(slow, Target::disk(node)));
+    }
+    let stalls = Swarm::of(&[])
+        .slow_disks(0.5)
+        .between(Duration::ZERO, LENGTH);
+    let stalls = stalls.lengths(LENGTH / 100, LENGTH / 10);
     plan.episodes.extend(stalls.draw(plan.seed, &plan.topology));
     let mut count = 0;
     for _ in 0..OUTAGES {
