@@ -88,7 +88,8 @@ impl Round {
 pub(super) fn scenario() -> Arc<dyn Scenario> {
     scripted(
         "store_corruption",
-        "synced data is damaged on one node at a time; no write is lost and the node repairs itself",
+        "synced data is damaged on one node at a time; no write is lost and the node \
+         repairs itself",
     )
     .plan(|plan| {
         plan.limits.safety = SAFETY;

@@ -22,25 +22,23 @@ enum File {
     Path(PathBuf),
 }
 
-impl State {
-    /// Damages one file of a node on behalf of an episode, and notes the damage in the trace.
-    pub(super) fn corrupt(&mut self, now: u64, episode: u32, node: NodeId, how: Corruption) {
-        let key = Key::new(self.seed, "corruption")
-            .with(self.injector.key(episode))
-            .with(u64::from(node.0));
-        let model = self.model;
-        let disk = &mut self.node_mut(node).disk;
-        disk.tree.at(now, model);
-        if let Some(text) = corrupt(disk, key, how) {
-            self.mark_effective(now, episode);
-            let text = text.into();
-            self.record(now, Some(node), TraceEvent::Run(RunEvent::Note { text }));
-        }
+/// Damages one file of a node on behalf of an episode, and notes the damage in the trace.
+pub(super) fn corrupt(state: &mut State, now: u64, episode: u32, node: NodeId, how: Corruption) {
+    let key = Key::new(state.seed, "corruption")
+        .with(state.injector.key(episode))
+        .with(u64::from(node.0));
+    let model = state.model;
+    let disk = &mut state.node_mut(node).disk;
+    disk.tree.at(now, model);
+    if let Some(text) = corrupt_file(disk, key, how) {
+        state.mark_effective(now, episode);
+        let text = text.into();
+        state.record(now, Some(node), TraceEvent::Run(RunEvent::Note { text }));
     }
 }
 
 /// Damages one file and describes the damage. Returns `None` if nothing changed.
-fn corrupt(disk: &mut Disk, key: Key, how: Corruption) -> Option<String> {
+fn corrupt_file(disk: &mut Disk, key: Key, how: Corruption) -> Option<String> {
     let mut files: Vec<_> = disk.list("").into_iter().map(File::Named).collect();
     add_paths(&disk.tree, Path::new("/"), &mut files);
     let synced = files.into_iter().filter_map(|file| {

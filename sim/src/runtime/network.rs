@@ -8,6 +8,7 @@ use steadfast::runtime::{
 };
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::bandwidth::throttle;
 use super::event_queue::Due;
 use super::links::{InFlight, Links, Packet};
 use super::message_faults::{MessageEffect, decide};
@@ -220,7 +221,7 @@ impl State {
         // A held message is queued when it is released.
         let throttled = match effect.held {
             Some(_) => None,
-            None => self.throttle(now, due, id, packet.payload_len()),
+            None => throttle(self, now, due, id, packet.payload_len()),
         };
         let due = throttled.unwrap_or(due).saturating_add(effect.extra);
         if let Some(behind) = effect.copy {
@@ -361,7 +362,8 @@ impl State {
                     self.mark_effective(now, episode);
                 }
                 None => {
-                    let throttled = self.throttle(now, now, id, self.links.payload_len(slot));
+                    let len = self.links.payload_len(slot);
+                    let throttled = throttle(self, now, now, id, len);
                     let due = throttled.unwrap_or(now);
                     let sequence = self.event_queue.push(now, due, Due::Message(slot));
                     self.links.arrives(slot, sequence, throttled.is_some());

@@ -14,7 +14,8 @@ use madsim::time::TimeHandle;
 use steadfast::process::Node;
 use steadfast::runtime::{InboxSender, Incarnation, NodeId, Port};
 
-use super::bandwidth::Bandwidth;
+use super::bandwidth::{Bandwidth, release_throttled};
+use super::corruption::corrupt;
 use super::disk::Disk;
 use super::event_queue::{Due, Entry, EventQueue};
 use super::journal::Journal;
@@ -493,7 +494,7 @@ impl State {
             }
         } else if let Some(ExtendedFault::Corrupt(how)) = episode.fault.extended() {
             for node in self.ids().filter(|node| episode.target.covers_node(*node)) {
-                self.corrupt(now, index, node, how);
+                corrupt(self, now, index, node, how);
             }
         } else {
             self.crash_targets(now, index, &episode, acts);
@@ -641,7 +642,7 @@ impl State {
         for &(episode, after) in episodes {
             self.record_fault(now, FaultEvent::Healed { episode, after });
         }
-        self.release_throttled(now);
+        release_throttled(self, now);
         self.release_held(now);
         self.update_nodes(now, acts);
     }

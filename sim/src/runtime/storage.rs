@@ -10,6 +10,7 @@ use steadfast::Label;
 use steadfast::runtime::{Clock, FileName, NodeId, Storage, StorageError, StorageOperation};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::disk_throughput::take_turn;
 use super::file_content::SyncPoint;
 use super::file_tree::FileTree;
 use super::message_faults::delay_time;
@@ -321,6 +322,15 @@ impl SimRuntime {
             Poll::Ready(())
         })
         .await;
+    }
+
+    /// Waits until the disk has transferred `len` bytes. Completes immediately while its
+    /// throughput is unlimited.
+    pub(super) async fn disk_transfers(&self, mut len: u64) {
+        while let Some((transferred, time)) = take_turn(&self.0, len) {
+            len -= transferred;
+            self.sleep(time).await;
+        }
     }
 
     /// Returns the additional latency of a slow disk for the last operation on a file, or
