@@ -32,9 +32,16 @@ pub(crate) mod rolling_restart;
 mod runtime_contract;
 mod shutdown;
 mod store_contract;
+mod store_corruption;
+mod store_disk_loss;
+mod store_lagging_node;
+mod store_large_state;
+mod store_lease_churn;
 pub(crate) mod store_members;
 mod store_operations;
+mod store_power_loss;
 pub(crate) mod store_registers;
+mod store_slow_link;
 mod storm;
 mod supervisors;
 mod tasks;
@@ -105,7 +112,7 @@ pub fn catalogue() -> Vec<Arc<dyn Scenario>> {
 }
 
 /// Returns the store scenarios.
-fn stores() -> [Arc<dyn Scenario>; 5] {
+fn stores() -> [Arc<dyn Scenario>; 12] {
     [
         store_registers::scenario(
             "store_registers",
@@ -128,6 +135,13 @@ fn stores() -> [Arc<dyn Scenario>; 5] {
             Newcomer::Joins,
         ),
         store_operations::scenario(),
+        store_corruption::scenario(),
+        store_power_loss::scenario(),
+        store_disk_loss::scenario(),
+        store_lagging_node::scenario(),
+        store_slow_link::scenario(),
+        store_large_state::scenario(),
+        store_lease_churn::scenario(),
         outages::scenario(),
     ]
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use steadfast_sim::fault::{Delay, Fault};
+use steadfast_sim::fault::{Corruption, Delay, ExtendedFault, Fault};
 
 /// One fault of each kind.
 pub(super) const ALL: [Fault; 17] = [
@@ -41,6 +41,44 @@ pub(super) const ALL: [Fault; 17] = [
 pub(super) const ON_DISKS: [(&str, &str); 2] = [
     ("disk_stall", "disk operations block until the fault ends"),
     ("disk_delay", "disk operations are delayed"),
+];
+
+/// One extended fault of each kind, with its one-line description.
+pub(super) const EXTENDED: [(ExtendedFault, &str); 7] = [
+    (
+        ExtendedFault::Corrupt(Corruption::FlipBit),
+        "one bit of synced data is inverted",
+    ),
+    (
+        ExtendedFault::Corrupt(Corruption::ZeroPage),
+        "one page of synced data is zeroed",
+    ),
+    (
+        ExtendedFault::Corrupt(Corruption::Truncate),
+        "a synced file loses its end",
+    ),
+    (
+        ExtendedFault::Corrupt(Corruption::RemoveFile),
+        "a synced file disappears",
+    ),
+    (
+        ExtendedFault::LinkBandwidth {
+            bytes_per_second: 1,
+        },
+        "messages queue for a slow link",
+    ),
+    (
+        ExtendedFault::UplinkBandwidth {
+            bytes_per_second: 1,
+        },
+        "all messages of a node queue for one slow uplink",
+    ),
+    (
+        ExtendedFault::DiskThroughput {
+            bytes_per_second: 1,
+        },
+        "disk operations take time in proportion to their size",
+    ),
 ];
 
 /// Returns a one-line description of a fault.

@@ -66,6 +66,7 @@ fn listing(subjects: &Subjects) -> Listing {
         faults: (faults::ALL.iter())
             .map(|fault| (fault.word(), faults::story(fault)))
             .chain(faults::ON_DISKS)
+            .chain(faults::EXTENDED.map(|(fault, story)| (fault.to_fault().word(), story)))
             .map(|(name, story)| Named {
                 name,
                 story,

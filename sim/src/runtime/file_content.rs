@@ -1,9 +1,12 @@
 //! The current and durable contents of one file.
 
+use std::ops::Range;
+
+use super::sync_history::SyncHistory;
 use crate::keyed::Key;
 
 /// The unit in which the page cache writes data back, in bytes.
-const PAGE: usize = 4096;
+pub(super) const PAGE: usize = 4096;
 
 /// The unsynced changes that survive a crash.
 #[derive(Debug, Clone, Copy)]
@@ -27,6 +30,18 @@ enum Change {
     Resize(usize),
     Replace(Vec<u8>),
     Remove,
+}
+
+impl Change {
+    /// Returns the range that the change writes in a file of `len` bytes.
+    fn written(&self, len: usize) -> Option<Range<usize>> {
+        match self {
+            Self::Append(data) => Some(len..len + data.len()),
+            Self::Write { at, data } => Some(*at..at + data.len()),
+            Self::Replace(data) => Some(0..data.len()),
+            Self::Resize(_) | Self::Remove => None,
+        }
+    }
 }
 
 /// The durability state of a change.
@@ -53,6 +68,7 @@ pub(super) struct FileContent {
     changes: Vec<(Change, Hope)>,
     /// The number of changes that are no longer pending.
     settled: u64,
+    pub(super) syncs: SyncHistory,
 }
 
 impl FileContent {
@@ -63,6 +79,7 @@ impl FileContent {
             durable: Some(Vec::new()),
             changes: Vec::new(),
             settled: 0,
+            syncs: SyncHistory::new(),
         }
     }
 
@@ -72,6 +89,34 @@ impl FileContent {
 
     pub(super) fn read(&self) -> Option<&[u8]> {
         self.content.as_deref()
+    }
+
+    /// Returns the contents that survive a crash.
+    pub(super) fn durable(&self) -> Option<&[u8]> {
+        self.durable.as_deref()
+    }
+
+    /// Returns the number of bytes written since the last sync.
+    pub(super) fn unsynced_len(&self) -> u64 {
+        let written = self.changes.iter().filter_map(|it| it.0.written(0));
+        written.map(|range| range.len() as u64).sum()
+    }
+
+    /// Returns whether there are unsynced changes and all of them are appends.
+    pub(super) fn has_only_appends(&self) -> bool {
+        let is_append = |(change, _): &(Change, Hope)| matches!(change, Change::Append(_));
+        !self.changes.is_empty() && self.changes.iter().all(is_append)
+    }
+
+    /// Changes the durable contents. Operations see the result, with the unsynced changes
+    /// applied to it.
+    pub(super) fn damage<T>(&mut self, damage: impl FnOnce(&mut Option<Vec<u8>>) -> T) -> T {
+        let result = damage(&mut self.durable);
+        self.content.clone_from(&self.durable);
+        for (change, _) in &self.changes {
+            settle(&mut self.content, change.clone(), Hope::Unsynced);
+        }
+        result
     }
 
     pub(super) fn append(&mut self, data: &[u8]) {
@@ -117,7 +162,12 @@ impl FileContent {
         let count = self.covered(point);
         self.settled += count as u64;
         let mut len = 0;
+        let mut synced: Option<Range<usize>> = None;
         for (change, hope) in self.changes.drain(..count) {
+            if let Some(next) = change.written(self.durable.as_ref().map_or(0, Vec::len)) {
+                let all = synced.get_or_insert(next.clone());
+                *all = all.start.min(next.start)..all.end.max(next.end);
+            }
             len += match (hope, &change) {
                 (
                     Hope::Unsynced,
@@ -126,6 +176,9 @@ impl FileContent {
                 (Hope::Unsynced, Change::Remove | Change::Resize(_)) | (Hope::Lost, _) => 0,
             };
             settle(&mut self.durable, change, hope);
+        }
+        if let Some(synced) = synced {
+            self.syncs.record(synced);
         }
         len
     }

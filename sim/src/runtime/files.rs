@@ -240,8 +240,14 @@ impl SimFiles {
         work: impl FnOnce(&mut FileTree) -> Result<(u64, T), Errno>,
     ) -> io::Result<T> {
         let text = path.to_string_lossy();
-        let answer = self.0.on_tree(what, &text, work);
+        let mut len = 0;
+        let answer = self
+            .0
+            .on_tree(what, &text, |tree| work(tree).inspect(|done| len = done.0));
         self.0.disk_takes(OPERATION_TIME, &text, None).await;
+        if matches!(what, StorageOperation::Read | StorageOperation::Append) {
+            self.0.disk_transfers(len).await;
+        }
         answer.map_err(io::Error::from)
     }
 }
@@ -355,6 +361,8 @@ impl SimFile {
             tree.background.complete(self.handle);
             tree.begin_sync(&self.path, &self.entry)
         });
+        let len = self.entry.content().map_or(0, |it| it.unsynced_len());
+        runtime.disk_transfers(len).await;
         // The sync takes effect when it completes, as in `Storage::sync`.
         runtime.disk_takes(SYNC_TIME, &text, None).await;
         let finish = |tree: &mut FileTree| Ok((tree.finish_sync(&self.entry, point), ()));

@@ -10,6 +10,7 @@ use steadfast::Label;
 use steadfast::runtime::{Clock, FileName, NodeId, Storage, StorageError, StorageOperation};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::disk_throughput::take_turn;
 use super::file_content::SyncPoint;
 use super::file_tree::FileTree;
 use super::message_faults::delay_time;
@@ -55,6 +56,8 @@ impl Storage for SimRuntime {
         });
         self.disk_takes(OPERATION_TIME, file.as_str(), Some(file))
             .await;
+        self.disk_transfers(answer.as_ref().map_or(0, |content| content.len() as u64))
+            .await;
         answer
     }
 
@@ -89,6 +92,7 @@ impl Storage for SimRuntime {
         });
         self.disk_takes(OPERATION_TIME, file.as_str(), Some(file))
             .await;
+        self.disk_transfers(data.len() as u64).await;
         answer
     }
 
@@ -118,6 +122,7 @@ impl Storage for SimRuntime {
         });
         self.disk_takes(OPERATION_TIME, file.as_str(), Some(file))
             .await;
+        self.disk_transfers(data.len() as u64).await;
         answer
     }
 
@@ -150,9 +155,10 @@ impl Storage for SimRuntime {
             )
             .await;
         }
-        let point = self.begin_sync(file)?;
+        let (point, len) = self.begin_sync(file)?;
         // The sync takes effect when it completes, so a crash in the meantime may lose all
         // of the data.
+        self.disk_transfers(len).await;
         self.disk_takes(SYNC_TIME, file.as_str(), Some(file)).await;
         let operation = StorageOperation::Sync;
         self.on_disk(operation, file, |disk| {
@@ -318,6 +324,15 @@ impl SimRuntime {
         .await;
     }
 
+    /// Waits until the disk has transferred `len` bytes. Completes immediately while its
+    /// throughput is unlimited.
+    pub(super) async fn disk_transfers(&self, mut len: u64) {
+        while let Some((transferred, time)) = take_turn(&self.0, len) {
+            len -= transferred;
+            self.sleep(time).await;
+        }
+    }
+
     /// Returns the additional latency of a slow disk for the last operation on a file, or
     /// for the next one if that is a sync.
     fn disk_delay(&self, file: &str, name: Option<&FileName>) -> Duration {
@@ -364,13 +379,15 @@ impl SimRuntime {
         })
     }
 
-    fn begin_sync(&self, file: &FileName) -> Result<SyncPoint, StorageError> {
+    /// Starts a sync, and returns its extent and the number of bytes that it covers.
+    fn begin_sync(&self, file: &FileName) -> Result<(SyncPoint, u64), StorageError> {
         let instance = &self.0;
         let mut state = instance.shared.lock();
         if !instance.is_alive() {
             return Err(self.dead(StorageOperation::Sync, file.as_str()));
         }
-        Ok(state.node_mut(instance.node).disk.begin_sync(file))
+        let disk = &mut state.node_mut(instance.node).disk;
+        Ok((disk.begin_sync(file), disk.content(file).unsynced_len()))
     }
 
     /// Performs and records an operation on the path-based file system.

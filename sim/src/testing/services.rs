@@ -66,7 +66,9 @@ impl Services {
     fn of(&self, node: NodeId, host: Option<&'static str>, plan: &Plan) -> Option<Service> {
         let mut episodes = plan.episodes.iter();
         let wipe = Fault::Crash { wipe_disk: true };
-        let wipes = episodes.clone().any(|episode| episode.fault == wipe);
+        let wipes = episodes
+            .clone()
+            .any(|it| it.fault == wipe || it.fault.corrupts());
         let removes_node =
             episodes.any(|it| matches!(it.fault, Fault::Crash { .. }) && it.is_permanent());
         let (name, recovered) = match (host, self.boot) {

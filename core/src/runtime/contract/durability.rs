@@ -13,8 +13,8 @@ promises! {
     "durability.append_synced" "Data written with `append_synced` survives a crash." append_synced;
     "durability.replace" "A synced replace survives a crash." replace;
     "durability.remove" "A removal that was synced survives a crash." remove;
-    "durability.prefix" "A crash preserves at most a prefix of the data appended after the last \
-        sync." prefix;
+    "durability.prefix" "A crash preserves the synced prefix of a file, and adds no more bytes \
+        than were appended." prefix;
     "durability.old_or_new" "A replace that was not synced is undone or whole after a crash, \
         never a mix." old_or_new;
     "durability.removed_or_not" "A removal that was not synced is undone or done after a \
