@@ -66,6 +66,8 @@
 //! - [`registry`] maps names and groups to processes. A registration is removed when its
 //!   process exits. Backends range from a node-local table to an eventually consistent or
 //!   strongly consistent cluster-wide registry.
+//! - [`cluster`] sends messages to processes on any node, monitors them, runs tasks on other
+//!   nodes, and supervises children that move when their node is lost.
 //! - [`membership`] tracks which nodes are alive, using the SWIM protocol.
 //!
 //! ## Distributed coordination
@@ -105,6 +107,7 @@
 #![forbid(unsafe_code)]
 
 pub mod boot;
+pub mod cluster;
 pub mod coordination;
 pub mod event;
 pub mod failure;

@@ -20,6 +20,7 @@ pub use context::{Context, ProcessSpec};
 pub(crate) use control::Start;
 pub use control::StartInfo;
 pub(crate) use exit_hook::ExitHook;
+pub(crate) use mailbox::remote_reply::{self, EncodedReply};
 pub use mailbox::{
     Address, CallError, DeliveryError, DurableMailbox, FullPolicy, LendError, Mailbox, Next, Reply,
     mailbox,

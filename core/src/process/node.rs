@@ -18,6 +18,7 @@ use super::control::{Control, Start};
 use super::current::current;
 use super::exit_hook::ExitHook;
 use super::reply::{ReplyReceiver, ReplySender, reply};
+use super::signal::MonitorRef;
 use super::table::{Below, Table, Wakers, Watcher};
 use super::task::{Body, ProcessTask};
 use crate::event::{Event, ProcessEvent};
@@ -351,6 +352,19 @@ impl<R: Runtime> Node<R> {
         self.watch(process, Watcher::Outside)
     }
 
+    /// Like [`exited`](Self::exited), but starts watching at once, and leaves nothing in
+    /// the process table if the future is dropped.
+    pub(crate) fn monitor_exit(&self, process: ProcessId) -> BoxFuture<'static, ExitReason> {
+        let (sender, receiver) = reply();
+        let (monitor, refused) = self.lock().watch(process, Watcher::Outside(sender));
+        drop(refused);
+        let guard = Unwatch(self.erased(), process, monitor);
+        Box::pin(async move {
+            let _guard = guard;
+            receiver.await.unwrap_or(ExitReason::NoProcess)
+        })
+    }
+
     fn watch(
         &self,
         process: ProcessId,
@@ -482,6 +496,16 @@ impl<R: Runtime> Node<R> {
         let answer = change(&mut self.lock(), &mut wakers);
         wakers.into_iter().for_each(Waker::wake);
         answer
+    }
+}
+
+/// A guard that removes a watcher of a process.
+struct Unwatch(Node, ProcessId, MonitorRef);
+
+impl Drop for Unwatch {
+    fn drop(&mut self) {
+        let watcher = self.0.lock().take_watcher(self.1, self.2);
+        drop(watcher);
     }
 }
 

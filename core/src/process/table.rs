@@ -267,6 +267,11 @@ impl Table {
         }
     }
 
+    /// Removes a watcher that is not a process, and returns it for the caller to drop.
+    pub(super) fn take_watcher(&mut self, target: ProcessId, id: MonitorRef) -> Option<Watcher> {
+        self.entries.get_mut(&target)?.watchers.remove(&id)
+    }
+
     pub(super) fn unwatch(&mut self, process: ProcessId, monitor: MonitorRef) {
         let target = self
             .entries

@@ -5,10 +5,12 @@
 //! from the code that it vouches for, so that one bug does not remove both. It is not part
 //! of a trace, and is built only if the runtime [is audited](super::Observer::is_audited).
 
+use std::time::Duration;
+
 use super::any::AnyRuntime;
 use super::identity::Observer as _;
 use crate::label::Label;
-use crate::types::{ExitReason, FailureId, Incarnation, LeaseId, NodeId, ProcessId};
+use crate::types::{ExitReason, FailureId, Incarnation, Key, LeaseId, Member, NodeId, ProcessId};
 
 /// One piece of evidence, grouped by the guarantee that it serves.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,6 +21,66 @@ pub enum Evidence {
     Failure(FailureEvidence),
     /// Evidence for the preconditions of mutual exclusion.
     Coordination(CoordinationEvidence),
+    /// Evidence for the guarantees of messages, tasks and children across nodes.
+    Cluster(ClusterEvidence),
+}
+
+/// Evidence about requests between nodes, and about cluster children. A request is
+/// identified by its sender and an ID, which increases in the order of sending.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ClusterEvidence {
+    /// A mailbox has accepted a message from another node.
+    Delivered {
+        /// The sending node.
+        from: Member,
+        /// The request.
+        id: u64,
+        /// The process that the sender addressed, unless it addressed a cluster child.
+        addressee: Option<ProcessId>,
+        /// The owner of the mailbox.
+        receiver: ProcessId,
+    },
+    /// The sender of a request has concluded that it is safe to repeat.
+    NotDelivered {
+        /// The sending node.
+        from: Member,
+        /// The request.
+        id: u64,
+    },
+    /// A task was started on behalf of a node.
+    TaskStarted {
+        /// The calling node.
+        from: Member,
+        /// The request.
+        id: u64,
+        /// The task's process.
+        process: ProcessId,
+    },
+    /// The caller of a task has stopped waiting for it.
+    TaskReleased {
+        /// The calling node.
+        from: Member,
+        /// The request.
+        id: u64,
+    },
+    /// A process runs cluster children of a type for as long as it lives.
+    Hosts {
+        /// The process.
+        process: ProcessId,
+        /// The name of the type.
+        child_type: Label,
+        /// The time to live of its lease.
+        session_ttl: Duration,
+    },
+    /// A cluster child must be running, or need not be.
+    ChildWanted {
+        /// The child's type and name.
+        child: Key,
+        /// The store revision as of which this holds.
+        revision: u64,
+        /// Whether it must be running.
+        is_wanted: bool,
+    },
 }
 
 /// Evidence about the owners of processes and tasks.

@@ -9,12 +9,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
 use super::config::{StartMode, StoreSettings, SystemConfig};
 use super::error::SystemError;
 use super::handle::System;
 use super::parts::Parts;
+use crate::cluster::{Child, ChildType, Cluster, ClusterSpec, Message, Task};
 use crate::label::Label;
-use crate::process::{Context, IntoExit, Node};
+use crate::process::{Context, ExitReason, IntoExit, Node};
 use crate::registry::RegistryConfig;
 use crate::runtime::{BoxFuture, Clock as _, Identity as _, Runtime};
 #[cfg(all(feature = "tokio", feature = "raft"))]
@@ -41,6 +45,8 @@ pub struct SystemBuilder {
     store: Option<MakeStore>,
     tree: SupervisorSpec,
     children: Vec<ChildSpec>,
+    /// The task types and child types, if messaging is enabled.
+    messaging: Option<ClusterSpec>,
 }
 
 impl SystemBuilder {
@@ -52,6 +58,7 @@ impl SystemBuilder {
             store: None,
             tree: SupervisorSpec::new(Strategy::OneForOne).intensity(3, Duration::from_secs(5)),
             children: Vec::new(),
+            messaging: None,
         }
     }
 
@@ -181,6 +188,52 @@ impl SystemBuilder {
         self
     }
 
+    /// Enables messages, monitors and tasks between nodes; see [`System::cluster`]. Both
+    /// the sending and the receiving node need it.
+    pub fn messaging(mut self) -> Self {
+        self.messaging.get_or_insert_default();
+        self
+    }
+
+    /// Adds the body of a task that any node can [run](Cluster::run) on this one. Enables
+    /// [`messaging`](Self::messaging).
+    pub fn task<T, B, F, E>(mut self, body: B) -> Self
+    where
+        T: Task,
+        B: Fn(Context, T) -> F + Send + Sync + 'static,
+        F: Future<Output = Result<T::Output, E>> + Send + 'static,
+        E: Into<ExitReason>,
+    {
+        self.messaging.get_or_insert_default().add_task(body);
+        self
+    }
+
+    /// Lets this node run cluster children of the given type; see
+    /// [`Cluster::start_child`]. Enables [`messaging`](Self::messaging), and adds a
+    /// [`store`](Self::store) unless one is configured.
+    pub fn child_type(mut self, child_type: ChildType) -> Self {
+        let spec = self.messaging.get_or_insert_default();
+        spec.child_types.push(child_type);
+        match (&self.config.store, &self.store) {
+            (None, None) => self.store(),
+            _ => self,
+        }
+    }
+
+    /// Runs `body` on exactly one of the nodes that add this singleton, starting with the
+    /// default state. It is a cluster child (see [`ChildType::new`]) that is also restarted
+    /// if it returns on its own. [`Cluster::singleton`] returns its address.
+    pub fn singleton<M, S, B, F, E>(self, name: impl Into<Label>, body: B) -> Self
+    where
+        M: Message,
+        S: Serialize + DeserializeOwned + Default + Send + 'static,
+        B: Fn(Context, Child<M, S>) -> F + Send + Sync + 'static,
+        F: Future<Output = Result<S, E>> + Send + 'static,
+        E: Into<ExitReason>,
+    {
+        self.child_type(ChildType::new(name, body).singleton(&S::default()))
+    }
+
     /// Sets the application's top supervisor: its strategy, restart intensity and first
     /// children. Defaults to `one_for_one` with at most 3 restarts in 5 seconds.
     pub fn supervisor(mut self, spec: SupervisorSpec) -> Self {
@@ -250,9 +303,21 @@ impl SystemBuilder {
     async fn start_each(self, node: &Node, started: &mut Started) -> Result<System, SystemError> {
         let began = node.runtime().now();
         let cluster = self.cluster(node.runtime().node());
+        self.validate_messaging()?;
         let store = self.store.map(|make| make(node));
         let parts = Parts::start(node, &self.config, &cluster, store, started).await?;
-        let system = System::new(node.clone(), self.config, parts);
+        let cluster = self.messaging.as_ref().map(|spec| {
+            Cluster::new(
+                node,
+                spec,
+                parts.registry.clone(),
+                parts.coordinator.clone(),
+            )
+        });
+        let system = System::new(node.clone(), self.config, parts, cluster);
+        if let Some(spec) = self.messaging {
+            system.start_cluster(spec).await?;
+        }
         let tree = self
             .children
             .into_iter()
@@ -262,6 +327,18 @@ impl SystemBuilder {
         application.map_err(|error| SystemError::start("application", error))?;
         system.announce_start(node.runtime().now().since(began));
         Ok(system)
+    }
+
+    fn validate_messaging(&self) -> Result<(), SystemError> {
+        let Some(spec) = &self.messaging else {
+            return Ok(());
+        };
+        let configured = self.config.registry.iter().flat_map(|it| it.scopes.keys());
+        let scopes = self.config.scopes.keys().chain(configured).collect();
+        spec.validate(&scopes).map_err(|(field, problem)| {
+            let problem = problem.into();
+            SystemError::Config { field, problem }
+        })
     }
 
     /// Returns the nodes of the cluster, including this one.

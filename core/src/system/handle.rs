@@ -13,10 +13,11 @@ use super::builder::{APPLICATION, SystemBuilder};
 use super::config::SystemConfig;
 use super::error::SystemError;
 use super::parts::{Parts, SYSTEM};
+use crate::cluster::{Cluster, ClusterSpec, Message};
 use crate::coordination::{Coordinator, LockGuard, Mutex, Session, SessionOptions};
 use crate::event::SupervisionEvent;
 use crate::label::Label;
-use crate::process::{Context, Node};
+use crate::process::{Address, Context, Node};
 use crate::registry::{Registration, Registry};
 use crate::runtime::{Clock as _, Runtime};
 #[cfg(feature = "raft")]
@@ -24,14 +25,15 @@ use crate::store::RaftStore;
 use crate::store::Store;
 use crate::supervision::{Listener, SupervisorRef};
 use crate::telemetry;
-use crate::types::ExitReason;
 #[cfg(feature = "raft")]
 use crate::types::NodeId;
+use crate::types::{ExitReason, Key};
 
 pub(super) struct Shared {
     node: Node,
     config: SystemConfig,
     pub(super) parts: Parts,
+    cluster: Option<Cluster>,
     /// The application's top supervisor, once it is running.
     application: OnceLock<SupervisorRef>,
 }
@@ -54,16 +56,32 @@ impl System {
     }
 
     /// Creates the system and makes it accessible to the node's processes.
-    pub(super) fn new(node: Node, config: SystemConfig, parts: Parts) -> Self {
+    pub(super) fn new(
+        node: Node,
+        config: SystemConfig,
+        parts: Parts,
+        cluster: Option<Cluster>,
+    ) -> Self {
         let shared = Arc::new(Shared {
             node,
             config,
             parts,
+            cluster,
             application: OnceLock::new(),
         });
         let known: Weak<Shared> = Arc::downgrade(&shared);
         shared.node.set_extension(known);
         Self(shared)
+    }
+
+    /// Starts messaging and the cluster supervisor as the last system components, so that
+    /// they stop after the application and before the store.
+    pub(super) async fn start_cluster(&self, spec: ClusterSpec) -> Result<(), SystemError> {
+        let limits = (self.0.config.session_ttl, self.0.config.stop_limit);
+        let child = self.cluster()?.child_spec(spec, limits, self.0.clone());
+        let started = self.0.parts.supervisor.start_child(child).await;
+        started.map_err(|error| SystemError::start("messaging", error))?;
+        Ok(())
     }
 
     /// Returns the system that started a node.
@@ -105,6 +123,18 @@ impl System {
         self.0.parts.registry.as_ref().ok_or(SystemError::Missing {
             part: "registry",
             method: "names(…)",
+        })
+    }
+
+    /// Returns the handle for messages, monitors, tasks and children on all nodes.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`SystemError::Missing`] if messaging is not enabled.
+    pub fn cluster(&self) -> Result<&Cluster, SystemError> {
+        self.0.cluster.as_ref().ok_or(SystemError::Missing {
+            part: "messaging",
+            method: "messaging()",
         })
     }
 
@@ -317,5 +347,23 @@ impl<R: Runtime> Context<R> {
         let system = self.system()?;
         system.registry()?.register(registration).await?;
         Ok(())
+    }
+
+    /// Like [`register`](Self::register), and also lets all nodes send to the mailbox
+    /// through [`Cluster::address`]. In a scope of groups, the process joins the group.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`SystemError`] if messaging is not enabled, there is no registry, or the
+    /// registration fails.
+    pub async fn serve<M: Message>(
+        &self,
+        scope: impl Into<Label>,
+        name: impl Into<Label>,
+        address: &Address<M>,
+    ) -> Result<(), SystemError> {
+        let (system, key) = (self.system()?, Key::new(scope, name));
+        let (cluster, registry) = (system.cluster()?, system.registry()?);
+        Ok(cluster.serve(registry, key, self.id(), address).await?)
     }
 }

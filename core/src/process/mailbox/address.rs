@@ -81,6 +81,11 @@ impl<M> Address<M> {
         self.0.offer(message)
     }
 
+    /// Closes the mailbox, as [`Mailbox::close`](super::Mailbox::close) does.
+    pub(crate) fn close_mailbox(&self) {
+        self.0.close();
+    }
+
     /// Returns `true` if the mailbox has permanently stopped accepting messages.
     #[must_use]
     pub fn is_closed(&self) -> bool {

@@ -7,7 +7,7 @@ use tracing::Instrument as _;
 
 use super::address::Address;
 use super::error::CallError;
-use crate::process::reply::{ReplySender, reply};
+use crate::process::reply::{ReplyReceiver, ReplySender, reply};
 use crate::runtime::{Clock, timeout};
 use crate::telemetry::spans;
 
@@ -16,6 +16,12 @@ use crate::telemetry::spans;
 pub struct Reply<T>(ReplySender<T>);
 
 impl<T> Reply<T> {
+    /// Creates a reply channel and its receiving half.
+    pub(crate) fn channel() -> (Self, ReplyReceiver<T>) {
+        let (sender, receiver) = reply();
+        (Self(sender), receiver)
+    }
+
     /// Sends the reply. If the caller has stopped waiting, the reply is dropped.
     pub fn answer(self, answer: T) {
         drop(self.try_answer(answer));

@@ -18,6 +18,7 @@
 //! | `queue.rs` | the queue and its logic |
 //! | `address.rs`, `receiver.rs` | the sending and receiving halves |
 //! | `call.rs` | request-response calls |
+//! | `remote_reply.rs` | reply channels in calls between nodes |
 //! | `next.rs` | prioritized receiving of signals and messages |
 //! | `durable.rs` | a queue that outlives its receiver |
 //! | `error.rs` | errors |
@@ -30,6 +31,7 @@ mod next;
 mod policy;
 mod queue;
 mod receiver;
+pub(crate) mod remote_reply;
 
 #[cfg(test)]
 mod process_tests;

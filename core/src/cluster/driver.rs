@@ -1,0 +1,384 @@
+//! The process that connects the links to the network and serves other nodes' requests.
+
+use std::collections::BTreeMap;
+use std::future::{Future, poll_fn};
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use super::error::{ReceiverError, RemoteError};
+use super::frame::{Frame, Lane, Malformed};
+use super::hub::Hub;
+use super::incoming::Incoming;
+use super::link::{self, Packet};
+use super::peer::{Effects, Peer};
+use super::task::{TaskType, Tasks};
+use super::wait::Alarm;
+use crate::failure::Severity;
+use crate::process::{Context, ExitReason, Signal};
+use crate::runtime::audit::ClusterEvidence;
+use crate::runtime::{
+    Clock as _, Inbox, Message, Network as _, NodeId, Port, SendError, Timestamp,
+};
+use crate::types::Member;
+
+const PORT: Port = Port(7_948);
+const INBOX_CAPACITY: usize = 4_096;
+/// The number of packets after which the driver yields, because it shares its thread with
+/// Raft.
+const PACKETS_PER_TURN: usize = 8;
+/// The time for which a stopping node waits for its last frames to be acknowledged.
+const LINGER: Duration = Duration::from_millis(500);
+/// The minimum interval between two reports of lost casts.
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The reason why a link ends.
+#[derive(Debug, thiserror::Error)]
+enum End {
+    #[error("no acknowledgement within {:?}", link::TIMEOUT)]
+    TimedOut,
+    #[error("the node has restarted or has closed the link")]
+    Superseded,
+    #[error("the node violated the protocol")]
+    Malformed,
+    #[error(transparent)]
+    Network(SendError),
+    /// Contains the ID of the last request that the node has read.
+    #[error("the node is stopping")]
+    Goodbye(u64),
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("the messaging link to {node} was lost")]
+struct LinkLost {
+    node: NodeId,
+    source: End,
+}
+
+struct Driver {
+    context: Context,
+    hub: Arc<Hub>,
+    inbox: Inbox,
+    tasks: Tasks,
+    /// The requests of each established link. Empty while the driver is stopping.
+    incoming: BTreeMap<NodeId, Incoming>,
+    /// The incomplete frame at the end of each incoming stream.
+    streams: BTreeMap<NodeId, Vec<u8>>,
+    effects: Effects,
+    report_at: Timestamp,
+    alarm: Alarm,
+    /// The exit reason and the end of the linger period, once the driver is stopping.
+    stopping: Option<(ExitReason, Timestamp)>,
+}
+
+/// The body of the process, which must trap exits.
+pub(super) async fn run(
+    context: Context,
+    hub: Arc<Hub>,
+    tasks: Vec<TaskType>,
+) -> Result<ExitReason, ExitReason> {
+    let inbox = context.track_failure(context.runtime().bind(PORT, INBOX_CAPACITY))?;
+    let mut driver = Driver {
+        context,
+        hub,
+        inbox,
+        tasks: Tasks::new(tasks),
+        incoming: BTreeMap::new(),
+        streams: BTreeMap::new(),
+        effects: Effects::default(),
+        report_at: Timestamp::ZERO,
+        alarm: Alarm::default(),
+        stopping: None,
+    };
+    driver.hub.lock().is_open = true;
+    driver.context.ready();
+    Ok(poll_fn(|task| driver.poll(task)).await)
+}
+
+impl Driver {
+    fn poll(&mut self, task: &mut std::task::Context<'_>) -> Poll<ExitReason> {
+        let now = self.hub.runtime().now();
+        for remaining in (0..PACKETS_PER_TURN).rev() {
+            let received = pin!(self.inbox.receive()).poll(task);
+            match received {
+                Poll::Ready(Some(message)) => self.receive(now, &message),
+                Poll::Ready(None) => return Poll::Ready(ExitReason::SHUTDOWN),
+                Poll::Pending => break,
+            }
+            if remaining == 0 {
+                task.waker().wake_by_ref();
+            }
+        }
+        loop {
+            let Poll::Ready(signal) = pin!(self.context.signal()).poll(task) else {
+                break;
+            };
+            self.signal(now, signal);
+        }
+        let mut deadline = self.respond(now, task.waker());
+        deadline = deadline.min(self.transmit(now, task.waker()));
+        self.effects.notify();
+        if !self.effects.lost.is_empty() {
+            if now >= self.report_at {
+                self.report_lost_casts();
+                self.report_at = now + REPORT_INTERVAL;
+            }
+            deadline = deadline.min(self.report_at);
+        }
+        if let Some((reason, until)) = &self.stopping {
+            let is_flushed = |peer: &Peer| peer.link.queued() == 0;
+            if now >= *until || self.hub.lock().peers.values().all(is_flushed) {
+                return Poll::Ready(reason.clone());
+            }
+            deadline = deadline.min(*until);
+        }
+        if self
+            .alarm
+            .poll(self.hub.runtime(), deadline, task)
+            .is_ready()
+        {
+            task.waker().wake_by_ref();
+        }
+        Poll::Pending
+    }
+
+    fn signal(&mut self, now: Timestamp, signal: Signal) {
+        match signal {
+            Signal::ChildExited { process, reason } => {
+                self.tasks.exited(&self.hub.node, process, reason);
+            }
+            Signal::Exit {
+                reason,
+                linked: false,
+                ..
+            } => {
+                self.stopping.get_or_insert((reason, now + LINGER));
+                self.hub.lock().is_open = false;
+                for (node, incoming) in std::mem::take(&mut self.incoming) {
+                    let frames = incoming.finish(&self.hub, now);
+                    self.with_peer(node, |peer, _| peer.link.queue().extend(frames));
+                }
+            }
+            Signal::Exit { .. } | Signal::Down { .. } => {}
+        }
+    }
+
+    fn with_peer<T>(
+        &mut self,
+        node: NodeId,
+        act: impl FnOnce(&mut Peer, &mut Effects) -> T,
+    ) -> Option<T> {
+        let mut state = self.hub.lock();
+        Some(act(state.peers.get_mut(&node)?, &mut self.effects))
+    }
+
+    fn receive(&mut self, now: Timestamp, message: &Message) {
+        let (node, Some(packet)) = (message.from, Packet::parse(&message.payload)) else {
+            return;
+        };
+        match self.with_peer(node, |peer, _| peer.link.is_superseded_by(&packet)) {
+            Some(true) => self.close(node, End::Superseded),
+            Some(false) | None => {}
+        }
+        if self.stopping.is_some() && !self.streams.contains_key(&node) {
+            return;
+        }
+        let mut stream = self.streams.remove(&node).unwrap_or_default();
+        let established = {
+            let mut state = self.hub.lock();
+            let link = &mut state.peer(self.hub.runtime(), node).link;
+            link.receive(now, &packet, &mut stream);
+            link.established()
+        };
+        let Some(incarnation) = established else {
+            return;
+        };
+        let mut incoming = self.stopping.is_none().then(|| {
+            let known = self.incoming.remove(&node);
+            known.unwrap_or_else(|| Incoming::new(Member { node, incarnation }))
+        });
+        match self.read(node, incoming.as_mut(), &stream) {
+            Ok(len) => {
+                stream.drain(..len);
+                self.streams.insert(node, stream);
+                self.incoming.extend(incoming.map(|it| (node, it)));
+            }
+            Err(end) => self.close(node, end),
+        }
+    }
+
+    /// Handles the complete frames of a stream, and returns their total length. Requests
+    /// are ignored if there is no `incoming`.
+    fn read(
+        &mut self,
+        node: NodeId,
+        mut incoming: Option<&mut Incoming>,
+        stream: &[u8],
+    ) -> Result<usize, End> {
+        let (mut rest, mut messages) = (stream, 0);
+        while let Some((frame, body)) = Frame::read(&mut rest).map_err(|_| End::Malformed)? {
+            messages += u64::from(matches!(frame, Frame::Message(..)));
+            match frame {
+                Frame::Accepted(id, lane) => {
+                    self.with_peer(node, |peer, effects| peer.settle(lane, id, None, effects));
+                }
+                Frame::Rejected(id, lane, cause) => {
+                    self.with_peer(node, |peer, effects| {
+                        peer.settle(lane, id, Some(cause), effects);
+                    });
+                }
+                Frame::Response(id) => {
+                    let outcome = Ok(body.to_vec());
+                    self.with_peer(node, |peer, effects| peer.complete(id, outcome, effects));
+                }
+                Frame::Failed(id, cause) => {
+                    let outcome = Err(RemoteError::Failed(cause));
+                    self.with_peer(node, |peer, effects| peer.complete(id, outcome, effects));
+                }
+                Frame::Goodbye(last_seen) => return Err(End::Goodbye(last_seen)),
+                Frame::Message(..) | Frame::Task(..) | Frame::Monitor(..) | Frame::Cancel(_) => {
+                    if let Some(incoming) = &mut incoming {
+                        let served = self.serve(incoming, &frame, body);
+                        served.map_err(|_| End::Malformed)?;
+                    }
+                }
+            }
+        }
+        self.hub.lock().counts.received += messages;
+        Ok(stream.len() - rest.len())
+    }
+
+    fn serve(
+        &mut self,
+        incoming: &mut Incoming,
+        request: &Frame<'_>,
+        body: &[u8],
+    ) -> Result<(), Malformed> {
+        match *request {
+            Frame::Message(id, ref envelope) => {
+                incoming.last_seen = id;
+                incoming.message(&self.hub, id, envelope, body)?;
+            }
+            Frame::Task(id, name, version) => {
+                incoming.last_seen = id;
+                let from = incoming.from;
+                match self.tasks.start(&self.context, from, (name, version), body) {
+                    Ok((process, response)) => {
+                        self.hub
+                            .attest(|_| ClusterEvidence::TaskStarted { from, id, process });
+                        incoming.respond(id, response);
+                    }
+                    Err(cause) => incoming.reject(id, Lane::NONE, cause),
+                }
+            }
+            Frame::Monitor(id, process) => {
+                incoming.last_seen = id;
+                let exit = self.hub.node.monitor_exit(process);
+                let response = async { Err(ReceiverError::Exited(exit.await)) };
+                incoming.respond(id, Box::pin(response));
+            }
+            Frame::Cancel(id) => incoming.cancel(id),
+            Frame::Accepted(..)
+            | Frame::Rejected(..)
+            | Frame::Response(_)
+            | Frame::Failed(..)
+            | Frame::Goodbye(_) => {}
+        }
+        Ok(())
+    }
+
+    /// Queues the responses that are ready, and returns the time at which more are due.
+    fn respond(&mut self, now: Timestamp, task: &Waker) -> Timestamp {
+        let mut deadline = Timestamp::MAX;
+        for (node, incoming) in &mut self.incoming {
+            let queued = self.hub.lock().peers.get(node).map(|it| it.link.queued());
+            let frames = incoming.poll(&self.hub, now, queued.unwrap_or(0), task);
+            if !frames.is_empty()
+                && let Some(peer) = self.hub.lock().peers.get_mut(node)
+            {
+                peer.link.queue().extend(frames);
+            }
+            deadline = deadline.min(incoming.credit_at);
+        }
+        deadline
+    }
+
+    /// Sends the packets that are due, and returns the time at which more are.
+    fn transmit(&mut self, now: Timestamp, task: &Waker) -> Timestamp {
+        let (mut packets, mut ended, mut deadline) = (Vec::new(), Vec::new(), Timestamp::MAX);
+        let mut state = self.hub.lock();
+        state.driver.get_or_insert_with(|| task.clone());
+        for (node, peer) in &mut state.peers {
+            if now >= peer.link.expiry() {
+                ended.push((*node, End::TimedOut));
+                continue;
+            }
+            peer.link.transmit(now, |it| packets.push((*node, it)));
+            peer.wake_if_room(&mut self.effects);
+            deadline = deadline.min(peer.link.deadline());
+        }
+        drop(state);
+        for (node, packet) in packets {
+            match self.hub.runtime().send(node, PORT, packet) {
+                // The link retransmits a packet that the network had no room for.
+                Ok(()) | Err(SendError::QueueFull { .. }) => {}
+                Err(error) => ended.push((node, End::Network(error))),
+            }
+        }
+        for (node, end) in ended {
+            self.close(node, end);
+        }
+        deadline
+    }
+
+    /// Ends a link, with all requests in both directions.
+    fn close(&mut self, node: NodeId, end: End) {
+        self.incoming.remove(&node);
+        self.streams.remove(&node);
+        let Some(mut peer) = self.hub.lock().peers.remove(&node) else {
+            return;
+        };
+        if let End::Goodbye(last_seen) = end {
+            let runtime = self.hub.runtime();
+            peer.link.acknowledge(Timestamp::ZERO);
+            peer.link.transmit(runtime.now(), |packet| {
+                // Without the acknowledgement, the peer stops after its linger period.
+                runtime.send(node, PORT, packet).unwrap_or(());
+            });
+            return peer.close(last_seen, &mut self.effects);
+        }
+        if peer.link.established().is_none() {
+            // Nothing was sent, and each requester receives an error.
+            return peer.close(0, &mut self.effects);
+        }
+        peer.close(u64::MAX, &mut self.effects);
+        if self.stopping.is_none() {
+            self.hub.lock().counts.links_lost += 1;
+            let lost = LinkLost { node, source: end };
+            self.hub.node.failure(lost).report(Severity::Warning);
+        }
+    }
+
+    fn report_lost_casts(&mut self) {
+        while let Some((_, lost)) = self.effects.lost.pop_first() {
+            self.hub.lock().counts.casts_lost += lost.count;
+            self.hub.node.failure(lost).report(Severity::Warning);
+        }
+    }
+}
+
+impl Drop for Driver {
+    fn drop(&mut self) {
+        let peers = {
+            let mut state = self.hub.lock();
+            (state.is_open, state.driver) = (false, None);
+            std::mem::take(&mut state.peers)
+        };
+        for peer in peers.into_values() {
+            peer.close(u64::MAX, &mut self.effects);
+        }
+        self.effects.notify();
+        self.report_lost_casts();
+    }
+}

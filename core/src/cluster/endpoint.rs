@@ -1,0 +1,113 @@
+//! The mailboxes on this node that are reachable by name.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use super::error::Rejection;
+use super::frame::{Envelope, Lane, Mode};
+use super::lock;
+use super::message::{self, Message};
+use crate::process::{Address, DeliveryError, EncodedReply, ExitHook, ProcessId};
+use crate::runtime::BoxFuture;
+use crate::types::Key;
+
+/// A decoded message that was offered to a mailbox.
+pub(super) struct Offered {
+    /// The remainder of the send, if the mailbox was full.
+    pub(super) waiting: Option<BoxFuture<'static, Result<(), Rejection>>>,
+    pub(super) reply: Option<EncodedReply>,
+}
+
+/// A mailbox address with its message type erased.
+pub(super) trait Inlet: Any + Send + Sync {
+    fn offer(&self, envelope: &Envelope<'_>, body: &[u8]) -> Result<Offered, Rejection>;
+
+    /// Rejects further messages. The receiver can still drain the mailbox.
+    fn close(&self);
+}
+
+impl<M: Message> Inlet for Address<M> {
+    fn offer(&self, envelope: &Envelope<'_>, body: &[u8]) -> Result<Offered, Rejection> {
+        message::check_type::<M>(envelope.type_name, envelope.version)?;
+        let (message, reply) = message::decode_message(body, envelope.mode == Mode::Call)?;
+        let waiting: Option<BoxFuture<'static, _>> = match self.try_send(message) {
+            Ok(()) => None,
+            Err(DeliveryError::Closed(_)) => return Err(Rejection::NoReceiver),
+            Err(DeliveryError::Full(message)) => {
+                let address = self.clone();
+                Some(Box::pin(async move {
+                    let sent = address.send(message).await;
+                    sent.map_err(|error| rejection(&error))
+                }))
+            }
+        };
+        Ok(Offered { waiting, reply })
+    }
+
+    fn close(&self) {
+        self.close_mailbox();
+    }
+}
+
+pub(super) const fn rejection<M>(error: &DeliveryError<M>) -> Rejection {
+    match error {
+        DeliveryError::Full(_) => Rejection::Full,
+        DeliveryError::Closed(_) => Rejection::NoReceiver,
+    }
+}
+
+/// A mailbox that a process serves under a name.
+pub(super) struct Endpoint {
+    pub(super) key: Key,
+    pub(super) process: ProcessId,
+    pub(super) inlet: Box<dyn Inlet>,
+}
+
+impl Endpoint {
+    pub(super) fn address<M: Message>(&self) -> Result<&Address<M>, Rejection> {
+        let inlet: &dyn Any = &*self.inlet;
+        let address = inlet.downcast_ref();
+        address.ok_or_else(|| Rejection::UnknownType(M::NAME.into()))
+    }
+}
+
+/// The endpoints of a node.
+#[derive(Default)]
+pub(super) struct Endpoints(Mutex<BTreeMap<Lane, Vec<Arc<Endpoint>>>>);
+
+impl Endpoints {
+    /// Adds an endpoint, which replaces any other with the same lane and name.
+    pub(super) fn insert(&self, lane: Lane, endpoint: Arc<Endpoint>) {
+        self.remove(lane, &endpoint.key);
+        lock(&self.0).entry(lane).or_default().push(endpoint);
+    }
+
+    pub(super) fn remove(&self, lane: Lane, key: &Key) {
+        let mut lanes = lock(&self.0);
+        if let Some(endpoints) = lanes.get_mut(&lane) {
+            endpoints.retain(|endpoint| endpoint.key != *key);
+            if endpoints.is_empty() {
+                lanes.remove(&lane);
+            }
+        }
+    }
+
+    /// Returns the endpoint that a message is addressed to.
+    pub(super) fn find(&self, to: &Envelope<'_>) -> Result<Arc<Endpoint>, Rejection> {
+        let lanes = lock(&self.0);
+        let found = lanes.get(&to.lane).into_iter().flatten().find(|endpoint| {
+            to.process.is_none_or(|process| process == endpoint.process)
+                && endpoint.key.name == to.name
+                && endpoint.key.scope == to.scope
+        });
+        found.cloned().ok_or(Rejection::NoReceiver)
+    }
+}
+
+impl ExitHook for Endpoints {
+    fn process_exited(&self, process: ProcessId) {
+        let removed = lock(&self.0).remove(&Lane::of_process(process));
+        drop(removed);
+    }
+}

@@ -1,0 +1,145 @@
+//! Errors of messages, tasks and cluster children.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::label::Label;
+use crate::process::{ExitReason, ends_a_process};
+use crate::runtime::NodeId;
+use crate::store::{ReadError, TransactError};
+use crate::types::Key;
+
+/// An error sending a message, making a call or running a task.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum RemoteError {
+    /// The receiver has not received the request and never will. A retry is safe.
+    #[error("not delivered: {0}")]
+    NotDelivered(Rejection),
+    /// The receiver may have handled the request, or may still handle it. Retry only if the
+    /// request is idempotent.
+    #[error("the outcome is unknown: {0}")]
+    Unknown(Interruption),
+    /// The request was delivered, but the receiver did not produce a result.
+    #[error("the receiver failed: {0}")]
+    Failed(ReceiverError),
+}
+
+/// The reason why a request was not delivered.
+// Sent between nodes: the order of the variants is part of the protocol.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
+pub enum Rejection {
+    /// The name had no holder, or the child was not running, until the timeout.
+    #[error("no process holds the name {0}")]
+    NotFound(Key),
+    /// The name cannot be resolved, for example because its scope does not exist.
+    #[error("cannot resolve the name: {0}")]
+    InvalidName(Label),
+    /// The process has exited or closed its mailbox, or it registered the name without
+    /// [`serve`](crate::Context::serve).
+    #[error("the process has exited, has closed its mailbox, or does not serve this name")]
+    NoReceiver,
+    /// The mailbox is full, or the receiver granted no credit until the timeout.
+    #[error("the receiver's mailbox is full")]
+    Full,
+    /// The node did not respond until the timeout.
+    #[error(
+        "{0} does not respond: it is down or unreachable, was started without \
+         `.messaging()`, or runs a release without cluster messaging"
+    )]
+    Unreachable(NodeId),
+    /// Messaging has stopped on the sending node.
+    #[error("messaging is not running on this node")]
+    Stopped,
+    /// The encoded message is too large.
+    #[error("the message has {len} bytes, but the limit is {len_max}")]
+    TooLarge {
+        /// The encoded length, in bytes.
+        len: usize,
+        /// The limit, in bytes.
+        len_max: usize,
+    },
+    /// The sender could not encode the message.
+    #[error("cannot encode the message: {0}")]
+    Unencodable(Label),
+    /// The receiving node could not decode the message.
+    #[error("the receiving node cannot decode the message: {0}")]
+    Undecodable(Label),
+    /// The mailbox has another message type, or the node has no task of this type.
+    #[error("the receiver does not accept the type {0:?}")]
+    UnknownType(Label),
+    /// The receiver has another [version](super::Message::VERSION) of the type.
+    #[error("the message has version {sent}, but the receiver accepts version {accepted}")]
+    Version {
+        /// The sender's version.
+        sent: u32,
+        /// The receiver's version.
+        accepted: u32,
+    },
+    /// The node could not spawn the task's process.
+    #[error("cannot start the task: {0}")]
+    NotStarted(Label),
+    /// The cluster child exceeded its restart limit. Contains its last failure.
+    #[error("the child exceeded its restart limit; `start_child` starts it again: {0}")]
+    GivenUp(Label),
+}
+
+/// The reason why the outcome of a request is unknown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Interruption {
+    /// No response arrived within the timeout.
+    #[error("no response within {0:?}")]
+    TimedOut(Duration),
+    /// The link to the node was lost after the request was sent.
+    #[error("the link to {0} was lost")]
+    Disconnected(NodeId),
+}
+
+/// The reason why a delivered request has no result.
+// Sent between nodes: the order of the variants is part of the protocol.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
+pub enum ReceiverError {
+    /// The call was dropped without a reply: the receiver exited, did not reply, or its
+    /// mailbox policy discarded the message.
+    #[error("the call was dropped without a reply")]
+    NoReply,
+    /// The task exited without a result.
+    #[error("the task exited: {0}")]
+    Exited(ExitReason),
+    /// The result is too large, or could not be encoded or decoded.
+    #[error("invalid result: {0}")]
+    InvalidResult(Label),
+}
+
+/// An error starting or stopping a cluster child.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ChildError {
+    /// A child with this name exists, or is still stopping. It is unchanged.
+    #[error("the child {0} is already started")]
+    AlreadyStarted(Key),
+    /// No running node has this child type.
+    #[error("no node has the child type {0:?}: add it to the builder with `.child_type(…)`")]
+    UnknownType(Label),
+    /// The name or the state is invalid. Not retryable.
+    #[error("invalid child: {0}")]
+    Invalid(Label),
+    /// This node has no store.
+    #[error("cluster children need a store: add `.store()` to the builder")]
+    NoStore,
+    /// The store could not be read. A retry is safe.
+    #[error("cannot read the child from the store")]
+    Read(#[from] ReadError),
+    /// The change could not be stored, or its outcome is unknown. A retry is safe.
+    #[error("cannot write the child to the store")]
+    Write(#[from] TransactError),
+    /// The operation timed out, and may still take effect. A retry is safe.
+    #[error("the operation on the child timed out after {0:?}")]
+    TimedOut(Duration),
+}
+
+ends_a_process!(RemoteError, ChildError);

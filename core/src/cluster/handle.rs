@@ -1,0 +1,302 @@
+//! A node's handle to the processes of its cluster.
+
+use std::any::Any;
+use std::collections::BTreeSet;
+use std::fmt;
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+
+use super::address::ClusterAddress;
+use super::endpoint::Endpoint;
+use super::error::{ChildError, ReceiverError, Rejection, RemoteError};
+use super::frame::Lane;
+use super::hub::{Counts, Hub, Request};
+use super::message::{self, Message};
+use super::monitor::Monitor;
+use super::supervisor::{self, ChildType, ClusterChild, Directory, Settings};
+use super::task::{Task, TaskType};
+use super::wait::Deadline;
+use super::{driver, lock};
+use crate::coordination::Coordinator;
+use crate::label::Label;
+use crate::process::{Address, Context, ExitReason, Node, ProcessId};
+use crate::registry::{Registration, Registry, RegistryError};
+use crate::runtime::NodeId;
+use crate::supervision::{ChildSpec, ShutdownPolicy, Strategy, SupervisorSpec};
+use crate::types::Key;
+
+/// The task types and child types that a node can run.
+#[derive(Clone, Default)]
+pub(crate) struct ClusterSpec {
+    tasks: Vec<TaskType>,
+    pub(crate) child_types: Vec<ChildType>,
+}
+
+impl ClusterSpec {
+    pub(crate) fn add_task<T, B, F, E>(&mut self, body: B)
+    where
+        T: Task,
+        B: Fn(Context, T) -> F + Send + Sync + 'static,
+        F: Future<Output = Result<T::Output, E>> + Send + 'static,
+        E: Into<ExitReason>,
+    {
+        self.tasks.push(TaskType::new(body));
+    }
+
+    /// Returns the builder method that was given an invalid argument, and the problem.
+    pub(crate) fn validate(&self, scopes: &BTreeSet<&Label>) -> Result<(), (&'static str, String)> {
+        let mut names = BTreeSet::new();
+        if let Some(task) = self.tasks.iter().find(|task| !names.insert(task.name)) {
+            return Err(("task", format!("has two bodies for {:?}", task.name)));
+        }
+        let mut names = scopes.clone();
+        for child_type in &self.child_types {
+            let name = child_type.name();
+            let problem = match child_type.problem() {
+                Some(problem) => problem,
+                None if names.insert(name) => continue,
+                None => "has the name of a registry scope or of another child type",
+            };
+            return Err(("child_type", format!("{name:?} {problem}")));
+        }
+        Ok(())
+    }
+}
+
+/// The state of a link to another node.
+pub(crate) struct LinkState {
+    pub(crate) node: NodeId,
+    pub(crate) queued_bytes: usize,
+    pub(crate) unconfirmed: usize,
+    pub(crate) pending: usize,
+}
+
+pub(super) struct Parts {
+    pub(super) hub: Arc<Hub>,
+    pub(super) registry: Option<Registry>,
+    /// The cluster children, if the node has a store.
+    pub(super) directory: Option<Arc<Directory>>,
+}
+
+/// A node's access to the processes of all nodes. Cheap to clone.
+///
+/// Obtain it from [`System::cluster`](crate::System::cluster).
+#[derive(Clone)]
+pub struct Cluster(pub(super) Arc<Parts>);
+
+impl Cluster {
+    pub(crate) fn new(
+        node: &Node,
+        spec: &ClusterSpec,
+        registry: Option<Registry>,
+        coordinator: Option<Coordinator>,
+    ) -> Self {
+        let directory = |coordinator| Directory::new(coordinator, spec.child_types.clone());
+        Self(Arc::new(Parts {
+            hub: Hub::new(node.clone()),
+            registry,
+            directory: coordinator.map(directory),
+        }))
+    }
+
+    /// Returns the spec of the supervisor of this module's processes. They keep `owner`
+    /// alive.
+    pub(crate) fn child_spec(
+        &self,
+        spec: ClusterSpec,
+        (session_ttl, stop_limit): (Duration, Duration),
+        owner: Arc<dyn Any + Send + Sync>,
+    ) -> ChildSpec {
+        let hub = self.0.hub.clone();
+        let links = ChildSpec::worker("messaging", move |context| {
+            let _owner = &owner;
+            driver::run(context, hub.clone(), spec.tasks.clone())
+        });
+        let links = links.trap_exit(true).system(true).acknowledged(stop_limit);
+        let mut tree = SupervisorSpec::new(Strategy::OneForOne)
+            .intensity(5, Duration::from_secs(10))
+            .child(links);
+        if let Some(directory) = &self.0.directory {
+            let followed = directory.clone();
+            let follow = move |context| supervisor::follow(context, followed.clone());
+            tree = tree.child(ChildSpec::worker("directory", follow));
+        }
+        if let Some(directory) = &self.0.directory
+            && !spec.child_types.is_empty()
+        {
+            let settings = Arc::new(Settings {
+                hub: self.0.hub.clone(),
+                directory: directory.clone(),
+                session_ttl,
+                handover_limit: stop_limit / 2,
+            });
+            let host = move |context| supervisor::host(context, settings.clone());
+            let host = ChildSpec::worker("children", host).trap_exit(true);
+            tree = tree.child(host.shutdown(ShutdownPolicy::Timeout(stop_limit)));
+        }
+        ChildSpec::supervisor("cluster", tree)
+    }
+
+    /// Registers a process's mailbox under a name, and makes it reachable from all nodes.
+    pub(crate) async fn serve<M: Message>(
+        &self,
+        registry: &Registry,
+        key: Key,
+        process: ProcessId,
+        address: &Address<M>,
+    ) -> Result<(), RegistryError> {
+        let registration = Registration::new(&key.scope, &key.name, process).address(address);
+        let endpoint = Endpoint {
+            key,
+            process,
+            inlet: Box::new(address.clone()),
+        };
+        // The endpoint must exist before the name is visible. It stays until the process
+        // exits, because a registration that fails with a timeout may still take effect.
+        let (endpoints, lane) = (&self.0.hub.endpoints, Lane::of_process(process));
+        endpoints.insert(lane, Arc::new(endpoint));
+        registry.register(registration).await.map(drop)
+    }
+
+    /// Returns the address of a name or group in a registry scope, or of the child `name`
+    /// of the [child type](ChildType) `scope`.
+    pub fn address<M: Message>(
+        &self,
+        scope: impl Into<Label>,
+        name: impl Into<Label>,
+    ) -> ClusterAddress<M> {
+        ClusterAddress::new(self.clone(), Key::new(scope, name))
+    }
+
+    /// Returns the address of a [singleton](crate::SystemBuilder::singleton), which is the
+    /// child `name` of the type `name`.
+    pub fn singleton<M: Message>(&self, name: impl Into<Label>) -> ClusterAddress<M> {
+        let name = name.into();
+        self.address(name.clone(), name)
+    }
+
+    /// Monitors a process on any node. The monitor takes effect before any message that the
+    /// caller sends afterwards.
+    ///
+    /// It fires with [`Down::Unreachable`](super::Down::Unreachable) within 3.5 seconds of
+    /// the node becoming unreachable, and at once if 65,536 requests to that node are
+    /// already pending.
+    pub fn monitor(&self, process: ProcessId) -> Monitor {
+        Monitor::new(&self.0.hub, process)
+    }
+
+    /// Runs a task in a new process on `node`, which may be this node, and returns its
+    /// result.
+    ///
+    /// # Errors
+    ///
+    /// See [`RemoteError`]. If the task fails, the error contains its exit reason.
+    ///
+    /// # Cancel safety
+    ///
+    /// The task is killed if this future is dropped or times out, or this node is lost. If
+    /// the nodes cannot communicate, that takes at most 7 seconds on the task's node.
+    pub async fn run<T: Task>(
+        &self,
+        node: NodeId,
+        limit: Duration,
+        task: T,
+    ) -> Result<T::Output, RemoteError> {
+        let hub = &self.0.hub;
+        let mut deadline = Deadline::new(hub.runtime(), limit);
+        let input = message::encode(&task, 0).map_err(RemoteError::NotDelivered)?;
+        let request = Request::Task(T::NAME, T::VERSION);
+        let output = loop {
+            match hub.request(node, request, &input, &deadline).await {
+                Err(RemoteError::NotDelivered(Rejection::Unreachable(_)))
+                    if deadline.back_off().await => {}
+                outcome => break outcome?,
+            }
+        };
+        let invalid = |error| RemoteError::Failed(ReceiverError::InvalidResult(error));
+        message::decode(&output).map_err(invalid)
+    }
+
+    fn directory(&self) -> Result<&Directory, ChildError> {
+        self.0.directory.as_deref().ok_or(ChildError::NoStore)
+    }
+
+    /// Adds a child with an initial state to the cluster, or restarts one that exceeded its
+    /// restart limit. Returns once the child is stored; messages wait until it runs.
+    ///
+    /// # Errors
+    ///
+    /// See [`ChildError`].
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the child may or may not be added.
+    pub async fn start_child<S: Serialize + 'static>(
+        &self,
+        child_type: impl Into<Label>,
+        name: impl Into<Label>,
+        limit: Duration,
+        state: S,
+    ) -> Result<(), ChildError> {
+        let (directory, key) = (self.directory()?, Key::new(child_type, name));
+        let state = directory.initial_state(&key, &state)?;
+        let started = supervisor::start_child(directory, &key, state, limit);
+        let deadline = Deadline::new(self.0.hub.runtime(), limit);
+        let started = deadline.run(started).await;
+        started.unwrap_or(Err(ChildError::TimedOut(limit)))
+    }
+
+    /// Stops a child and deletes its state. Returns once it has exited, or at once if there
+    /// is no such child. The child first handles the messages in its mailbox.
+    ///
+    /// # Errors
+    ///
+    /// See [`ChildError`].
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the child may or may not be stopped.
+    pub async fn stop_child(
+        &self,
+        child_type: impl Into<Label>,
+        name: impl Into<Label>,
+        limit: Duration,
+    ) -> Result<(), ChildError> {
+        let (directory, key) = (self.directory()?, Key::new(child_type, name));
+        let stopped = supervisor::stop_child(directory, &key, limit);
+        let deadline = Deadline::new(self.0.hub.runtime(), limit);
+        let stopped = deadline.run(stopped).await;
+        stopped.unwrap_or(Err(ChildError::TimedOut(limit)))
+    }
+
+    /// Returns the cluster's children, sorted by type and name. This node's view may lag
+    /// behind the store.
+    #[must_use]
+    pub fn children(&self) -> Vec<ClusterChild> {
+        let directory = self.0.directory.as_ref();
+        directory.map_or_else(Vec::new, |directory| lock(&directory.view).list())
+    }
+
+    /// Returns the message counts and the established links.
+    pub(crate) fn traffic(&self) -> (Counts, Vec<LinkState>) {
+        let state = self.0.hub.lock();
+        let peers = state.peers.iter();
+        let established = peers.filter(|(_, peer)| peer.link.established().is_some());
+        let links = established.map(|(node, peer)| LinkState {
+            node: *node,
+            queued_bytes: peer.link.queued(),
+            unconfirmed: peer.unsettled(),
+            pending: peer.pending.len(),
+        });
+        (state.counts, links.collect())
+    }
+}
+
+impl fmt::Debug for Cluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Cluster").field(&self.0.hub.node).finish()
+    }
+}

@@ -1,0 +1,296 @@
+//! The state that senders share with the driver, and the sending half of a request.
+
+use std::collections::BTreeMap;
+use std::future::{Future, poll_fn};
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::{Context, Poll, Waker};
+
+use super::endpoint::Endpoints;
+use super::error::{Interruption, Rejection, RemoteError};
+use super::frame::{Envelope, Frame, Lane, Mode};
+use super::link::{Epoch, Link};
+use super::lock;
+use super::peer::{Outcome, PENDING_MAX, Peer};
+use super::wait::Deadline;
+use crate::process::reply::{ReplyReceiver, reply};
+use crate::process::{Node, ProcessId};
+use crate::runtime::audit::{ClusterEvidence, Evidence};
+use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId};
+use crate::types::Member;
+
+/// The number of queued bytes at which a monitor, which cannot wait, is refused.
+const MONITOR_QUEUED_MAX: usize = 16 << 20;
+
+/// A request, before it has an ID.
+#[derive(Clone, Copy)]
+pub(super) enum Request<'a> {
+    Message(Envelope<'a>),
+    Task(&'a str, u32),
+    Monitor(ProcessId),
+}
+
+impl<'a> Request<'a> {
+    const fn frame(self, id: u64) -> Frame<'a> {
+        match self {
+            Self::Message(envelope) => Frame::Message(id, envelope),
+            Self::Task(name, version) => Frame::Task(id, name, version),
+            Self::Monitor(process) => Frame::Monitor(id, process),
+        }
+    }
+
+    const fn lane(self) -> Lane {
+        match self {
+            Self::Message(envelope) => envelope.lane,
+            Self::Task(..) | Self::Monitor(_) => Lane::NONE,
+        }
+    }
+}
+
+/// Totals since the node started.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Counts {
+    pub(crate) sent: u64,
+    pub(crate) received: u64,
+    pub(crate) casts_lost: u64,
+    pub(crate) links_lost: u64,
+}
+
+#[derive(Default)]
+pub(super) struct State {
+    pub(super) peers: BTreeMap<NodeId, Peer>,
+    /// Whether the driver accepts requests.
+    pub(super) is_open: bool,
+    pub(super) driver: Option<Waker>,
+    pub(super) counts: Counts,
+    /// The last number used for a request, a waiter or an epoch.
+    last_number: u64,
+}
+
+impl State {
+    const fn next_number(&mut self) -> u64 {
+        self.last_number += 1;
+        self.last_number
+    }
+
+    /// Returns the peer, and starts a link to it if there is none.
+    pub(super) fn peer(&mut self, runtime: &AnyRuntime, node: NodeId) -> &mut Peer {
+        self.peers.entry(node).or_insert_with(|| {
+            self.last_number += 1;
+            let epoch = Epoch(runtime.incarnation(), self.last_number);
+            Peer::new(node, Link::new(epoch, runtime.now()))
+        })
+    }
+}
+
+/// The messaging state of a node.
+pub(super) struct Hub {
+    pub(super) node: Node,
+    pub(super) endpoints: Arc<Endpoints>,
+    state: Mutex<State>,
+}
+
+impl Hub {
+    pub(super) fn new(node: Node) -> Arc<Self> {
+        let endpoints = Arc::new(Endpoints::default());
+        node.on_exit(Arc::<Endpoints>::downgrade(&endpoints));
+        Arc::new(Self {
+            node,
+            endpoints,
+            state: Mutex::default(),
+        })
+    }
+
+    pub(super) fn runtime(&self) -> &AnyRuntime {
+        self.node.runtime()
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
+        lock(&self.state)
+    }
+
+    /// Emits evidence about this node, if the runtime is audited.
+    pub(super) fn attest(&self, evidence: impl FnOnce(Member) -> ClusterEvidence) {
+        let runtime = self.runtime();
+        runtime.attest(|| {
+            Evidence::Cluster(evidence(Member {
+                node: runtime.node(),
+                incarnation: runtime.incarnation(),
+            }))
+        });
+    }
+
+    /// Sends a request once there is credit for it, and waits for its outcome. The outcome
+    /// of a cast is empty, and is returned as soon as the message is queued.
+    pub(super) async fn request(
+        self: &Arc<Self>,
+        to: NodeId,
+        request: Request<'_>,
+        body: &[u8],
+        deadline: &Deadline<'_>,
+    ) -> Outcome {
+        let mut waiter = Waiter {
+            hub: self,
+            to,
+            waiting: None,
+            cause: Rejection::Unreachable(to),
+        };
+        let queued = poll_fn(|task| waiter.poll(request, body, task.waker()));
+        let queued = deadline.run(queued).await;
+        let queued = queued.unwrap_or_else(|| Err(waiter.cause.clone()));
+        drop(waiter);
+        let Some(ticket) = queued.map_err(RemoteError::NotDelivered)? else {
+            return Ok(Vec::new());
+        };
+        let timed_out = RemoteError::Unknown(Interruption::TimedOut(deadline.limit));
+        deadline.run(ticket).await.unwrap_or(Err(timed_out))
+    }
+
+    /// Queues a monitor without waiting, so that it precedes the caller's later messages.
+    pub(super) fn monitor(self: &Arc<Self>, process: ProcessId) -> Option<Ticket> {
+        let mut state = self.lock();
+        if !state.is_open {
+            return None;
+        }
+        let peer = state.peer(self.runtime(), process.node);
+        if peer.pending.len() >= PENDING_MAX || peer.link.queued() >= MONITOR_QUEUED_MAX {
+            return None;
+        }
+        self.queue(state, process.node, Request::Monitor(process), &[])
+    }
+
+    /// Queues a request. Returns its ticket, unless it is a cast.
+    fn queue(
+        self: &Arc<Self>,
+        mut state: MutexGuard<'_, State>,
+        to: NodeId,
+        request: Request<'_>,
+        body: &[u8],
+    ) -> Option<Ticket> {
+        let id = state.next_number();
+        state.counts.sent += u64::from(matches!(request, Request::Message(_)));
+        let peer = state.peer(self.runtime(), to);
+        peer.write(&request.frame(id), body);
+        let is_cast = matches!(request, Request::Message(it) if it.mode == Mode::Cast);
+        let ticket = (!is_cast).then(|| {
+            let (requester, outcome) = reply();
+            peer.pending.insert(id, requester);
+            Ticket {
+                hub: self.clone(),
+                to,
+                id,
+                outcome,
+                is_settled: false,
+                is_task: matches!(request, Request::Task(..)),
+            }
+        });
+        wake_driver(state);
+        ticket
+    }
+}
+
+fn wake_driver(mut state: MutexGuard<'_, State>) {
+    let driver = state.driver.take();
+    drop(state);
+    driver.into_iter().for_each(Waker::wake);
+}
+
+/// A request that may have to wait for a link or for credit.
+struct Waiter<'a> {
+    hub: &'a Arc<Hub>,
+    to: NodeId,
+    /// The link that it waits for, and its key among that link's waiters.
+    waiting: Option<(Epoch, (Lane, u64))>,
+    /// The error to return if the wait times out.
+    cause: Rejection,
+}
+
+impl Waiter<'_> {
+    fn poll(
+        &mut self,
+        request: Request<'_>,
+        body: &[u8],
+        waker: &Waker,
+    ) -> Poll<Result<Option<Ticket>, Rejection>> {
+        let mut state = self.hub.lock();
+        if !state.is_open {
+            return Poll::Ready(Err(Rejection::Stopped));
+        }
+        if let Some((epoch, key)) = self.waiting.take() {
+            match state.peers.get_mut(&self.to) {
+                Some(peer) if peer.link.epoch() == epoch => drop(peer.waiters.remove(&key)),
+                // The caller backs off before it starts another link.
+                Some(_) | None => return Poll::Ready(Err(Rejection::Unreachable(self.to))),
+            }
+        }
+        let number = state.next_number();
+        let peer = state.peer(self.hub.runtime(), self.to);
+        let Some(lane) = peer.obstacle(request.lane()) else {
+            return Poll::Ready(Ok(self.hub.queue(state, self.to, request, body)));
+        };
+        peer.waiters.insert((lane, number), waker.clone());
+        self.waiting = Some((peer.link.epoch(), (lane, number)));
+        match peer.link.established() {
+            Some(_) => self.cause = Rejection::Full,
+            None => wake_driver(state),
+        }
+        Poll::Pending
+    }
+}
+
+impl Drop for Waiter<'_> {
+    fn drop(&mut self) {
+        if let Some((_, key)) = &self.waiting
+            && let Some(peer) = self.hub.lock().peers.get_mut(&self.to)
+        {
+            peer.waiters.remove(key);
+        }
+    }
+}
+
+/// A request that awaits its response. Dropping it cancels the request on the other node.
+pub(super) struct Ticket {
+    hub: Arc<Hub>,
+    to: NodeId,
+    id: u64,
+    outcome: ReplyReceiver<Outcome>,
+    is_settled: bool,
+    is_task: bool,
+}
+
+impl Future for Ticket {
+    type Output = Outcome;
+
+    fn poll(mut self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Outcome> {
+        let outcome = std::task::ready!(Pin::new(&mut self.outcome).poll(task));
+        self.is_settled = true;
+        if let Some(Err(RemoteError::NotDelivered(_))) = &outcome {
+            let id = self.id;
+            self.hub
+                .attest(|from| ClusterEvidence::NotDelivered { from, id });
+        }
+        let lost = RemoteError::Unknown(Interruption::Disconnected(self.to));
+        Poll::Ready(outcome.unwrap_or(Err(lost)))
+    }
+}
+
+impl Drop for Ticket {
+    fn drop(&mut self) {
+        let id = self.id;
+        if self.is_task {
+            self.hub
+                .attest(|from| ClusterEvidence::TaskReleased { from, id });
+        }
+        if self.is_settled {
+            return;
+        }
+        let mut state = self.hub.lock();
+        if let Some(peer) = state.peers.get_mut(&self.to)
+            && let Some(requester) = peer.pending.remove(&id)
+        {
+            peer.write(&Frame::Cancel(id), &[]);
+            wake_driver(state);
+            drop(requester);
+        }
+    }
+}

@@ -1,0 +1,266 @@
+//! The requests of one other node that this node is serving. Dropping the state withdraws
+//! their waiting messages and kills their tasks.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::task::Waker;
+
+use super::error::{ReceiverError, Rejection};
+use super::frame::{Envelope, Frame, Lane, Malformed, Mode};
+use super::hub::Hub;
+use super::jobs::Jobs;
+use super::link::ACK_DELAY;
+use super::message::{self, truncated};
+use crate::process::{EncodedReply, ExitReason, ProcessId};
+use crate::runtime::audit::ClusterEvidence;
+use crate::runtime::{BoxFuture, Timestamp};
+use crate::types::Member;
+
+/// The encoded result of a call or task, or the exit reason of a monitored process.
+pub(super) type Response = Result<Vec<u8>, ReceiverError>;
+
+/// The number of bytes queued for the peer at which results stay unencoded.
+const RESPONSES_LEN_MAX: usize = 2 << 20;
+
+/// A message that was offered to a mailbox.
+struct Delivery {
+    lane: Lane,
+    mode: Mode,
+    len: usize,
+    addressee: Option<ProcessId>,
+    receiver: ProcessId,
+    reply: Option<EncodedReply>,
+}
+
+/// The frames of a lane whose first message waits for room in its mailbox.
+#[derive(Default)]
+struct Backlog {
+    frames: VecDeque<Vec<u8>>,
+    /// The total length of their bodies.
+    len: usize,
+}
+
+pub(super) struct Incoming {
+    pub(super) from: Member,
+    /// The ID of the last request that was read.
+    pub(super) last_seen: u64,
+    backlogs: BTreeMap<Lane, Backlog>,
+    waiting: Jobs<(Delivery, Result<(), Rejection>)>,
+    responses: Jobs<Response>,
+    /// The last accepted message of each lane, if the peer has yet to be notified.
+    accepted: BTreeMap<Lane, u64>,
+    /// The share of a lane's credit, in bytes, that those notifications return.
+    credit: usize,
+    /// The time by which they are sent.
+    pub(super) credit_at: Timestamp,
+    /// Frames for the peer.
+    output: Vec<u8>,
+}
+
+impl Incoming {
+    pub(super) fn new(from: Member) -> Self {
+        Self {
+            from,
+            last_seen: 0,
+            backlogs: BTreeMap::new(),
+            waiting: Jobs::new(),
+            responses: Jobs::new(),
+            accepted: BTreeMap::new(),
+            credit: 0,
+            credit_at: Timestamp::MAX,
+            output: Vec::new(),
+        }
+    }
+
+    /// Delivers a message, or queues it behind those that wait for the same receiver.
+    pub(super) fn message(
+        &mut self,
+        hub: &Hub,
+        id: u64,
+        envelope: &Envelope<'_>,
+        body: &[u8],
+    ) -> Result<(), Malformed> {
+        let Some(backlog) = self.backlogs.get_mut(&envelope.lane) else {
+            if !self.offer(hub, id, envelope, body) {
+                self.backlogs.insert(envelope.lane, Backlog::default());
+            }
+            return Ok(());
+        };
+        if backlog.frames.len() >= Lane::MESSAGES_MAX || backlog.len >= Lane::BYTES_MAX {
+            // The peer has exceeded its credit.
+            return Err(Malformed);
+        }
+        let mut frame = Vec::with_capacity(64 + body.len());
+        Frame::Message(id, *envelope).write(body, &mut frame);
+        backlog.frames.push_back(frame);
+        backlog.len += body.len();
+        Ok(())
+    }
+
+    /// Offers a message to its mailbox. Returns `false` if it waits for room.
+    fn offer(&mut self, hub: &Hub, id: u64, envelope: &Envelope<'_>, body: &[u8]) -> bool {
+        let lane = envelope.lane;
+        let offered = hub.endpoints.find(envelope).and_then(|endpoint| {
+            let is_message = envelope.mode != Mode::Locate;
+            let offered = is_message.then(|| endpoint.inlet.offer(envelope, body));
+            Ok((endpoint.process, offered.transpose()?))
+        });
+        let (receiver, offered) = match offered {
+            Ok((receiver, Some(offered))) => (receiver, offered),
+            Ok((receiver, None)) => {
+                self.accepted.insert(lane, id);
+                self.write_response(id, message::encode(&receiver, 0).map_err(invalid_result));
+                return true;
+            }
+            Err(cause) => {
+                self.reject(id, lane, cause);
+                return true;
+            }
+        };
+        let delivery = Delivery {
+            lane,
+            mode: envelope.mode,
+            len: body.len(),
+            addressee: envelope.process,
+            receiver,
+            reply: offered.reply,
+        };
+        let Some(waiting) = offered.waiting else {
+            self.accept(hub, id, delivery);
+            return true;
+        };
+        let waiting = async move { (delivery, waiting.await) };
+        self.waiting.insert(id, Box::pin(waiting));
+        false
+    }
+
+    fn accept(&mut self, hub: &Hub, id: u64, delivery: Delivery) {
+        hub.attest(|_| ClusterEvidence::Delivered {
+            from: self.from,
+            id,
+            addressee: delivery.addressee,
+            receiver: delivery.receiver,
+        });
+        self.accepted.insert(delivery.lane, id);
+        self.credit += match delivery.mode {
+            // The sender is waiting for the notification.
+            Mode::Send => Lane::BYTES_MAX,
+            Mode::Cast | Mode::Call | Mode::Locate => {
+                delivery.len.max(Lane::BYTES_MAX / Lane::MESSAGES_MAX)
+            }
+        };
+        if let Some(reply) = delivery.reply {
+            let response = async move {
+                let reply = reply.await.ok_or(ReceiverError::NoReply)?;
+                reply.map_err(|error| ReceiverError::InvalidResult(truncated(&error)))
+            };
+            self.respond(id, Box::pin(response));
+        }
+    }
+
+    pub(super) fn reject(&mut self, id: u64, lane: Lane, cause: Rejection) {
+        // The rejection also settles the lane's earlier messages.
+        self.accepted.remove(&lane);
+        Frame::Rejected(id, lane, cause).write(&[], &mut self.output);
+    }
+
+    /// Sends the response when it is ready, unless the request is cancelled first.
+    pub(super) fn respond(&mut self, id: u64, response: BoxFuture<'static, Response>) {
+        self.responses.insert(id, response);
+    }
+
+    pub(super) fn cancel(&mut self, id: u64) {
+        self.responses.remove(id);
+    }
+
+    fn write_response(&mut self, id: u64, response: Response) {
+        let cause = match response {
+            Ok(body) if body.len() <= message::LEN_MAX => {
+                return Frame::Response(id).write(&body, &mut self.output);
+            }
+            Ok(body) => invalid_result(Rejection::TooLarge {
+                len: body.len(),
+                len_max: message::LEN_MAX,
+            }),
+            Err(ReceiverError::Exited(reason)) => ReceiverError::Exited(shortened(reason)),
+            Err(cause) => cause,
+        };
+        Frame::Failed(id, cause).write(&[], &mut self.output);
+    }
+
+    /// Delivers a lane's backlog until its mailbox is full again.
+    fn resume(&mut self, hub: &Hub, lane: Lane) {
+        let mut backlog = self.backlogs.remove(&lane).unwrap_or_default();
+        while let Some(frame) = backlog.frames.pop_front() {
+            if let Ok(Some((Frame::Message(id, envelope), body))) = Frame::read(&mut &frame[..]) {
+                backlog.len -= body.len();
+                if !self.offer(hub, id, &envelope, body) {
+                    self.backlogs.insert(lane, backlog);
+                    return;
+                }
+            }
+        }
+    }
+
+    /// Advances the requests, and returns the frames for the peer. `queued` is the number
+    /// of bytes that the link already holds.
+    pub(super) fn poll(
+        &mut self,
+        hub: &Hub,
+        now: Timestamp,
+        queued: usize,
+        task: &Waker,
+    ) -> Vec<u8> {
+        while let Some((id, (delivery, sent))) = self.waiting.next(task) {
+            let lane = delivery.lane;
+            match sent {
+                Ok(()) => self.accept(hub, id, delivery),
+                Err(cause) => self.reject(id, lane, cause),
+            }
+            self.resume(hub, lane);
+        }
+        while queued + self.output.len() < RESPONSES_LEN_MAX
+            && let Some((id, response)) = self.responses.next(task)
+        {
+            self.write_response(id, response);
+        }
+        let is_due = now >= self.credit_at || self.credit >= Lane::BYTES_MAX / 4;
+        if is_due || !self.output.is_empty() {
+            self.return_credit();
+        } else if !self.accepted.is_empty() {
+            self.credit_at = self.credit_at.min(now + ACK_DELAY);
+        }
+        std::mem::take(&mut self.output)
+    }
+
+    fn return_credit(&mut self) {
+        while let Some((lane, id)) = self.accepted.pop_first() {
+            Frame::Accepted(id, lane).write(&[], &mut self.output);
+        }
+        (self.credit, self.credit_at) = (0, Timestamp::MAX);
+    }
+
+    /// Returns the last frames for the peer.
+    pub(super) fn finish(mut self, hub: &Hub, now: Timestamp) -> Vec<u8> {
+        self.output = self.poll(hub, now, 0, Waker::noop());
+        self.return_credit();
+        Frame::Goodbye(self.last_seen).write(&[], &mut self.output);
+        self.output
+    }
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]
+pub(super) fn invalid_result(cause: Rejection) -> ReceiverError {
+    ReceiverError::InvalidResult(cause.to_string().into())
+}
+
+/// Truncates the text of a reason that would not fit into a frame.
+fn shortened(reason: ExitReason) -> ExitReason {
+    let text = reason.to_string();
+    match reason {
+        _ if text.len() <= 32 << 10 => reason,
+        ExitReason::Panic(text) => ExitReason::Panic(truncated(&text)),
+        ExitReason::Shutdown(text) => ExitReason::Shutdown(text.as_deref().map(truncated)),
+        ExitReason::Error(cause) => ExitReason::failed(truncated(&cause.to_string())),
+        ExitReason::Normal | ExitReason::Killed | ExitReason::NoProcess => reason,
+    }
+}

@@ -1,0 +1,80 @@
+//! A set of futures that one task polls, each only when it has been woken.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Wake, Waker};
+
+use super::lock;
+use crate::runtime::BoxFuture;
+
+#[derive(Default)]
+struct Woken {
+    ids: VecDeque<u64>,
+    task: Option<Waker>,
+}
+
+struct JobWaker(u64, Arc<Mutex<Woken>>);
+
+impl Wake for JobWaker {
+    fn wake(self: Arc<Self>) {
+        let task = {
+            let mut woken = lock(&self.1);
+            woken.ids.push_back(self.0);
+            woken.task.take()
+        };
+        task.into_iter().for_each(Waker::wake);
+    }
+}
+
+/// Futures by ID. Removing one cancels it.
+pub(super) struct Jobs<T> {
+    jobs: BTreeMap<u64, (BoxFuture<'static, T>, Waker)>,
+    woken: Arc<Mutex<Woken>>,
+}
+
+impl<T> Jobs<T> {
+    pub(super) fn new() -> Self {
+        Self {
+            jobs: BTreeMap::new(),
+            woken: Arc::default(),
+        }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.jobs.len()
+    }
+
+    /// Adds a job. The caller must then call [`next`](Self::next).
+    pub(super) fn insert(&mut self, id: u64, job: BoxFuture<'static, T>) {
+        let waker = Waker::from(Arc::new(JobWaker(id, self.woken.clone())));
+        self.jobs.insert(id, (job, waker));
+        lock(&self.woken).ids.push_back(id);
+    }
+
+    pub(super) fn remove(&mut self, id: u64) {
+        self.jobs.remove(&id);
+    }
+
+    /// Returns a completed job, or arranges for `task` to be woken when there may be one.
+    pub(super) fn next(&mut self, task: &Waker) -> Option<(u64, T)> {
+        loop {
+            let id = {
+                let mut woken = lock(&self.woken);
+                let Some(id) = woken.ids.pop_front() else {
+                    woken
+                        .task
+                        .get_or_insert_with(|| task.clone())
+                        .clone_from(task);
+                    return None;
+                };
+                id
+            };
+            if let Some((job, waker)) = self.jobs.get_mut(&id)
+                && let Poll::Ready(output) = job.as_mut().poll(&mut Context::from_waker(waker))
+            {
+                self.jobs.remove(&id);
+                return Some((id, output));
+            }
+        }
+    }
+}

@@ -1,0 +1,356 @@
+//! An ordered byte stream between two nodes, over a network that loses, duplicates and
+//! reorders packets. Performs no I/O.
+//!
+//! Each end has an epoch that it never reuses. A link is established once the peer has
+//! echoed that epoch, and from then on accepts only packets with the same pair of epochs.
+//! A link never resumes: after a failure, both ends discard their state and start again
+//! with new epochs. No byte is therefore delivered twice, or after a gap.
+//!
+//! Heartbeats are empty segments, and the link fails if any segment stays unacknowledged
+//! for [`TIMEOUT`]. Delayed packets from the peer cannot keep it alive.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::runtime::{Incarnation, Timestamp};
+
+/// The time within which the peer must acknowledge a segment or the handshake.
+pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
+/// The longest interval between two segments.
+const HEARTBEAT: Duration = Duration::from_millis(500);
+/// The time for which an acknowledgement waits for a segment to travel with.
+pub(super) const ACK_DELAY: Duration = Duration::from_millis(20);
+const RETRY_MIN: Duration = Duration::from_millis(100);
+const RETRY_MAX: Duration = Duration::from_millis(800);
+/// The maximum number of unacknowledged bytes. Raft shares the connection, so this bounds
+/// the delay of its heartbeats: 52 ms at 10 Mbit/s.
+const WINDOW: usize = 64 << 10;
+/// The maximum number of unacknowledged segments that carry data.
+const SEGMENTS_MAX: usize = 64;
+const SEGMENT_LEN_MAX: usize = 16 << 10;
+/// The first byte of every packet.
+const VERSION: u8 = 1;
+
+/// The identity of one end of one link. A node's epochs increase.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Epoch(pub(super) Incarnation, pub(super) u64);
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+struct Header {
+    from: Epoch,
+    /// The newest epoch that the sender has received.
+    to: Option<Epoch>,
+    is_established: bool,
+    /// The number of the next segment that the sender expects.
+    ack: u64,
+    /// The number of the segment that follows the header, if any.
+    segment: Option<u64>,
+}
+
+/// A received packet.
+pub(super) struct Packet<'a>(Header, &'a [u8]);
+
+impl<'a> Packet<'a> {
+    /// Returns `None` if the packet is malformed or has another protocol version.
+    pub(super) fn parse(bytes: &'a [u8]) -> Option<Self> {
+        let (header, data) = postcard::take_from_bytes(bytes.strip_prefix(&[VERSION])?).ok()?;
+        (data.len() <= SEGMENT_LEN_MAX).then_some(Self(header, data))
+    }
+}
+
+struct Segment {
+    data: Vec<u8>,
+    sent: Timestamp,
+    is_resent: bool,
+}
+
+/// One end of a link.
+pub(super) struct Link {
+    own: Epoch,
+    peer: Option<Epoch>,
+    is_established: bool,
+    created: Timestamp,
+    /// The outgoing stream. Its first `taken` bytes are already in segments.
+    queue: Vec<u8>,
+    taken: usize,
+    /// The unacknowledged segments, the first of which has the number `acked`.
+    flight: VecDeque<Segment>,
+    flight_len: usize,
+    acked: u64,
+    heartbeat_at: Timestamp,
+    retry_at: Timestamp,
+    retries: u32,
+    round_trip: Duration,
+    expected: u64,
+    /// Segments that arrived before their predecessors.
+    early: BTreeMap<u64, Vec<u8>>,
+    ack_at: Timestamp,
+    /// The share of the peer's window, in bytes, that awaits an acknowledgement.
+    ack_debt: usize,
+}
+
+impl Link {
+    pub(super) const fn new(own: Epoch, now: Timestamp) -> Self {
+        Self {
+            own,
+            peer: None,
+            is_established: false,
+            created: now,
+            queue: Vec::new(),
+            taken: 0,
+            flight: VecDeque::new(),
+            flight_len: 0,
+            acked: 0,
+            heartbeat_at: now,
+            retry_at: now,
+            retries: 0,
+            round_trip: Duration::ZERO,
+            expected: 0,
+            early: BTreeMap::new(),
+            ack_at: Timestamp::MAX,
+            ack_debt: 0,
+        }
+    }
+
+    pub(super) const fn epoch(&self) -> Epoch {
+        self.own
+    }
+
+    /// Returns the peer's incarnation if the link is established. Until then, no byte of
+    /// the stream has been sent.
+    pub(super) fn established(&self) -> Option<Incarnation> {
+        self.peer.filter(|_| self.is_established).map(|peer| peer.0)
+    }
+
+    /// Returns the outgoing stream, to which the caller may only append.
+    pub(super) const fn queue(&mut self) -> &mut Vec<u8> {
+        &mut self.queue
+    }
+
+    /// Returns the number of bytes that are unsent or unacknowledged.
+    pub(super) const fn queued(&self) -> usize {
+        self.queue.len() - self.taken + self.flight_len
+    }
+
+    /// Returns `true` if the packet shows that the peer has abandoned this link.
+    pub(super) fn is_superseded_by(&self, packet: &Packet<'_>) -> bool {
+        self.is_established && Some(packet.0.from) > self.peer
+    }
+
+    /// Handles a packet that does not supersede the link. Appends new bytes to `stream`.
+    pub(super) fn receive(&mut self, now: Timestamp, packet: &Packet<'_>, stream: &mut Vec<u8>) {
+        let Packet(header, data) = *packet;
+        if Some(header.from) < self.peer {
+            return;
+        }
+        self.peer = Some(header.from);
+        if header.to != Some(self.own) {
+            return self.acknowledge(now);
+        }
+        if !self.is_established || !header.is_established {
+            self.is_established = true;
+            self.acknowledge(now);
+        }
+        self.acknowledged(now, header.ack);
+        let Some(number) = header.segment else { return };
+        if number != self.expected {
+            // The factor leaves room for heartbeats.
+            if number > self.expected && number - self.expected < 2 * SEGMENTS_MAX as u64 {
+                self.early.insert(number, data.to_vec());
+            }
+            return self.acknowledge(now);
+        }
+        stream.extend_from_slice(data);
+        self.expected += 1;
+        self.ack_debt += data.len().max(WINDOW / SEGMENTS_MAX);
+        while let Some(data) = self.early.remove(&self.expected) {
+            stream.extend_from_slice(&data);
+            self.expected += 1;
+            self.ack_debt = WINDOW;
+        }
+        let is_urgent = self.ack_debt >= WINDOW / 4;
+        self.acknowledge(if is_urgent { now } else { now + ACK_DELAY });
+    }
+
+    /// Schedules an acknowledgement for `at` at the latest.
+    pub(super) fn acknowledge(&mut self, at: Timestamp) {
+        self.ack_at = self.ack_at.min(at);
+    }
+
+    fn acknowledged(&mut self, now: Timestamp, ack: u64) {
+        while self.acked < ack
+            && let Some(segment) = self.flight.pop_front()
+        {
+            self.acked += 1;
+            self.flight_len -= segment.data.len();
+            if !segment.is_resent {
+                self.round_trip = (self.round_trip * 3 + now.since(segment.sent)) / 4;
+            }
+            self.retries = 0;
+            self.retry_at = now + self.retry_delay();
+        }
+    }
+
+    fn retry_delay(&self) -> Duration {
+        let backoff = (RETRY_MIN * (1 << self.retries.min(3))).min(RETRY_MAX);
+        backoff.max(self.round_trip * 2)
+    }
+
+    /// Returns the time at which the link fails unless the peer responds.
+    pub(super) fn expiry(&self) -> Timestamp {
+        match self.flight.front() {
+            _ if !self.is_established => self.created + TIMEOUT,
+            Some(oldest) => oldest.sent + TIMEOUT,
+            None => Timestamp::MAX,
+        }
+    }
+
+    /// Returns the time of the next call to [`transmit`](Self::transmit).
+    pub(super) fn deadline(&self) -> Timestamp {
+        let next = match (self.is_established, self.flight.is_empty()) {
+            (false, _) => self.retry_at,
+            (true, false) => self.retry_at.min(self.heartbeat_at),
+            (true, true) => self.heartbeat_at,
+        };
+        next.min(self.ack_at).min(self.expiry())
+    }
+
+    /// Passes the packets that are due to `send`.
+    pub(super) fn transmit(&mut self, now: Timestamp, mut send: impl FnMut(Vec<u8>)) {
+        let mut has_sent = false;
+        if now >= self.retry_at && !(self.is_established && self.flight.is_empty()) {
+            for (number, segment) in (self.acked..).zip(&self.flight) {
+                send(self.packet(Some(number), &segment.data));
+                has_sent = true;
+            }
+            self.flight.iter_mut().for_each(|it| it.is_resent = true);
+            self.acknowledge(now);
+            self.retries += u32::from(self.is_established);
+            self.retry_at = now + self.retry_delay();
+        }
+        while let Some(data) = self.next_segment(now) {
+            send(self.packet(Some(self.acked + self.flight.len() as u64), &data));
+            has_sent = true;
+            if self.flight.is_empty() {
+                self.retry_at = now + self.retry_delay();
+            }
+            self.heartbeat_at = now + HEARTBEAT;
+            self.flight_len += data.len();
+            self.flight.push_back(Segment {
+                data,
+                sent: now,
+                is_resent: false,
+            });
+        }
+        if !has_sent && now >= self.ack_at {
+            send(self.packet(None, &[]));
+            has_sent = true;
+        }
+        if has_sent {
+            (self.ack_at, self.ack_debt) = (Timestamp::MAX, 0);
+        }
+        if self.taken > self.queue.len() / 2 {
+            self.queue.drain(..std::mem::take(&mut self.taken));
+        }
+    }
+
+    /// Takes the next segment from the queue, or returns an empty one as a heartbeat.
+    fn next_segment(&mut self, now: Timestamp) -> Option<Vec<u8>> {
+        let unsent = &self.queue[self.taken..];
+        let len = unsent.len().min(SEGMENT_LEN_MAX);
+        let fits = self.flight_len + len <= WINDOW && self.flight.len() < SEGMENTS_MAX;
+        if !self.is_established {
+            None
+        } else if len > 0 && fits {
+            self.taken += len;
+            Some(unsent[..len].to_vec())
+        } else {
+            (now >= self.heartbeat_at).then(Vec::new)
+        }
+    }
+
+    fn packet(&self, segment: Option<u64>, data: &[u8]) -> Vec<u8> {
+        let header = Header {
+            from: self.own,
+            to: self.peer,
+            is_established: self.is_established,
+            ack: self.expected,
+            segment,
+        };
+        let mut packet = Vec::with_capacity(64 + data.len());
+        packet.push(VERSION);
+        let written = postcard::to_io(&header, &mut packet);
+        written.unwrap_or_else(|_| unreachable!("a header can be written to a vector"));
+        packet.extend_from_slice(data);
+        packet
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::runtime::EntropyStream;
+
+    fn pair() -> [Link; 2] {
+        [1, 2].map(|number| Link::new(Epoch(Incarnation(1), number), Timestamp::ZERO))
+    }
+
+    #[test]
+    fn stream_survives_loss_duplication_and_reordering_within_its_window() {
+        let mut random = EntropyStream::from_seed([1; 32]);
+        let sent: Vec<u8> = (0..500_000).map(|_| random.next_u64() as u8).collect();
+        let (mut links, mut streams) = (pair(), [Vec::new(), Vec::new()]);
+        links[0].queue().extend_from_slice(&sent);
+        let mut network: Vec<(usize, Vec<u8>)> = Vec::new();
+        for step in 0..5_000 {
+            let now = Timestamp::ZERO + Duration::from_millis(10 * step);
+            for (from, link) in links.iter_mut().enumerate() {
+                link.transmit(now, |packet| network.push((1 - from, packet)));
+                assert!(link.flight_len <= WINDOW && link.deadline() > now);
+            }
+            random.shuffle(&mut network);
+            network.retain(|(to, packet)| {
+                if random.chance(0.8) {
+                    links[*to].receive(now, &Packet::parse(packet).unwrap(), &mut streams[*to]);
+                }
+                random.chance(0.3)
+            });
+        }
+        assert!(streams == [Vec::new(), sent]);
+    }
+
+    #[test]
+    fn replayed_packets_neither_feed_a_new_link_nor_prolong_an_old_one() {
+        let ([mut a, mut b], now) = (pair(), Timestamp::ZERO);
+        let (mut recorded, mut stream) = (Vec::new(), Vec::new());
+        a.queue().push(7);
+        for _ in 0..3 {
+            a.transmit(now, |packet| {
+                b.receive(now, &Packet::parse(&packet).unwrap(), &mut stream);
+                recorded.push(packet);
+            });
+            b.transmit(now, |packet| {
+                a.receive(now, &Packet::parse(&packet).unwrap(), &mut Vec::new());
+            });
+        }
+        let (later, mut new) = (now + HEARTBEAT, Link::new(Epoch(Incarnation(1), 3), now));
+        b.transmit(later, drop);
+        for packet in &recorded {
+            b.receive(
+                later + HEARTBEAT,
+                &Packet::parse(packet).unwrap(),
+                &mut stream,
+            );
+            new.receive(later, &Packet::parse(packet).unwrap(), &mut stream);
+        }
+        assert_eq!((stream, new.established()), (vec![7], None));
+        assert_eq!(b.expiry(), later + TIMEOUT);
+        crate::testing::read_damaged(&recorded, |bytes| {
+            if let Some(packet) = Packet::parse(bytes) {
+                new.receive(now, &packet, &mut Vec::new());
+            }
+        });
+    }
+}

@@ -1,0 +1,91 @@
+//! Processes across a cluster: messages, monitors and tasks between nodes, and a supervisor
+//! that moves its children when a node is lost.
+//!
+//! ```
+//! use std::time::Duration;
+//! use serde::{Deserialize, Serialize};
+//! use steadfast::cluster::Message;
+//! use steadfast::process::{FullPolicy, Reply};
+//! use steadfast::{Context, System, SystemError};
+//!
+//! #[derive(Serialize, Deserialize)]
+//! struct Double(u32, Reply<u32>);
+//!
+//! impl Message for Double {
+//!     const NAME: &str = "double";
+//! }
+//!
+//! async fn doubler(context: Context) -> Result<(), SystemError> {
+//!     let (address, mut mailbox) = context.mailbox(64, FullPolicy::Wait);
+//!     context.serve("services", "doubler", &address).await?;
+//!     while let Some(Double(number, reply)) = mailbox.receive().await {
+//!         reply.answer(number * 2);
+//!     }
+//!     Ok(())
+//! }
+//!
+//! #[tokio::main]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     let builder = System::builder().names("services").messaging();
+//!     let system = builder.worker("doubler", doubler).start().await?;
+//!     // The same code works on every node of a cluster.
+//!     let doubler = system.cluster()?.address("services", "doubler");
+//!     let limit = Duration::from_secs(5);
+//!     assert_eq!(doubler.call(limit, |reply| Double(21, reply)).await?, 42);
+//!     system.stop().await;
+//!     Ok(())
+//! }
+//! ```
+//!
+//! | task | API |
+//! |---|---|
+//! | receive messages under a name | [`Context::serve`](crate::Context::serve) |
+//! | send to a name, a group or a cluster child | [`Cluster::address`], [`ClusterAddress`] |
+//! | monitor a process on any node | [`Cluster::monitor`] |
+//! | run a task on a given node | [`Task`], [`Cluster::run`] |
+//! | run a child on exactly one node | [`ChildType`], [`Cluster::start_child`], [`SystemBuilder::singleton`](crate::SystemBuilder::singleton) |
+//!
+//! # Source layout
+//!
+//! | file | contents |
+//! |---|---|
+//! | `handle.rs`, `address.rs`, `monitor.rs`, `task.rs`, `error.rs` | the public API |
+//! | `message.rs`, `frame.rs` | the encoding of users' values, and the frames that carry them |
+//! | `link.rs` | an ordered, windowed byte stream between two nodes, without I/O |
+//! | `hub.rs`, `peer.rs` | requests to other nodes, and their flow control |
+//! | `incoming.rs`, `endpoint.rs`, `jobs.rs` | requests from other nodes, and their receivers |
+//! | `driver.rs` | the process that connects the links to the network |
+//! | `supervisor/` | the cluster supervisor |
+
+mod address;
+mod driver;
+mod endpoint;
+mod error;
+mod frame;
+mod handle;
+mod hub;
+mod incoming;
+mod jobs;
+mod link;
+mod message;
+mod monitor;
+mod peer;
+mod supervisor;
+mod task;
+mod wait;
+
+pub use address::ClusterAddress;
+pub use error::{ChildError, Interruption, ReceiverError, Rejection, RemoteError};
+pub use handle::Cluster;
+pub(crate) use handle::ClusterSpec;
+pub use message::Message;
+pub use monitor::{Down, Monitor};
+pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild};
+pub use task::Task;
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// Locks a mutex of this module. No user code runs under them, so poisoning is ignored.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

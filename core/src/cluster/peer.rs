@@ -1,0 +1,182 @@
+//! This node's unsettled requests to one other node.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::task::Waker;
+
+use super::error::{Interruption, Rejection, RemoteError};
+use super::frame::{Frame, Lane, Mode};
+use super::link::Link;
+use crate::process::reply::ReplySender;
+use crate::runtime::NodeId;
+
+/// The number of queued bytes at which new requests wait.
+const QUEUED_MAX: usize = 256 << 10;
+/// The number of requests awaiting a response at which new requests wait.
+pub(super) const PENDING_MAX: usize = 65_536;
+
+/// The encoded result of a request.
+pub(super) type Outcome = Result<Vec<u8>, RemoteError>;
+
+/// The messages of a lane that the peer has neither accepted nor rejected.
+#[derive(Default)]
+struct Unsettled {
+    /// The ID, length and mode of each message, in order.
+    messages: VecDeque<(u64, usize, Mode)>,
+    len: usize,
+}
+
+/// Casts that were lost and have yet to be reported.
+#[derive(Debug, thiserror::Error)]
+#[error("{count} cast messages to {node} failed")]
+pub(super) struct LostCasts {
+    pub(super) node: NodeId,
+    pub(super) count: u64,
+    /// The error of the last one.
+    pub(super) source: RemoteError,
+}
+
+/// Work that is deferred until the hub's lock is released.
+#[derive(Default)]
+pub(super) struct Effects {
+    wakers: Vec<Waker>,
+    outcomes: Vec<(ReplySender<Outcome>, Outcome)>,
+    pub(super) lost: BTreeMap<NodeId, LostCasts>,
+}
+
+impl Effects {
+    /// Wakes the waiting senders and completes the settled requests.
+    pub(super) fn notify(&mut self) {
+        self.wakers.drain(..).for_each(Waker::wake);
+        for (requester, outcome) in self.outcomes.drain(..) {
+            // A requester that has timed out has already returned an error.
+            drop(requester.send(outcome));
+        }
+    }
+
+    fn lose_cast(&mut self, node: NodeId, source: RemoteError) {
+        let count = 1 + self.lost.get(&node).map_or(0, |lost| lost.count);
+        let lost = LostCasts {
+            node,
+            count,
+            source,
+        };
+        self.lost.insert(node, lost);
+    }
+}
+
+/// A link, and the requests that were sent over it.
+pub(super) struct Peer {
+    node: NodeId,
+    pub(super) link: Link,
+    lanes: BTreeMap<Lane, Unsettled>,
+    pub(super) pending: BTreeMap<u64, ReplySender<Outcome>>,
+    /// Senders that wait for a lane's credit, or under [`Lane::NONE`] for the link.
+    pub(super) waiters: BTreeMap<(Lane, u64), Waker>,
+}
+
+impl Peer {
+    pub(super) const fn new(node: NodeId, link: Link) -> Self {
+        Self {
+            node,
+            link,
+            lanes: BTreeMap::new(),
+            pending: BTreeMap::new(),
+            waiters: BTreeMap::new(),
+        }
+    }
+
+    fn has_room(&self) -> bool {
+        self.link.established().is_some()
+            && self.link.queued() < QUEUED_MAX
+            && self.pending.len() < PENDING_MAX
+    }
+
+    /// Returns the lane to wait under, or `None` if a request can be sent.
+    pub(super) fn obstacle(&self, lane: Lane) -> Option<Lane> {
+        match self.lanes.get(&lane) {
+            Some(it) if it.messages.len() >= Lane::MESSAGES_MAX || it.len >= Lane::BYTES_MAX => {
+                Some(lane)
+            }
+            Some(_) | None => (!self.has_room()).then_some(Lane::NONE),
+        }
+    }
+
+    /// Queues a request, and charges a message to its lane's credit.
+    pub(super) fn write(&mut self, frame: &Frame<'_>, body: &[u8]) {
+        frame.write(body, self.link.queue());
+        if let Frame::Message(id, envelope) = frame {
+            let lane = self.lanes.entry(envelope.lane).or_default();
+            lane.messages.push_back((*id, body.len(), envelope.mode));
+            lane.len += body.len();
+        }
+    }
+
+    /// Returns the number of unsettled messages.
+    pub(super) fn unsettled(&self) -> usize {
+        self.lanes.values().map(|lane| lane.messages.len()).sum()
+    }
+
+    /// Wakes the senders that wait for the link, if it has room.
+    pub(super) fn wake_if_room(&mut self, effects: &mut Effects) {
+        if self.has_room() {
+            self.wake(Lane::NONE, effects);
+        }
+    }
+
+    fn wake(&mut self, lane: Lane, effects: &mut Effects) {
+        let waiters = self
+            .waiters
+            .extract_if((lane, 0)..=(lane, u64::MAX), |_, _| true);
+        effects.wakers.extend(waiters.map(|(_, waker)| waker));
+    }
+
+    pub(super) fn complete(&mut self, id: u64, outcome: Outcome, effects: &mut Effects) {
+        if let Some(requester) = self.pending.remove(&id) {
+            effects.outcomes.push((requester, outcome));
+        }
+    }
+
+    /// Settles the lane's messages up to `last`, which was rejected if there is a cause.
+    pub(super) fn settle(
+        &mut self,
+        lane: Lane,
+        last: u64,
+        cause: Option<Rejection>,
+        effects: &mut Effects,
+    ) {
+        let error = cause.map(RemoteError::NotDelivered);
+        let mut unsettled = self.lanes.remove(&lane).unwrap_or_default();
+        while let Some((id, len, mode)) = unsettled.messages.pop_front_if(|it| it.0 <= last) {
+            unsettled.len -= len;
+            match (mode, error.as_ref().filter(|_| id == last)) {
+                (Mode::Send, None) => self.complete(id, Ok(Vec::new()), effects),
+                (Mode::Cast, Some(error)) => effects.lose_cast(self.node, error.clone()),
+                (Mode::Send, Some(_)) | (Mode::Cast, None) | (Mode::Call | Mode::Locate, _) => {}
+            }
+        }
+        if !unsettled.messages.is_empty() {
+            self.lanes.insert(lane, unsettled);
+        }
+        if let Some(error) = error {
+            self.complete(last, Err(error), effects);
+        }
+        self.wake(lane, effects);
+    }
+
+    /// Fails all requests. The peer is known to have ignored those after `last_seen`.
+    pub(super) fn close(self, last_seen: u64, effects: &mut Effects) {
+        let error = |id| match id > last_seen {
+            true => RemoteError::NotDelivered(Rejection::Unreachable(self.node)),
+            false => RemoteError::Unknown(Interruption::Disconnected(self.node)),
+        };
+        for (id, _, mode) in self.lanes.into_values().flat_map(|lane| lane.messages) {
+            if mode == Mode::Cast {
+                effects.lose_cast(self.node, error(id));
+            }
+        }
+        for (id, requester) in self.pending {
+            effects.outcomes.push((requester, Err(error(id))));
+        }
+        effects.wakers.extend(self.waiters.into_values());
+    }
+}

@@ -1,0 +1,140 @@
+//! Tasks that run on behalf of another node.
+
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::sync::Arc;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::error::{ReceiverError, Rejection};
+use super::incoming::{Response, invalid_result};
+use super::message::{self, Message, truncated};
+use crate::failure::Severity;
+use crate::process::reply::{ReplySender, reply};
+use crate::process::{Context, ExitReason, Node, ProcessId, ProcessSpec};
+use crate::runtime::BoxFuture;
+use crate::types::Member;
+
+/// The input of a task that any node can [run](super::Cluster::run) on a node that has
+/// [added](crate::SystemBuilder::task) its body.
+pub trait Task: Message {
+    /// The result of the task.
+    type Output: Serialize + DeserializeOwned + Send + 'static;
+}
+
+type Body = BoxFuture<'static, Result<Response, ExitReason>>;
+type Prepared = Box<dyn FnOnce(Context) -> Body + Send>;
+/// Checks the version of an input and decodes it.
+type Prepare = dyn Fn(u32, &[u8]) -> Result<Prepared, Rejection> + Send + Sync;
+
+/// The body of a task type, with its types erased.
+#[derive(Clone)]
+pub(super) struct TaskType {
+    pub(super) name: &'static str,
+    prepare: Arc<Prepare>,
+}
+
+impl TaskType {
+    pub(super) fn new<T, B, F, E>(body: B) -> Self
+    where
+        T: Task,
+        B: Fn(Context, T) -> F + Send + Sync + 'static,
+        F: Future<Output = Result<T::Output, E>> + Send + 'static,
+        E: Into<ExitReason>,
+    {
+        let body = Arc::new(body);
+        let prepare = move |version: u32, input: &[u8]| -> Result<Prepared, Rejection> {
+            message::check_type::<T>(T::NAME, version)?;
+            let (input, _) = message::decode_message(input, false)?;
+            let body = body.clone();
+            Ok(Box::new(move |context| {
+                Box::pin(async move {
+                    let output = body(context, input).await.map_err(Into::into)?;
+                    Ok(message::encode(&output, 0).map_err(invalid_result))
+                })
+            }))
+        };
+        Self {
+            name: T::NAME,
+            prepare: Arc::new(prepare),
+        }
+    }
+}
+
+/// The failure of a task. It is also reported on the task's node, because the response to
+/// the caller can be lost.
+#[derive(Debug, thiserror::Error)]
+#[error("the task {process}, which {caller} started, failed: {reason}")]
+struct TaskFailed {
+    process: ProcessId,
+    caller: Member,
+    reason: ExitReason,
+}
+
+struct KillOnDrop(Node, ProcessId);
+
+impl Drop for KillOnDrop {
+    fn drop(&mut self) {
+        self.0.kill(self.1);
+    }
+}
+
+/// The tasks that run as children of the driver.
+pub(super) struct Tasks {
+    types: Vec<TaskType>,
+    running: BTreeMap<ProcessId, (Member, ReplySender<ExitReason>)>,
+}
+
+impl Tasks {
+    pub(super) const fn new(types: Vec<TaskType>) -> Self {
+        let running = BTreeMap::new();
+        Self { types, running }
+    }
+
+    /// Starts a task, and returns its process and its response. Dropping the response kills
+    /// the task.
+    pub(super) fn start(
+        &mut self,
+        context: &Context,
+        caller: Member,
+        (name, version): (&str, u32),
+        input: &[u8],
+    ) -> Result<(ProcessId, BoxFuture<'static, Response>), Rejection> {
+        let task = self.types.iter().find(|task| task.name == name);
+        let task = task.ok_or_else(|| Rejection::UnknownType(truncated(name)))?;
+        let body = (task.prepare)(version, input)?;
+        let (returned, mut output) = reply();
+        let spec = ProcessSpec::new(name).system(false);
+        let process = context.spawn_child(spec, async move |context| {
+            // The request may have been cancelled.
+            drop(returned.send(body(context).await?));
+            Ok::<_, ExitReason>(())
+        });
+        let process = process.map_err(|error| Rejection::NotStarted(error.to_string().into()))?;
+        let (exited, exit) = reply();
+        self.running.insert(process, (caller, exited));
+        let guard = KillOnDrop(context.node().clone(), process);
+        let response = async move {
+            let _guard = guard;
+            let reason = exit.await.unwrap_or(ExitReason::Killed);
+            output.close().unwrap_or(Err(ReceiverError::Exited(reason)))
+        };
+        Ok((process, Box::pin(response)))
+    }
+
+    pub(super) fn exited(&mut self, node: &Node, process: ProcessId, reason: ExitReason) {
+        let Some((caller, exited)) = self.running.remove(&process) else {
+            return;
+        };
+        let is_awaited = exited.send(reason.clone()).is_ok();
+        if reason.is_abnormal() && (is_awaited || reason != ExitReason::Killed) {
+            let failed = TaskFailed {
+                process,
+                caller,
+                reason,
+            };
+            node.failure(failed).report(Severity::Warning);
+        }
+    }
+}
