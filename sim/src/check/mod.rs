@@ -7,6 +7,7 @@ mod child_failures;
 mod child_list;
 mod child_order;
 mod clock_tolerance;
+mod cluster;
 mod coordination;
 mod deadlines;
 mod ended;
@@ -35,6 +36,7 @@ pub use boots::Boots;
 pub use checker::{Checker, Findings};
 pub use child_failures::ChildFailures;
 pub use child_order::ChildOrder;
+pub use cluster::{ClusterChildren, RemoteMessages, RemoteTasks};
 pub use coordination::{
     Barriers, CounterBounds, CounterFacts, Decisions, DoubleBarriers, Fencing, Leaderships,
     LockHolders, Observers, RequestLifecycle, Use,

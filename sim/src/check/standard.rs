@@ -3,6 +3,7 @@
 use super::books::ErrorAccounting;
 use super::checker::Checker;
 use super::child_order::ChildOrder;
+use super::cluster::{ClusterChildren, RemoteMessages, RemoteTasks};
 use super::coordination::{
     Barriers, DoubleBarriers, Fencing, Leaderships, LockHolders, PerNamespace,
 };
@@ -47,5 +48,8 @@ pub fn standard() -> Vec<Box<dyn Checker>> {
         Box::new(PerNamespace::new(Barriers::new)),
         Box::new(PerNamespace::new(DoubleBarriers::for_any_workload)),
         Box::new(Fencing::of_granted_names()),
+        Box::new(RemoteMessages::new()),
+        Box::new(RemoteTasks::new()),
+        Box::new(ClusterChildren::new()),
     ]
 }

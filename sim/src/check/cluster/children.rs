@@ -1,0 +1,246 @@
+//! Checks that each cluster child runs exactly once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::event::{CoordinationEvent, Event, ProcessEvent, SessionEvent};
+use steadfast::process::ProcessId;
+use steadfast::registry::RegistryKey;
+use steadfast::runtime::NodeId;
+use steadfast::runtime::audit::{ClusterEvidence, CoordinationEvidence, Evidence};
+use steadfast::store::LeaseId;
+
+use super::super::checker::{Checker, Findings};
+use super::super::clock_tolerance::ClockTolerance;
+use super::super::ended::remove_ended;
+use crate::fault::Fault;
+use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
+
+/// The path of the process whose children are the instances, each named `TYPE/NAME`.
+const HOST: &str = "system/cluster/children";
+/// The prefix of the supervisor's keys in the store.
+const KEYS: &[u8] = b"steadfast-cluster/";
+/// The total clock drift that a lease tolerates, with a margin.
+const DRIFT_PPM_MAX: u64 = 80_000;
+/// The time for elections and retries that recovery may take in addition to two leases.
+const RECOVERY: Duration = Duration::from_secs(15);
+
+/// Checks the children of the cluster supervisor. Assumes one cluster per run.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `one_instance` | an instance has not exited promptly after the next one started |
+/// | `no_lost_child` | a stored child has no instance, although a node can run it, and there was no fault or restart for 15 s plus twice the session TTL |
+///
+/// "Promptly" excludes the time for which the old instance's node is paused. `one_instance`
+/// is not checked after clocks have drifted by more than 8% in total. Neither invariant is
+/// checked after a disk is wiped, a live session is revoked, or the supervisor's keys are
+/// deleted. `no_lost_child` needs evidence, so it is not checked on real processes.
+#[derive(Debug)]
+pub struct ClusterChildren {
+    /// The live processes with the path [`HOST`].
+    parents: BTreeMap<ProcessId, ()>,
+    /// The child of each live instance.
+    instances: BTreeMap<ProcessId, RegistryKey>,
+    /// The newest instance of each child, which may have exited.
+    newest: BTreeMap<RegistryKey, ProcessId>,
+    /// Live instances that have a successor, and the time at which that started.
+    replaced: BTreeMap<ProcessId, (ProcessId, u64)>,
+    /// The newest known revision of each child, and whether it need not run.
+    wanted: BTreeMap<RegistryKey, (u64, bool)>,
+    /// The wanted children that had no instance at the last inspection, and since when.
+    missing: BTreeMap<RegistryKey, u64>,
+    inspected: u64,
+    hosts: BTreeMap<ProcessId, Vec<Label>>,
+    session_ttl: Duration,
+    sessions: BTreeSet<LeaseId>,
+    faults: BTreeSet<u32>,
+    down: BTreeSet<NodeId>,
+    drift: u64,
+    is_excused: bool,
+    clocks: ClockTolerance,
+}
+
+impl ClusterChildren {
+    /// Creates the checker.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            parents: BTreeMap::new(),
+            instances: BTreeMap::new(),
+            newest: BTreeMap::new(),
+            replaced: BTreeMap::new(),
+            wanted: BTreeMap::new(),
+            missing: BTreeMap::new(),
+            inspected: 0,
+            hosts: BTreeMap::new(),
+            session_ttl: Duration::ZERO,
+            sessions: BTreeSet::new(),
+            faults: BTreeSet::new(),
+            down: BTreeSet::new(),
+            drift: 0,
+            is_excused: false,
+            clocks: ClockTolerance::new(),
+        }
+    }
+
+    fn core(&mut self, time: u64, event: &Event) {
+        if let Event::Process(ProcessEvent::Spawned {
+            process,
+            parent,
+            path,
+        }) = event
+            && let Some(rest) = path.strip_prefix(HOST)
+        {
+            if rest.is_empty() {
+                self.parents.insert(*process, ());
+            }
+            let is_instance = parent.is_some_and(|it| self.parents.contains_key(&it));
+            let name = rest.strip_prefix('/').and_then(|it| it.split_once('/'));
+            let Some((child_type, name)) = name.filter(|_| is_instance) else {
+                return;
+            };
+            let child = RegistryKey::new(child_type, name);
+            self.missing.remove(&child);
+            self.instances.insert(*process, child.clone());
+            let previous = self.newest.insert(child, *process);
+            if let Some(previous) = previous.filter(|it| self.instances.contains_key(it)) {
+                self.replaced.insert(previous, (*process, time));
+            }
+        } else if let Event::Coordination(CoordinationEvent::Session(event)) = event {
+            match event {
+                SessionEvent::Opened { session, .. } => self.sessions.insert(*session),
+                SessionEvent::Ended { session, .. } | SessionEvent::Removed { session } => {
+                    self.sessions.remove(session)
+                }
+            };
+        }
+    }
+
+    /// Tracks the conditions under which the invariants hold.
+    fn disturbance(&mut self, record: &Record) {
+        if let TraceEvent::Fault(FaultEvent::Fired { episode, fault, .. }) = &record.event {
+            self.faults.insert(*episode);
+            if let Fault::ClockDrift { rate_ppm } = fault {
+                self.drift = self.drift.saturating_add(rate_ppm.unsigned_abs());
+            }
+        } else if let TraceEvent::Fault(FaultEvent::Healed { episode, .. }) = &record.event {
+            self.faults.remove(episode);
+        } else if let (TraceEvent::Node(event), Some(node)) = (&record.event, record.node) {
+            self.is_excused |= matches!(event, NodeEvent::Crashed { wiped: true, .. });
+            match event {
+                NodeEvent::Started { .. } | NodeEvent::Resumed => self.down.remove(&node),
+                NodeEvent::Crashed { .. }
+                | NodeEvent::Paused
+                | NodeEvent::Stopping { .. }
+                | NodeEvent::Stopped { .. } => self.down.insert(node),
+            };
+        } else {
+            return;
+        }
+        self.missing.clear();
+    }
+
+    /// Looks for lost children, once per simulated second.
+    fn inspect(&mut self, now: u64, findings: &mut Findings) {
+        let is_calm = self.faults.is_empty() && self.down.is_empty();
+        if !is_calm
+            || Duration::from_nanos(now.saturating_sub(self.inspected)) < Duration::from_secs(1)
+        {
+            return;
+        }
+        self.inspected = now;
+        let before = std::mem::take(&mut self.missing);
+        for (child, (_, is_retired)) in &self.wanted {
+            let newest = self.newest.get(child);
+            let is_running = newest.is_some_and(|it| self.instances.contains_key(it));
+            let has_host = self.hosts.values().any(|it| it.contains(&child.scope));
+            if *is_retired || is_running || !has_host {
+                continue;
+            }
+            let since = before.get(child).copied().unwrap_or(now);
+            let absent = Duration::from_nanos(now - since);
+            if absent > RECOVERY.saturating_add(self.session_ttl.saturating_mul(2)) {
+                let detail = format!("{child} has not run for {absent:?} without any fault");
+                return findings.violated("no_lost_child", detail);
+            }
+            self.missing.insert(child.clone(), since);
+        }
+    }
+}
+
+impl Default for ClusterChildren {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Checker for ClusterChildren {
+    fn name(&self) -> &'static str {
+        "cluster_children"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        if self.is_excused {
+            return;
+        }
+        let now = record.time;
+        for (old, (new, since)) in &self.replaced {
+            if self.drift <= DRIFT_PPM_MAX
+                && now > self.clocks.latest(old.node, *since, now, Duration::ZERO)
+                && let Some(child) = self.instances.get(old)
+            {
+                let after = Duration::from_nanos(now - since);
+                let detail = format!("{old} still runs {child} {after:?} after {new} started it");
+                findings.violated("one_instance", detail);
+            }
+        }
+        self.clocks.observe(record);
+        self.disturbance(record);
+        if let TraceEvent::Core(event) = &record.event {
+            self.core(now, event);
+        }
+        remove_ended(&mut self.instances, record);
+        remove_ended(&mut self.replaced, record);
+        remove_ended(&mut self.hosts, record);
+        remove_ended(&mut self.parents, record);
+        if !self.wanted.is_empty() {
+            self.inspect(now, findings);
+        }
+    }
+
+    fn audit(&mut self, _time: u64, evidence: &Evidence) {
+        if let Evidence::Cluster(ClusterEvidence::ChildWanted {
+            child,
+            revision,
+            is_wanted,
+        }) = evidence
+        {
+            let known = self.wanted.entry(child.clone()).or_default();
+            *known = (*revision, !is_wanted).max(*known);
+        } else if let Evidence::Cluster(ClusterEvidence::Hosts {
+            process,
+            child_type,
+            session_ttl,
+        }) = evidence
+        {
+            let child_types = self.hosts.entry(*process).or_default();
+            child_types.push(child_type.clone());
+            self.session_ttl = self.session_ttl.max(*session_ttl);
+        } else if let Evidence::Coordination(evidence) = evidence {
+            self.is_excused |= match evidence {
+                CoordinationEvidence::Namespace(_) => false,
+                CoordinationEvidence::Revoking(lease) => self.sessions.contains(lease),
+                CoordinationEvidence::Deleting { start, end } => {
+                    let is_before_end = end.as_ref().is_none_or(|end| KEYS < &end[..]);
+                    start.starts_with(KEYS) || &start[..] < KEYS && is_before_end
+                }
+            };
+        }
+    }
+}

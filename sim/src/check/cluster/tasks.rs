@@ -1,0 +1,127 @@
+//! Checks that a task does not outlive its caller on another node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use steadfast::membership::Member;
+use steadfast::process::ProcessId;
+use steadfast::runtime::audit::{ClusterEvidence, Evidence};
+
+use super::super::checker::{Checker, Findings};
+use super::super::clock_tolerance::ClockTolerance;
+use super::super::ended::remove_ended;
+use crate::trace::{NodeEvent, Record, TraceEvent};
+
+/// The documented time within which an abandoned task is killed.
+const BOUND: Duration = Duration::from_secs(7);
+/// The number of released requests that are remembered, in case their tasks start late.
+const REMEMBERED: usize = 8_192;
+
+#[derive(Debug)]
+struct Running {
+    caller: Member,
+    id: u64,
+    /// The time since which no caller has been waiting.
+    abandoned: Option<u64>,
+}
+
+/// Checks the "no orphans" guarantee for tasks on other nodes. Needs evidence, so it checks
+/// nothing on real processes.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `no_remote_orphan` | a task still runs 7 s after its caller stopped waiting or the caller's node went down |
+///
+/// The bound is extended by the pauses and clock faults of both nodes.
+#[derive(Debug)]
+pub struct RemoteTasks {
+    running: BTreeMap<ProcessId, Running>,
+    released: BTreeSet<(u64, Member)>,
+    down: BTreeSet<Member>,
+    clocks: ClockTolerance,
+}
+
+impl RemoteTasks {
+    /// Creates the checker.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            running: BTreeMap::new(),
+            released: BTreeSet::new(),
+            down: BTreeSet::new(),
+            clocks: ClockTolerance::new(),
+        }
+    }
+
+    fn abandon(&mut self, time: u64, is_meant: impl Fn(&Running) -> bool) {
+        for task in self.running.values_mut().filter(|task| is_meant(task)) {
+            task.abandoned.get_or_insert(time);
+        }
+    }
+}
+
+impl Default for RemoteTasks {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Checker for RemoteTasks {
+    fn name(&self) -> &'static str {
+        "remote_tasks"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        let (clocks, now) = (&self.clocks, record.time);
+        self.running.retain(|process, task| {
+            let Some(since) = task.abandoned else {
+                return true;
+            };
+            let caller_delay = clocks.latest(task.caller.node, since, now, BOUND) - since;
+            let bound = Duration::from_nanos(caller_delay).max(BOUND);
+            let is_late = now > clocks.latest(process.node, since, now, bound);
+            if is_late {
+                let (caller, after) = (task.caller, Duration::from_nanos(now - since));
+                let detail = format!("{process} runs {after:?} after {caller} stopped waiting");
+                findings.violated("no_remote_orphan", detail);
+            }
+            !is_late
+        });
+        self.clocks.observe(record);
+        remove_ended(&mut self.running, record);
+        if let TraceEvent::Node(
+            NodeEvent::Crashed { incarnation, .. } | NodeEvent::Stopped { incarnation, .. },
+        ) = record.event
+            && let Some(node) = record.node
+        {
+            let caller = Member { node, incarnation };
+            self.down.insert(caller);
+            self.abandon(now, |task| task.caller == caller);
+        }
+    }
+
+    fn audit(&mut self, time: u64, evidence: &Evidence) {
+        let Evidence::Cluster(evidence) = evidence else {
+            return;
+        };
+        if let ClusterEvidence::TaskStarted { from, id, process } = *evidence {
+            let is_abandoned = self.down.contains(&from) || self.released.contains(&(id, from));
+            let task = Running {
+                caller: from,
+                id,
+                abandoned: is_abandoned.then_some(time),
+            };
+            self.running.insert(process, task);
+        } else if let ClusterEvidence::TaskReleased { from, id } = *evidence {
+            self.abandon(time, |task| (task.caller, task.id) == (from, id));
+            self.released.insert((id, from));
+            if self.released.len() > REMEMBERED {
+                self.released.pop_first();
+            }
+        }
+    }
+}
