@@ -78,6 +78,8 @@ pub(in crate::cluster) struct View {
     pub(super) children: BTreeMap<Key, Stored>,
     /// A host with an unreadable record still owns its children.
     pub(super) hosts: BTreeMap<LeaseId, Option<HostRecord>>,
+    /// The last revision that was applied, unless the view is not loaded.
+    pub(super) revision: Option<Revision>,
     /// `None` while this node is not a host.
     pub(super) changed: Option<Changed>,
 }
@@ -243,6 +245,7 @@ impl Directory {
         self.update(|view| {
             let before = std::mem::take(&mut view.children);
             view.hosts.clear();
+            view.revision = Some(revision);
             if let Some(changed) = &mut view.changed {
                 changed.hosts = true;
                 changed.children.extend(before.keys().cloned());
@@ -268,6 +271,7 @@ impl Directory {
             let changes = watch.next().await?;
             *next = Some(Revision(changes.revision.0 + 1));
             self.update(|view| {
+                view.revision = Some(changes.revision);
                 let put = changes.changes.iter().filter_map(|change| match change {
                     Change::Put { entry, .. } => view.apply(&entry.key, Some(entry)),
                     Change::Deleted { key, .. } => view.apply(key, None),

@@ -50,6 +50,8 @@ enum HostError {
     Join(#[source] Box<dyn Error + Send + Sync>),
     #[error("this node lost its lease and killed its {0} cluster children")]
     LeaseLost(usize),
+    #[error("this node gives up its lease, because its view of the store is not advancing")]
+    Lagging,
     #[error("{0} cluster children were not handed over, and restart from their stored state")]
     Handover(usize),
     #[error("the placement of {0} panicked or selected an unavailable node")]
@@ -231,10 +233,19 @@ impl<'a> Host<'a> {
             self.due.append(&mut self.blocked);
         }
         self.writes.flush();
-        for (key, delay) in self.writes.poll(context.node(), task.waker()) {
+        for (key, delay) in self.writes.poll(context.node(), now, task.waker()) {
             self.timers.insert((now + delay, key));
         }
         let mut deadline = self.timers.first().map_or(Timestamp::MAX, |(at, _)| *at);
+        // A host that can renew its lease but not follow the store cannot restart children.
+        let seen = lock(&self.settings.directory.view).revision;
+        if let Some(since) = self.writes.lagging_since(seen) {
+            deadline = deadline.min(since + self.settings.session_ttl);
+            if now >= since + self.settings.session_ttl {
+                self.report(HostError::Lagging, Severity::Warning);
+                return Poll::Ready(());
+            }
+        }
         if let Some(leaving) = &self.leaving {
             let is_settled = self.due.is_empty() && self.writes.is_idle() || !self.is_visible;
             if now >= leaving.end_at || is_settled && self.instances.by_key.is_empty() {

@@ -9,6 +9,7 @@ use super::record::{self, Record};
 use crate::cluster::jobs::Jobs;
 use crate::failure::Severity;
 use crate::process::Node;
+use crate::runtime::Timestamp;
 use crate::store::{Compare, LeaseId, Operation, Revision, Store, TransactError, Transaction};
 use crate::types::Key;
 
@@ -22,6 +23,9 @@ const CONFLICT_DELAY: Duration = Duration::from_millis(20);
 #[error("cannot update the records of cluster children; retrying")]
 struct WriteFailed(#[source] TransactError);
 
+/// The revision of a transaction, or `None` if a comparison failed.
+type Outcome = Result<Option<Revision>, TransactError>;
+
 #[derive(Default)]
 struct Batch {
     keys: Vec<(Key, Revision)>,
@@ -34,10 +38,12 @@ pub(super) struct Writes {
     store: Store,
     lease: LeaseId,
     batch: Batch,
-    in_flight: Jobs<(Vec<(Key, Revision)>, Result<bool, TransactError>)>,
+    in_flight: Jobs<(Vec<(Key, Revision)>, Outcome)>,
     sent: u64,
     /// The revision that each written record replaces, until the view has caught up.
     replaced: BTreeMap<Key, Revision>,
+    /// The confirmed writes that the view may not have reached, oldest first.
+    unseen: Vec<(Revision, Timestamp)>,
     is_failing: bool,
 }
 
@@ -50,6 +56,7 @@ impl Writes {
             in_flight: Jobs::new(),
             sent: 0,
             replaced: BTreeMap::new(),
+            unseen: Vec::new(),
             is_failing: false,
         }
     }
@@ -61,6 +68,12 @@ impl Writes {
     /// Returns `true` if the view reflects every write.
     pub(super) fn is_idle(&self) -> bool {
         self.replaced.is_empty()
+    }
+
+    /// Returns the time since which the view has been behind a confirmed write, if it is.
+    pub(super) fn lagging_since(&mut self, view: Option<Revision>) -> Option<Timestamp> {
+        self.unseen.retain(|(revision, _)| Some(*revision) > view);
+        self.unseen.first().map(|(_, since)| *since)
     }
 
     /// Returns `true` if a write is replacing this revision of the record.
@@ -109,7 +122,10 @@ impl Writes {
         let transact = async move {
             let transaction = Transaction::when(batch.compares).then(batch.operations);
             let done = store.transact(transaction).await;
-            (batch.keys, done.map(|done| done.succeeded))
+            (
+                batch.keys,
+                done.map(|it| it.succeeded.then_some(it.revision)),
+            )
         };
         self.sent += 1;
         self.in_flight.insert(self.sent, Box::pin(transact));
@@ -118,17 +134,23 @@ impl Writes {
     /// Returns the children whose writes may have failed, each with the delay before it is
     /// reconsidered. A write that takes effect late is harmless, because hosts act only on
     /// the records in their view.
-    pub(super) fn poll(&mut self, node: &Node, task: &Waker) -> Vec<(Key, Duration)> {
+    pub(super) fn poll(
+        &mut self,
+        node: &Node,
+        now: Timestamp,
+        task: &Waker,
+    ) -> Vec<(Key, Duration)> {
         let mut failed = Vec::new();
         while let Some((_, (mut keys, result))) = self.in_flight.next(task) {
             let was_failing = std::mem::replace(&mut self.is_failing, result.is_err());
             let delay = match result {
-                Ok(true) => {
+                Ok(Some(revision)) => {
+                    self.unseen.push((revision, now));
                     // A new record may be deleted again before the host has seen it.
                     keys.retain(|(_, revision)| *revision == Revision::NONE);
                     RETRY_DELAY
                 }
-                Ok(false) => CONFLICT_DELAY,
+                Ok(None) => CONFLICT_DELAY,
                 Err(_) if was_failing => RETRY_DELAY,
                 Err(error) => {
                     node.failure(WriteFailed(error)).report(Severity::Warning);
