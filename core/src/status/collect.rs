@@ -64,6 +64,7 @@ pub(super) async fn summary(parts: &Parts) -> Status {
         elections: queues.elections,
         sessions: queues.sessions,
         network: (parts.asked.network)(node),
+        messaging: parts.cluster.get().map(super::cluster::status),
         incidents: incidents(parts, now, time),
         missing,
     }

@@ -9,9 +9,11 @@
 //! | `report.rs` | the status types |
 //! | `sources.rs` | the components that the status is read from |
 //! | `collect.rs`, `store.rs`, `tree.rs`, `queues.rs` | collecting the status |
+//! | `cluster.rs` | cluster children and messaging |
 //! | `probes.rs` | readiness and liveness probes |
 //! | `http/` | the server, the metrics and the page |
 
+mod cluster;
 mod collect;
 #[cfg(feature = "http")]
 pub(crate) mod http;
@@ -24,6 +26,7 @@ mod store;
 mod tests;
 mod tree;
 
+pub use cluster::{ChildTypeStatus, ClusterChildStatus, LinkStatus, MessagingStatus};
 pub use report::{
     ElectionStatus, IncidentStatus, LockStatus, MemberState, MemberStatus, NameStatus,
     NetworkStatus, ProbeResult, QueuePlace, ScopeStatus, SessionStatus, Status, StoreStatus,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::cluster::MessagingStatus;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::runtime::{Incarnation, NodeId};
@@ -53,6 +54,9 @@ pub struct Status {
     pub sessions: Vec<SessionStatus>,
     /// Message counters, if the network provides them.
     pub network: Option<NetworkStatus>,
+    /// Cluster children and messages between nodes, if messaging is enabled.
+    #[serde(default)]
+    pub messaging: Option<MessagingStatus>,
     /// Recent events that need an operator's attention, oldest first.
     pub incidents: Vec<IncidentStatus>,
     /// Descriptions of data that could not be collected or was truncated.

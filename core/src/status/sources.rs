@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use super::probes::Pulse;
 use super::report::{NetworkStatus, ProbeResult, Status};
 use super::{collect, probes};
+use crate::cluster::Cluster;
 use crate::coordination::Coordinator;
 use crate::label::Label;
 use crate::process::Node;
@@ -53,6 +54,7 @@ pub(super) struct Parts {
     #[cfg(feature = "raft")]
     pub(super) raft: OnceLock<RaftStore>,
     pub(super) registry: OnceLock<Registry>,
+    pub(super) cluster: OnceLock<Cluster>,
     pub(super) application: OnceLock<SupervisorRef>,
 }
 
@@ -69,6 +71,7 @@ impl Sources {
             #[cfg(feature = "raft")]
             raft: OnceLock::new(),
             registry: OnceLock::new(),
+            cluster: OnceLock::new(),
             application: OnceLock::new(),
         }))
     }
@@ -113,6 +116,11 @@ impl Sources {
     /// Records that the registry is usable.
     pub(crate) fn has_registry(&self, registry: &Registry) {
         self.0.registry.get_or_init(|| registry.clone());
+    }
+
+    /// Records that messaging is running.
+    pub(crate) fn has_cluster(&self, cluster: &Cluster) {
+        self.0.cluster.get_or_init(|| cluster.clone());
     }
 
     /// Records that the application is running.

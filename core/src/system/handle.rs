@@ -81,6 +81,7 @@ impl System {
         let child = self.cluster()?.child_spec(spec, limits, self.0.clone());
         let started = self.0.parts.supervisor.start_child(child).await;
         started.map_err(|error| SystemError::start("messaging", error))?;
+        self.0.parts.sources.has_cluster(self.cluster()?);
         Ok(())
     }
 

@@ -10,6 +10,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 
+use crate::status::cluster::{ChildTypeStatus, MessagingStatus};
 use crate::status::report::{MemberState, NetworkStatus, Status, StoreStatus};
 use crate::telemetry::Metrics;
 
@@ -133,6 +134,10 @@ fn registry(status: &Status) -> Registry {
     if let Some(network) = &status.network {
         self::network(r, network);
     }
+    if let Some(messaging) = &status.messaging {
+        self::messaging(r, messaging);
+        cluster_children(r, status, &messaging.child_types);
+    }
     registry
 }
 
@@ -203,6 +208,57 @@ fn network(r: &mut Registry, network: &NetworkStatus) {
     }
     let what = "Messages dropped between nodes, by reason";
     r.register("network_messages_dropped", what, dropped);
+}
+
+fn messaging(r: &mut Registry, messaging: &MessagingStatus) {
+    let mut counter = |name: &str, help: &str, value| {
+        let counter = Counter::<u64>::default();
+        counter.inc_by(value);
+        r.register(name, help, counter);
+    };
+    let what = "Messages sent to processes on other nodes";
+    counter("remote_messages_sent", what, messaging.sent);
+    let what = "Messages received from processes on other nodes";
+    counter("remote_messages_received", what, messaging.received);
+    let what = "Casts that were rejected or whose link was lost";
+    counter("remote_casts_failed", what, messaging.casts_failed);
+    let what = "Messaging links that ended without a graceful shutdown";
+    counter("remote_links_lost", what, messaging.links_lost);
+    let [queued, unconfirmed, pending] = [(); 3].map(|()| Labelled::default());
+    for link in &messaging.links {
+        let label = [("member", link.node.0.to_string())];
+        queued.get_or_create(&label).set(count(link.queued_bytes));
+        unconfirmed
+            .get_or_create(&label)
+            .set(count(link.unconfirmed));
+        pending.get_or_create(&label).set(count(link.pending));
+    }
+    let what = "Unsent or unacknowledged bytes, by destination";
+    r.register("remote_queued_bytes", what, queued);
+    let what = "Messages that are not yet in their mailboxes, by destination";
+    r.register("remote_unconfirmed_messages", what, unconfirmed);
+    let what = "Sends, calls, tasks and monitors awaiting a response, by destination";
+    r.register("remote_pending_requests", what, pending);
+}
+
+fn cluster_children(r: &mut Registry, status: &Status, child_types: &[ChildTypeStatus]) {
+    let children = Family::<[(&'static str, String); 2], Gauge<f64, AtomicU64>>::default();
+    for it in child_types.iter().take(SCOPES_MAX) {
+        let here = it.running.get(&status.node).copied().unwrap_or(0);
+        let elsewhere = it.running.values().sum::<usize>() - here;
+        let states = [
+            ("here", here),
+            ("elsewhere", elsewhere),
+            ("pending", it.pending),
+            ("given_up", it.given_up),
+        ];
+        for (state, value) in states {
+            let labels = [("type", it.name.to_string()), ("state", state.to_owned())];
+            children.get_or_create(&labels).set(count(value));
+        }
+    }
+    let what = "Children of the cluster supervisor, by type and state";
+    r.register("cluster_children", what, children);
 }
 
 fn gauge(r: &mut Registry, name: &str, help: &str, value: f64) {

@@ -1,0 +1,127 @@
+//! The status of cluster children and of messaging between nodes.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::report::Status;
+use crate::cluster::{ChildLocation, Cluster};
+use crate::label::Label;
+use crate::runtime::NodeId;
+
+/// The cluster's children, and this node's messages to and from other nodes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MessagingStatus {
+    /// The child types that have children.
+    pub child_types: Vec<ChildTypeStatus>,
+    /// The established links to other nodes.
+    pub links: Vec<LinkStatus>,
+    /// Messages sent to other nodes.
+    pub sent: u64,
+    /// Messages received from other nodes.
+    pub received: u64,
+    /// Casts that were rejected, or whose link was lost before they were confirmed.
+    pub casts_failed: u64,
+    /// Links that ended without a graceful shutdown.
+    pub links_lost: u64,
+}
+
+/// The children of one type, in the whole cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ChildTypeStatus {
+    /// The name of the type.
+    pub name: Label,
+    /// The number of children on each node.
+    pub running: BTreeMap<NodeId, usize>,
+    /// The number of children that are waiting for a node.
+    pub pending: usize,
+    /// The number of children that exceeded their restart limit.
+    pub given_up: usize,
+    /// Up to [`Status::NAMES_MAX`] children, starting with those that are not running.
+    pub children: Vec<ClusterChildStatus>,
+}
+
+/// A cluster child.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ClusterChildStatus {
+    /// The child's name.
+    pub name: Label,
+    /// The node that runs it, if any.
+    pub node: Option<NodeId>,
+    /// The number of restarts that count against its limit.
+    pub restarts: u32,
+    /// Its last failure, if it exceeded its restart limit.
+    pub given_up: Option<Label>,
+}
+
+/// This node's queues towards another node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LinkStatus {
+    /// The other node.
+    pub node: NodeId,
+    /// Bytes that are unsent or unacknowledged.
+    pub queued_bytes: usize,
+    /// Messages that are not yet known to be in their mailboxes.
+    pub unconfirmed: usize,
+    /// Sends, calls, tasks and monitors that await a response.
+    pub pending: usize,
+}
+
+pub(super) fn status(cluster: &Cluster) -> MessagingStatus {
+    let (counts, links) = cluster.traffic();
+    let links = links.into_iter().map(|link| LinkStatus {
+        node: link.node,
+        queued_bytes: link.queued_bytes,
+        unconfirmed: link.unconfirmed,
+        pending: link.pending,
+    });
+    MessagingStatus {
+        child_types: child_types(cluster),
+        links: links.collect(),
+        sent: counts.sent,
+        received: counts.received,
+        casts_failed: counts.casts_lost,
+        links_lost: counts.links_lost,
+    }
+}
+
+fn child_types(cluster: &Cluster) -> Vec<ChildTypeStatus> {
+    let mut children = cluster.children();
+    children.sort_by_key(|child| match child.location {
+        ChildLocation::GivenUp(_) => 0,
+        ChildLocation::Pending => 1,
+        ChildLocation::Node(_) => 2,
+    });
+    let mut types = BTreeMap::new();
+    for child in children {
+        let status = types.entry(child.child_type);
+        let status = status.or_insert_with_key(|name| ChildTypeStatus {
+            name: name.clone(),
+            running: BTreeMap::new(),
+            pending: 0,
+            given_up: 0,
+            children: Vec::new(),
+        });
+        let (count, node, given_up) = match child.location {
+            ChildLocation::Node(node) => {
+                (status.running.entry(node).or_default(), Some(node), None)
+            }
+            ChildLocation::Pending => (&mut status.pending, None, None),
+            ChildLocation::GivenUp(reason) => (&mut status.given_up, None, Some(reason)),
+        };
+        *count += 1;
+        if status.children.len() < Status::NAMES_MAX {
+            status.children.push(ClusterChildStatus {
+                name: child.name,
+                node,
+                restarts: child.restarts,
+                given_up,
+            });
+        }
+    }
+    types.into_values().collect()
+}
