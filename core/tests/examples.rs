@@ -117,6 +117,15 @@ fn three_nodes_do_jobs_also_when_the_one_that_hands_them_out_is_killed() {
     assert!(journal.lines().count() > 3, "{journal}");
 }
 
+#[test]
+fn children_of_a_killed_node_move_to_the_other_nodes() {
+    let (lines, output) = Lines::new();
+    let mut program = Program::start("failover", &[], &output);
+    lines.until("killing n");
+    lines.until("all counters run on the remaining nodes");
+    assert!(program.0.wait().unwrap().success());
+}
+
 /// Writes the example's configuration with free ports and a different data directory.
 fn write_config(config: &Path, files: &Path) {
     let example = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/job_service/config.toml");
