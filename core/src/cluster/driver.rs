@@ -110,10 +110,8 @@ impl Driver {
                 task.waker().wake_by_ref();
             }
         }
-        loop {
-            let Poll::Ready(signal) = pin!(self.context.signal()).poll(task) else {
-                break;
-            };
+        let mut next_signal = |context: &Context| pin!(context.signal()).poll(task);
+        while let Poll::Ready(signal) = next_signal(&self.context) {
             self.signal(now, signal);
         }
         let mut deadline = self.respond(now, task.waker());
@@ -177,9 +175,8 @@ impl Driver {
         let (node, Some(packet)) = (message.from, Packet::parse(&message.payload)) else {
             return;
         };
-        match self.with_peer(node, |peer, _| peer.link.is_superseded_by(&packet)) {
-            Some(true) => self.close(node, End::Superseded),
-            Some(false) | None => {}
+        if self.with_peer(node, |peer, _| peer.link.is_superseded_by(&packet)) == Some(true) {
+            self.close(node, End::Superseded);
         }
         if self.stopping.is_some() && !self.streams.contains_key(&node) {
             return;

@@ -28,7 +28,7 @@ impl Lane {
 
     /// Children whose hashes collide share their credit, which is harmless.
     pub(super) fn of_child(key: &Key) -> Self {
-        Self(hash(key, 0) | 1 << 63)
+        Self(hash(key, 0) | (1 << 63))
     }
 }
 

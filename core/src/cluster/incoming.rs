@@ -248,8 +248,11 @@ impl Incoming {
     }
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]
+/// Converts an error from encoding a result.
 pub(super) fn invalid_result(cause: Rejection) -> ReceiverError {
+    if let Rejection::Unencodable(problem) = cause {
+        return ReceiverError::InvalidResult(problem);
+    }
     ReceiverError::InvalidResult(cause.to_string().into())
 }
 

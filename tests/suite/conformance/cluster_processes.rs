@@ -322,7 +322,7 @@ fn host_that_cannot_follow_the_store_gives_up_its_children() {
     let stalled_disk = |_| {
         vec![Episode {
             fault: Fault::Hold,
-            target: Target::disk(Target::Node(NodeId(3))),
+            target: Target::disk(NodeId(3)),
             start: Start::At(CUT),
             duration: Some(SECOND * 40),
         }]

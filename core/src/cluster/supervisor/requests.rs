@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::directory::Directory;
 use super::record::{self, HostRecord, Phase, Record};
 use crate::cluster::error::ChildError;
+use crate::cluster::lock;
 use crate::cluster::wait::Deadline;
 use crate::store::{Compare, KeyRange, Operation, Read, Revision, Transaction, Value};
 use crate::types::Key;
@@ -33,6 +34,13 @@ pub(in crate::cluster) async fn start_child(
         let done = store.transact(put).await?;
         if done.succeeded {
             directory.attest(key, done.revision, true);
+            // The caller's next message must not see an earlier record.
+            let mut deadline = Deadline::new(directory.coordinator.node().runtime(), limit);
+            while lock(&directory.view).revision < Some(done.revision) {
+                if !deadline.back_off().await {
+                    return Err(ChildError::TimedOut(limit));
+                }
+            }
             return Ok(());
         }
         expected = match done.readings().find_map(|it| it.entries.first()) {
