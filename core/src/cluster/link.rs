@@ -346,7 +346,8 @@ mod tests {
             new.receive(later, &Packet::parse(packet).unwrap(), &mut stream);
         }
         assert_eq!((stream, new.established()), (vec![7], None));
-        assert_eq!(b.expiry(), later + TIMEOUT);
+        // The first heartbeat is still unacknowledged.
+        assert_eq!(b.expiry(), now + TIMEOUT);
         crate::testing::read_damaged(&recorded, |bytes| {
             if let Some(packet) = Packet::parse(bytes) {
                 new.receive(now, &packet, &mut Vec::new());
