@@ -17,6 +17,10 @@ struct Supervision;
 struct Names;
 
 #[cfg(doctest)]
+#[doc = include_str!("../../docs/cluster.md")]
+struct Cluster;
+
+#[cfg(doctest)]
 #[doc = include_str!("../../docs/coordination.md")]
 struct Coordination;
 

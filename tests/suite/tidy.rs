@@ -187,6 +187,7 @@ const LAYERS: &[&str] = &[
     "store",
     "registry",
     "coordination",
+    "cluster",
     "status",
     "system",
     "prelude",
@@ -319,6 +320,8 @@ const BANS: &[Ban] = &[
             "core/src/process/current.rs",
             // What the panic hook knows, for the end of the poll that panicked.
             "core/src/process/panic_place.rs",
+            // The reply channels of one message, while it is encoded or decoded.
+            "core/src/process/mailbox/remote_reply.rs",
         ],
         reason: "core has no global state",
     },

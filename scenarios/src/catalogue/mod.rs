@@ -3,6 +3,7 @@
 pub(crate) mod agreements;
 mod barriers;
 mod boot;
+mod cluster_supervisor;
 pub(crate) mod counters;
 pub(crate) mod elections;
 pub(crate) mod flapping;
@@ -27,6 +28,7 @@ mod registry_services;
 mod registry_sharing;
 pub(crate) mod registry_split;
 mod registry_winner_crash;
+mod remote_messaging;
 mod restart_loop;
 pub(crate) mod rolling_restart;
 mod runtime_contract;
@@ -106,6 +108,7 @@ pub fn catalogue() -> Vec<Arc<dyn Scenario>> {
     scenarios.push(registry_consistent::scenario());
     scenarios.extend(stores());
     scenarios.extend(coordination());
+    scenarios.extend([remote_messaging::scenario(), cluster_supervisor::scenario()]);
     scenarios.extend([runtime_contract::scenario(), store_contract::scenario()]);
     scenarios.extend(crate::models::scenarios());
     scenarios

@@ -1,6 +1,7 @@
 //! Specimens: scenarios with planted bugs, each paired with the check that must detect it.
 
 mod broken_barrier;
+mod broken_cluster;
 mod broken_consensus;
 mod broken_counter;
 mod broken_election;
@@ -56,6 +57,7 @@ pub fn specimens() -> Vec<Specimen> {
     specimens.extend(broken_counter::specimens());
     specimens.extend(broken_consensus::specimens());
     specimens.extend(broken_barrier::specimens());
+    specimens.extend(broken_cluster::specimens());
     specimens.push(specimen(
         flapping::scenario(
             "shared_intensity",

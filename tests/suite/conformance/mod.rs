@@ -9,6 +9,7 @@
 mod backoff;
 mod boot;
 mod cluster;
+mod cluster_processes;
 mod coordination;
 mod dynamic;
 mod exit_signals;
