@@ -222,6 +222,27 @@ impl SimFiles {
         Ok(entries)
     }
 
+    /// Returns the inode number and metadata of a path, without faults, latency or a trace
+    /// record.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn peek(&self, path: &Path) -> Option<(u64, FileStatus)> {
+        let entry = self.0.with_tree(|tree| tree.find(&absolute(path))).ok()?;
+        Some((entry.inode(), FileStatus::from(&entry)))
+    }
+
+    /// Creates a durable file with its parents, or a directory if `data` is `None`, without
+    /// faults, latency or a trace record. Does nothing if the path exists.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a parent is a file.
+    #[doc(hidden)]
+    pub fn install(&self, path: &Path, data: Option<&[u8]>) -> io::Result<()> {
+        let install = |tree: &mut FileTree| tree.install(&absolute(path), data);
+        Ok(self.0.with_tree(install)?)
+    }
+
     /// Returns this node's key for a decision, or `None` under [`SimulationModel::V1`],
     /// which does not make it.
     fn key(&self, decision: &str) -> Option<Key> {
@@ -251,6 +272,13 @@ impl SimFile {
     #[must_use]
     pub fn status(&self) -> FileStatus {
         self.files.0.with_tree(|_| FileStatus::from(&self.entry))
+    }
+
+    /// Returns the file's inode number.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn inode(&self) -> u64 {
+        self.entry.inode()
     }
 
     /// Reads up to `len` bytes at offset `at`. Returns no bytes at the end of the file.

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use nix::errno::Errno;
 
+use super::readiness::Readiness;
 use super::variation::Variation;
 
 /// A TCP segment. Offsets count the bytes of a stream from 0, and the end of the stream
@@ -254,6 +255,19 @@ impl Connection {
             Status::Connecting | Status::Accepting => false,
             Status::Open => self.write_ended || room >= Self::UNSENT_MAX / 3,
             Status::Broken => true,
+        }
+    }
+
+    pub(crate) fn readiness(&self) -> Readiness {
+        let read_closed = self.has_ended() || self.is_broken();
+        Readiness {
+            readable: self.is_readable(),
+            writable: self.is_writable(),
+            read_closed,
+            closed: self.is_broken() || read_closed && self.write_ended,
+            has_error: self.error.is_some(),
+            available: self.unread.len(),
+            arrivals: self.received + u64::from(self.has_ended()) + u64::from(self.is_broken()),
         }
     }
 

@@ -16,6 +16,7 @@ use steadfast::runtime::NodeId;
 use super::binding::{Bound, bound_at, has_port, is_in_use, overlap, reported};
 use super::connection::{Connection, Segment, SegmentKind};
 use super::packet::{Destination, EndId, SocketPacket, TcpPacket};
+use super::readiness::Readiness;
 use super::udp::BoundUdp;
 use super::variation::Variation;
 use super::waiters::Waiters;
@@ -60,6 +61,8 @@ struct Listener {
     opening: usize,
     /// Established connections waiting to be accepted.
     ready: VecDeque<EndId>,
+    /// The number of connections that have been established.
+    arrivals: u64,
     waiting: Waiters,
 }
 
@@ -288,6 +291,7 @@ impl<'a> Kernel<'a> {
             backlog: backlog.max(1) as usize,
             opening: 0,
             ready: VecDeque::new(),
+            arrivals: 0,
             waiting: Waiters::default(),
         };
         sockets.listeners.insert((port, ip), listener);
@@ -320,6 +324,26 @@ impl<'a> Kernel<'a> {
                 self.note(id, "accepted");
                 return Some(Ok((id, remote)));
             }
+        }
+    }
+
+    /// Returns a listener's readiness, and registers `waker` for the next connection.
+    pub(super) fn watch_listener(
+        &mut self,
+        host: NodeId,
+        bound: Bound,
+        number: u64,
+        waker: &Waker,
+    ) -> Readiness {
+        let listener = self.state.sockets.host(host).listeners.get_mut(&bound);
+        let Some(listener) = listener.filter(|listener| listener.number == number) else {
+            return Readiness::default();
+        };
+        listener.waiting.add(waker, self.wakers);
+        Readiness {
+            readable: !listener.ready.is_empty(),
+            arrivals: listener.arrivals,
+            ..Readiness::default()
         }
     }
 
@@ -560,6 +584,7 @@ impl<'a> Kernel<'a> {
             listener.opening = listener.opening.saturating_sub(1);
             if opens {
                 listener.ready.push_back(id);
+                listener.arrivals += 1;
                 listener.waiting.wake(self.wakers);
             }
         }

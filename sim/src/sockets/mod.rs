@@ -23,6 +23,7 @@ mod binding;
 mod connection;
 mod kernel;
 mod packet;
+mod readiness;
 mod tcp;
 #[cfg(test)]
 mod tests;
@@ -33,5 +34,7 @@ mod waiters;
 pub use address::{address, lookup, name_host};
 pub(crate) use kernel::{Kernel, Sockets};
 pub(crate) use packet::SocketPacket;
+#[doc(hidden)]
+pub use readiness::Readiness;
 pub use tcp::{PortReservation, TcpListener, TcpStream};
 pub use udp::UdpSocket;

@@ -11,6 +11,7 @@ use steadfast::runtime::Identity;
 use super::binding::Bound;
 use super::kernel::{End, crashed, with_kernel};
 use super::packet::EndId;
+use super::readiness::Readiness;
 use crate::plan::SimulationModel;
 use crate::runtime::SimRuntime;
 
@@ -106,6 +107,15 @@ impl TcpListener {
         };
         let stream = |(end, remote)| (TcpStream::new(&self.runtime, end), remote);
         Poll::Ready(accepted.map(stream))
+    }
+
+    /// Returns the readiness, and registers the task for its next change.
+    #[doc(hidden)]
+    pub fn watch(&self, context: &mut Context<'_>) -> Readiness {
+        let host = self.runtime.node();
+        with_kernel(&self.runtime, |kernel| {
+            kernel.watch_listener(host, self.bound(), self.number, context.waker())
+        })
     }
 
     /// Returns the local address.
@@ -290,6 +300,22 @@ impl TcpStream {
                 end.writers.add(context.waker(), wakers);
             }
             is_ready
+        })
+    }
+
+    /// Returns the readiness, and registers the task for its next change.
+    #[doc(hidden)]
+    pub fn watch(&self, context: &mut Context<'_>) -> Readiness {
+        with_kernel(&self.runtime, |kernel| {
+            let Some(end) = kernel.state.sockets.end(self.end) else {
+                return Readiness::default();
+            };
+            let readiness = end.connection.readiness();
+            end.readers.add(context.waker(), kernel.wakers);
+            if !readiness.writable {
+                end.writers.add(context.waker(), kernel.wakers);
+            }
+            readiness
         })
     }
 

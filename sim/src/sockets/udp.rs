@@ -12,6 +12,7 @@ use steadfast::runtime::{Identity, NodeId};
 use super::binding::{Bound, bound_at, has_port, is_in_use, reported};
 use super::kernel::{HostSockets, Kernel, crashed, with_kernel};
 use super::packet::{Datagram, SocketPacket};
+use super::readiness::Readiness;
 use super::waiters::Waiters;
 use crate::plan::SimulationModel;
 use crate::runtime::SimRuntime;
@@ -27,6 +28,8 @@ pub(super) struct BoundUdp {
     /// The memory used by the queue, as Linux accounts for it.
     len: usize,
     error: Option<Errno>,
+    /// The number of datagrams and errors that have arrived.
+    arrivals: u64,
     pub(super) readers: Waiters,
 }
 
@@ -75,6 +78,7 @@ impl UdpSocket {
                 queue: VecDeque::new(),
                 len: 0,
                 error: None,
+                arrivals: 0,
                 readers: Waiters::default(),
             };
             sockets.udp.insert((port, ip), socket);
@@ -195,6 +199,25 @@ impl UdpSocket {
         } else {
             Poll::Pending
         }
+    }
+
+    /// Returns the readiness, and registers the task for its next change.
+    #[doc(hidden)]
+    pub fn watch(&self, context: &mut Context<'_>) -> Readiness {
+        let readiness = self.with(|kernel, host| {
+            let sockets = kernel.state.sockets.host(host);
+            let socket = sockets.bound_udp(self.bound, self.number)?;
+            socket.readers.add(context.waker(), kernel.wakers);
+            Ok(Readiness {
+                readable: !socket.queue.is_empty(),
+                writable: true,
+                has_error: socket.error.is_some(),
+                available: socket.queue.front().map_or(0, |(_, bytes)| bytes.len()),
+                arrivals: socket.arrivals,
+                ..Readiness::default()
+            })
+        });
+        readiness.unwrap_or_default()
     }
 
     /// Returns the local address.
@@ -326,6 +349,7 @@ impl Kernel<'_> {
             return Err(DropCause::InboxFull);
         }
         socket.len += len;
+        socket.arrivals += 1;
         socket.queue.push_back((shown_from, datagram.bytes));
         socket.readers.wake(self.wakers);
         Ok(())
@@ -341,6 +365,7 @@ impl Kernel<'_> {
             && socket.peer.is_some_and(|(_, peer)| peer == to)
         {
             socket.error = Some(Errno::ECONNREFUSED);
+            socket.arrivals += 1;
             socket.readers.wake(self.wakers);
         }
     }

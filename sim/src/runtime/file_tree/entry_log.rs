@@ -86,7 +86,7 @@ impl EntryLog {
                 let mut paths = change.from.iter().chain(&change.to);
                 paths.any(|(_, changed)| changed.parent() == Some(path))
             }
-            Entry::File(_) => change.to.is_some() && entry.is(&change.entry),
+            Entry::File(..) => change.to.is_some() && entry.is(&change.entry),
         };
         let last = self.pending.iter().rfind(|(_, change)| concerned(change));
         last.map_or(0, |(position, _)| position + 1)

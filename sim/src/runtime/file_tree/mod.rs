@@ -34,13 +34,14 @@ const ROOT: FolderId = 0;
 #[derive(Debug, Clone)]
 pub(super) enum Entry {
     Folder(FolderId),
-    File(Arc<Mutex<FileContent>>),
+    /// The number of the file, in the order of creation, and its contents.
+    File(u64, Arc<Mutex<FileContent>>),
 }
 
 impl Entry {
     fn is(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::File(one), Self::File(other)) => Arc::ptr_eq(one, other),
+            (Self::File(_, one), Self::File(_, other)) => Arc::ptr_eq(one, other),
             _ => false,
         }
     }
@@ -49,7 +50,7 @@ impl Entry {
     pub(super) fn content(&self) -> Result<MutexGuard<'_, FileContent>, Errno> {
         match self {
             Self::Folder(_) => Err(Errno::EISDIR),
-            Self::File(content) => Ok(lock(content)),
+            Self::File(_, content) => Ok(lock(content)),
         }
     }
 
@@ -60,7 +61,15 @@ impl Entry {
     const fn folder(&self) -> Option<FolderId> {
         match self {
             Self::Folder(id) => Some(*id),
-            Self::File(_) => None,
+            Self::File(..) => None,
+        }
+    }
+
+    /// Returns a number that no other entry of the disk has had.
+    pub(super) const fn inode(&self) -> u64 {
+        match self {
+            Self::Folder(id) => 2 * *id + 2,
+            Self::File(number, _) => 2 * *number + 1,
         }
     }
 
@@ -93,6 +102,8 @@ pub(crate) struct FileTree {
     undone: BTreeSet<PathBuf>,
     /// The last ID of a directory or an open file.
     last_id: u64,
+    /// The number of files created.
+    files: u64,
     model: SimulationModel,
 }
 
@@ -104,6 +115,7 @@ impl FileTree {
             background: Background::new(),
             undone: BTreeSet::new(),
             last_id: ROOT,
+            files: 0,
             model: SimulationModel::V1,
         }
     }
@@ -145,7 +157,8 @@ impl FileTree {
             Ok(entry) => entry,
             Err(Errno::ENOENT) if flags.create || flags.create_new => {
                 self.check_parent(path)?;
-                let entry = Entry::File(Arc::new(Mutex::new(FileContent::empty())));
+                self.files += 1;
+                let entry = Entry::File(self.files, Arc::new(Mutex::new(FileContent::empty())));
                 self.change(entry.clone(), None, Some(path));
                 entry
             }
@@ -174,8 +187,8 @@ impl FileTree {
         let mut missing = Vec::new();
         for folder in path.ancestors() {
             match self.names.get(folder) {
-                Some(Entry::File(_)) if folder == path => return Err(Errno::EEXIST),
-                Some(Entry::File(_)) => return Err(Errno::ENOTDIR),
+                Some(Entry::File(..)) if folder == path => return Err(Errno::EEXIST),
+                Some(Entry::File(..)) => return Err(Errno::ENOTDIR),
                 Some(Entry::Folder(_)) => break,
                 None if is_root(folder) => break,
                 None => missing.push(folder),
@@ -183,6 +196,30 @@ impl FileTree {
         }
         for folder in missing.into_iter().rev() {
             self.add_folder(folder);
+        }
+        Ok(())
+    }
+
+    /// Creates a durable file with its parents, or a directory if `data` is `None`. Does
+    /// nothing if the path exists.
+    pub(super) fn install(&mut self, path: &Path, data: Option<&[u8]>) -> Result<(), Errno> {
+        if self.find(path).is_ok() {
+            return Ok(());
+        }
+        let missing = path.ancestors().take_while(|path| self.find(path).is_err());
+        let changed: Vec<&Path> = missing.filter_map(Path::parent).collect();
+        self.create_folders(data.and(path.parent()).unwrap_or(path))?;
+        if let Some(data) = data {
+            let flags = OpenFlags {
+                write: true,
+                create: true,
+                ..OpenFlags::default()
+            };
+            self.open(path, flags)?.content()?.write(None, data);
+        }
+        for path in changed.into_iter().chain([path]) {
+            let entry = self.find(path)?;
+            self.finish_sync(&entry, self.begin_sync(path, &entry));
         }
         Ok(())
     }
@@ -227,7 +264,7 @@ impl FileTree {
         }
         match (self.find(to), moved.is_folder()) {
             (Ok(Entry::Folder(_)), false) => return Err(Errno::EISDIR),
-            (Ok(Entry::File(_)), true) => return Err(Errno::ENOTDIR),
+            (Ok(Entry::File(..)), true) => return Err(Errno::ENOTDIR),
             (Ok(Entry::Folder(_)), true) if below(&self.names, to).next().is_some() => {
                 return Err(Errno::ENOTEMPTY);
             }
