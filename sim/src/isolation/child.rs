@@ -1,4 +1,4 @@
-//! Forked child processes. This is the only file in the workspace with unsafe code.
+//! Forked child processes.
 
 use std::cell::Cell;
 use std::io;
@@ -278,7 +278,7 @@ pub(super) fn exit_now(code: i32) -> ! {
 
 /// Ensures that this child does not outlive its parent.
 #[cfg(target_os = "linux")]
-fn end_with_parent(parent: Pid) {
+pub(super) fn end_with_parent(parent: Pid) {
     let asked = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
     // The parent may have exited before the death signal was set.
     if asked.is_err() || nix::unistd::getppid() != parent {
@@ -288,4 +288,4 @@ fn end_with_parent(parent: Pid) {
 
 /// Other systems have no parent-death signal, so a child of a killed parent finishes its run.
 #[cfg(not(target_os = "linux"))]
-fn end_with_parent(_parent: Pid) {}
+pub(super) fn end_with_parent(_parent: Pid) {}

@@ -27,7 +27,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::child::{ForkError, fork_beside_waiting_main};
+use super::child::{ForkError, end_with_parent, fork_beside_waiting_main};
 use super::frame::{FrameError, FrameReader, read_frame, wait_readable, write_frame};
 use super::isolate::{
     Ending, IsolationError, decode_answer, encode_answer, is_single_threaded, panic_text,
@@ -262,6 +262,8 @@ fn hand_up(frame: &[u8]) -> Result<Infallible, RelayError> {
 /// Requests the outer process's result for the same call. Returns `None` if the inner
 /// process must execute the call itself.
 fn ask_outer(asked: u128) -> Result<Option<Vec<u8>>, RelayError> {
+    // If the outer process is already gone, the exchange below fails.
+    end_with_parent(nix::unistd::getppid());
     let mut outer = outer()?;
     write_frame(&mut outer, &question(asked))?;
     match read_frame(&mut outer, None) {
