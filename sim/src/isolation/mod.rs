@@ -13,21 +13,31 @@
 //! Two things can still differ between runs of one executable: the results of system calls
 //! that bypass the interposed functions, such as a raw `getrandom`, and memory addresses.
 
+mod call_site;
 mod child;
 mod frame;
 mod isolate;
+mod libc_io;
 mod panic_message;
+mod real_io;
 mod relay;
+mod shared_file;
 mod stopwatch;
 #[cfg(test)]
 mod tests;
 
+pub use call_site::call_site;
 pub use child::ForkError;
 pub(crate) use child::{Child, fork, on_lone_thread};
 pub(crate) use frame::{FrameError, FrameReader, read_frame, wait_readable, write_frame};
 pub use isolate::{Ending, IsolationError, is_single_threaded, isolate, on_fresh_thread};
 pub(crate) use isolate::{STACK_BYTES, isolate_watched};
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+pub use libc_io::replace_getaddrinfo;
 pub(crate) use panic_message::keep_panic_message;
+pub use real_io::warn_once;
+pub(crate) use real_io::{Monitor, RealIo};
 pub use relay::{OTHER_ENVIRONMENT, RelayError, Separation, relay};
 pub(crate) use relay::{relay_asked, test_name, with_environment};
+pub(crate) use shared_file::shared_file;
 pub use stopwatch::Stopwatch;

@@ -12,7 +12,7 @@ use super::failure::{Failure, describe};
 use super::kept::{Kept, run_kept};
 use super::stored_plan::StoredPlan;
 use super::summary::Summary;
-use crate::isolation::Separation;
+use crate::isolation::{Monitor, Separation};
 use crate::outcome::Outcome;
 use crate::run::{Quiet, catch};
 use crate::scenario::Scenario;
@@ -31,6 +31,7 @@ pub(super) struct Runs {
     /// The time limit for shrinking a failed run.
     pub(super) shrink: Duration,
     pub(super) tally: Option<Arc<Tally>>,
+    pub(super) monitor: Arc<Monitor>,
     pub(super) names: super::command::Names,
     /// A report line that maps node names to programs.
     pub(super) machines: Option<String>,
@@ -82,6 +83,7 @@ impl Runs {
         if let Some(tally) = &self.tally {
             summary.answered = tally.sums();
         }
+        summary.run_warnings = self.monitor.warnings();
         Ok(Ended::Passed(summary))
     }
 
@@ -141,13 +143,17 @@ impl Runs {
     }
 
     fn failure(&self, planned: PlannedRun, seed: Option<u64>, watchdog: Watchdog) -> Failure<'_> {
+        let warnings = self.monitor.warnings();
+        let warnings = warnings.iter().filter_map(|text| text.lines().next());
+        let warnings = warnings.map(|line| format!("warning: {line}"));
+        let remarks = self.machines.iter().cloned().chain(warnings);
         Failure {
             scenario: &*self.scenario,
             planned,
             original: None,
             command: self.names.command(seed),
             names: &self.names,
-            remarks: self.machines.iter().cloned().collect(),
+            remarks: remarks.collect(),
             shrink: self.shrink,
             watchdog,
         }

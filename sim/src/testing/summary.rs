@@ -25,6 +25,8 @@ pub(super) struct Summary {
     pub(super) answered: Answered,
     /// Warnings about kept failures that may no longer test their bugs.
     pub(super) warnings: Vec<String>,
+    /// Warnings from inside the runs, which hold even for a single run.
+    pub(super) run_warnings: Vec<String>,
 }
 
 impl Summary {
@@ -59,6 +61,9 @@ impl Summary {
         }
         for doubt in self.doubts().iter().filter(|_| judged) {
             warn(doubt);
+        }
+        for warning in &self.run_warnings {
+            warn(&format!("{}: {warning}", self.name));
         }
     }
 

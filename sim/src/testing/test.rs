@@ -22,7 +22,7 @@ use super::stored_plan::{self, StoredPlan};
 use super::systems::{Service, start};
 use crate::check::Checker;
 use crate::fault::{Episode, Swarm};
-use crate::isolation::relay_asked;
+use crate::isolation::{Monitor, RealIo, relay_asked};
 use crate::outcome::Outcome;
 use crate::plan::{Plan, SimulationModel};
 use crate::runtime::SimRuntime;
@@ -81,6 +81,7 @@ pub struct Test {
     limit: Duration,
     shown: Options,
     stable: Option<StableTrace>,
+    real_io: RealIo,
 }
 
 /// Creates a simulated test with 3 nodes, seeds 0 to 99, no faults and the standard
@@ -142,6 +143,7 @@ pub fn test(name: &'static str) -> Test {
         limit: WATCHDOG,
         shown: Options::STORY,
         stable: None,
+        real_io: RealIo::default(),
     }
 }
 
@@ -363,6 +365,23 @@ impl Test {
         self
     }
 
+    /// Fails the run if a node uses the real network or disk, for example through
+    /// `std::fs`, `std::net` or a library that opens its own sockets. The call fails with
+    /// `EPERM` before it has any effect. By default, the test passes with a warning.
+    ///
+    /// Such calls are detected on Linux with glibc, if they go through the C library.
+    pub const fn deny_real_io(mut self) -> Self {
+        self.real_io = RealIo::Deny;
+        self
+    }
+
+    /// Turns off the warning about nodes that use the real network or disk. See
+    /// [`deny_real_io`](Self::deny_real_io).
+    pub const fn allow_real_io(mut self) -> Self {
+        self.real_io = RealIo::Allow;
+        self
+    }
+
     /// Sets the number of parallel runs. Defaults to the number of CPUs. The result does
     /// not depend on it.
     pub fn jobs(mut self, jobs: usize) -> Self {
@@ -529,6 +548,7 @@ impl Test {
     }
 
     fn into_runs(self, names: Names, stored: Vec<StoredPlan>, seeds: Option<Seeds>) -> Runs {
+        let monitor = Monitor::new(self.real_io);
         Runs {
             stored,
             seeds,
@@ -538,7 +558,8 @@ impl Test {
             tally: self.tally.clone(),
             names,
             machines: self.programs.machines(),
-            scenario: self.into_scenario(),
+            scenario: self.into_scenario(monitor.clone()),
+            monitor,
         }
     }
 
@@ -609,7 +630,8 @@ impl Test {
         self.services.is_snapshot = true;
         let (limit, shown, stable) = (self.limit, self.shown, self.stable.clone());
         let command = Names::of(self.place).command(Some(seed));
-        let scenario = self.into_scenario();
+        let monitor = Monitor::new(self.real_io);
+        let scenario = self.into_scenario(monitor);
         let model = match stable {
             Some(_) => SimulationModel::default(),
             None => exact_snapshot_model(&*scenario, seed),
@@ -636,7 +658,7 @@ impl Test {
         }
     }
 
-    fn into_scenario(self) -> Arc<dyn Scenario> {
+    fn into_scenario(self, monitor: Arc<Monitor>) -> Arc<dyn Scenario> {
         let (nodes, duration) = (self.node_count(), self.duration);
         let (hosts, start) = (self.programs.nodes(), self.programs.starter());
         let (faults, swarm, operations) = (self.faults, self.swarm, self.operations);
@@ -662,6 +684,7 @@ impl Test {
         let install = self.services.installer(self.programs.host_names(), nodes);
         let scenario = self.scenario.plan(plan).nodes_min(hosts.max(1));
         let prepare = move |runtime: &SimRuntime| {
+            monitor.install();
             install(runtime);
             start(runtime)
         };

@@ -3,13 +3,12 @@
 //! Each run has its own process and returns only a report, which has no field for these
 //! counts. Each run therefore appends a line to a shared, unlinked file.
 
-use std::env::temp_dir;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{Read as _, Seek as _, Write as _};
-use std::process;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use serde::{Deserialize, Serialize};
+
+use crate::isolation::shared_file;
 
 /// The maximum length of a stored error, in characters.
 const ERROR_MAX: usize = 200;
@@ -39,14 +38,7 @@ pub(in crate::testing) struct Tally(File);
 impl Tally {
     /// Creates an empty tally, or returns `None` if the file cannot be created.
     pub(super) fn new() -> Option<Self> {
-        static NUMBER: AtomicU64 = AtomicU64::new(0);
-        let number = NUMBER.fetch_add(1, Ordering::Relaxed);
-        let path = temp_dir().join(format!("steadfast-tally-{}-{number}", process::id()));
-        let mut options = File::options();
-        let file = options.read(true).append(true).create_new(true).open(&path);
-        let file = file.ok()?;
-        fs::remove_file(&path).ok()?;
-        Some(Self(file))
+        shared_file().map(Self)
     }
 
     /// Adds the counts of one run.
