@@ -1,0 +1,5 @@
+//! Usage: `payments ledger` or `payments gateway [--stable-keys]`.
+
+fn main() -> std::io::Result<()> {
+    payments::run()
+}

@@ -1,0 +1,83 @@
+//! Runs unmodified programs in the Steadfast simulator.
+//!
+//! A *process host* is a simulated machine whose program is an operating-system process. The
+//! simulator intercepts its system calls, serves them from the simulated network, disk and
+//! clocks, and runs its threads one at a time. The program keeps its dependencies: real tokio,
+//! reqwest, `std::thread`, `std::fs` and C libraries.
+//!
+//! ```no_run
+//! use steadfast_host::{Process, ProcessHosts as _};
+//! use steadfast_sim::fault::{FaultKind, Swarm};
+//!
+//! # fn server_main() {}
+//! # fn client_main() {}
+//! steadfast_sim::test("orders")
+//!     .process_host("server", Process::new(server_main).args(["--port", "80"]))
+//!     .process_client("client", Process::new(client_main).env("URL", "http://server"))
+//!     .swarm(Swarm::of(FaultKind::NODES))
+//!     .run_programs();
+//! ```
+//!
+//! Process hosts need x86-64 Linux with glibc. Elsewhere this crate compiles, and a test that
+//! adds a process fails. The manual page `docs/process-hosts.md` lists the tested libraries
+//! and the limits.
+
+#[cfg(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu"))]
+#[path = "linux/mod.rs"]
+mod platform;
+#[cfg(not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")))]
+#[path = "unsupported.rs"]
+mod platform;
+mod process;
+
+use std::sync::Arc;
+
+use steadfast_sim::Test;
+
+pub use process::Process;
+
+/// Adds operating-system processes to a simulated [`Test`].
+///
+/// A panic on any thread of a process fails the run. With [`Test::ignore_lost_panics`], only a
+/// panic that ends `main` does. An unsupported system call always fails the run.
+pub trait ProcessHosts {
+    /// Adds a host that starts `process` each time it boots. It is numbered, named and
+    /// restarted like a [`Test::host`], and an exit code other than 0 counts as its error.
+    ///
+    /// A crash kills the process with `SIGKILL`. At the end of the run, it receives `SIGTERM`
+    /// if it has a handler for it, or else `SIGINT` if it has a handler for that, and must
+    /// then exit.
+    ///
+    /// # Panics
+    ///
+    /// Panics on a platform other than x86-64 Linux with glibc.
+    fn process_host(self, name: &'static str, process: Process) -> Test;
+
+    /// Adds a client that runs `process` once, like a [`Test::client`]. An exit code other
+    /// than 0 fails the run.
+    ///
+    /// # Panics
+    ///
+    /// Panics on a platform other than x86-64 Linux with glibc.
+    fn process_client(self, name: &'static str, process: Process) -> Test;
+}
+
+impl ProcessHosts for Test {
+    #[track_caller]
+    fn process_host(self, name: &'static str, process: Process) -> Test {
+        platform::check();
+        let process = Arc::new(process);
+        self.host(name, move || platform::run(name, process.clone()))
+    }
+
+    #[track_caller]
+    fn process_client(self, name: &'static str, process: Process) -> Test {
+        platform::check();
+        let process = Arc::new(process);
+        self.client(name, move || platform::run(name, process.clone()))
+    }
+}
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../docs/process-hosts.md")]
+struct Manual;

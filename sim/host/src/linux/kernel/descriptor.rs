@@ -1,0 +1,297 @@
+//! File descriptors and the open files that they refer to.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
+
+use nix::errno::Errno;
+use nix::libc;
+
+use super::call::{Call, NOW, Outcome, fail, unsupported};
+use super::device::Device;
+use super::epoll::Epoll;
+use super::file::File;
+use super::pipe::{Counter, Pipe};
+use super::socket::Socket;
+use super::time::Timer;
+use super::{Kernel, locks};
+
+/// The limit on the descriptors of a process.
+pub(super) const DESCRIPTORS_MAX: i32 = 65_536;
+
+/// The flags of `open` that stay with the open file.
+const STATUS_FLAGS: i32 = libc::O_ACCMODE | libc::O_APPEND | libc::O_NONBLOCK | libc::O_SYNC;
+
+/// Something that a descriptor can refer to.
+pub(super) enum Object {
+    Device(Device),
+    File(File),
+    Socket(Socket),
+    Pipe(Pipe),
+    Counter(Counter),
+    Timer(Timer),
+    Epoll(Epoll),
+}
+
+/// The readiness of an open file.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Events {
+    /// The `EPOLL*` bits, which equal those of `poll`.
+    pub(super) mask: i32,
+    /// Counters that change with every input or output event. They are the edges for `EPOLLET`.
+    pub(super) input: u64,
+    pub(super) output: u64,
+}
+
+impl Events {
+    pub(super) const fn new(input: u64, output: u64) -> Self {
+        let mask = 0;
+        Self {
+            mask,
+            input,
+            output,
+        }
+    }
+
+    pub(super) const fn with(mut self, bits: i32, are_set: bool) -> Self {
+        self.mask |= if are_set { bits } else { 0 };
+        self
+    }
+}
+
+/// The tasks to wake when a thread changes an open file of its own process.
+#[derive(Default)]
+pub(super) struct Pollers(RefCell<Vec<Waker>>);
+
+impl Pollers {
+    pub(super) fn add(&self, waker: &Waker) {
+        let mut wakers = self.0.borrow_mut();
+        if !wakers.iter().any(|known| known.will_wake(waker)) {
+            wakers.push(waker.clone());
+        }
+    }
+
+    pub(super) fn wake(&self) {
+        self.0.take().into_iter().for_each(Waker::wake);
+    }
+}
+
+/// An open file. Duplicates of a descriptor share it.
+pub(super) struct Description {
+    pub(super) object: Object,
+    flags: Cell<i32>,
+    /// The number of threads that have [entered](Self::enter) it, and whether more are waiting.
+    users: Cell<u32>,
+    is_contended: Cell<bool>,
+    pollers: Rc<Pollers>,
+}
+
+impl Description {
+    pub(super) fn new(object: Object, flags: i32, pollers: &Rc<Pollers>) -> Rc<Self> {
+        Rc::new(Self {
+            object,
+            flags: Cell::new(flags & STATUS_FLAGS),
+            users: Cell::new(0),
+            is_contended: Cell::new(false),
+            pollers: pollers.clone(),
+        })
+    }
+
+    pub(super) fn has(&self, flags: i32) -> bool {
+        self.flags.get() & flags != 0
+    }
+
+    pub(super) fn is_readable(&self) -> bool {
+        self.flags.get() & libc::O_ACCMODE != libc::O_WRONLY
+    }
+
+    pub(super) fn is_writable(&self) -> bool {
+        self.has(libc::O_ACCMODE)
+    }
+
+    /// Returns the deadline of an I/O call with the flags of `recv` and a timeout `option`.
+    pub(super) fn deadline(&self, kernel: &Kernel, flags: i32, option: i32) -> Option<u64> {
+        if self.has(libc::O_NONBLOCK) || flags & libc::MSG_DONTWAIT != 0 {
+            return Some(NOW);
+        }
+        let Object::Socket(socket) = &self.object else {
+            return None;
+        };
+        Some(super::time::after(kernel, socket.options.timeout(option)?))
+    }
+
+    /// Returns the readiness. If the caller is among the [`Pollers`], it is woken by the next change.
+    pub(super) fn watch(&self, kernel: &Kernel, context: &mut Context<'_>) -> Events {
+        match &self.object {
+            Object::Device(_) | Object::File(_) => {
+                Events::new(0, 0).with(libc::EPOLLIN | libc::EPOLLOUT, true)
+            }
+            Object::Socket(socket) => socket.watch(context),
+            Object::Pipe(pipe) => pipe.events(),
+            Object::Counter(counter) => counter.events(),
+            Object::Timer(timer) => timer.watch(kernel, context),
+            Object::Epoll(epoll) => epoll.watch(kernel, context),
+        }
+    }
+
+    /// Waits until fewer than `limit` threads hold a guard of this file, and returns one.
+    pub(super) async fn enter(&self, limit: u32) -> Entered<'_> {
+        poll_fn(|context| {
+            if self.users.get() < limit {
+                return Poll::Ready(());
+            }
+            self.is_contended.set(true);
+            self.pollers.add(context.waker());
+            Poll::Pending
+        })
+        .await;
+        self.users.update(|users| users + 1);
+        Entered(self)
+    }
+
+    fn set(&self, flag: i32, is_on: bool) {
+        self.flags
+            .update(|flags| if is_on { flags | flag } else { flags & !flag });
+    }
+}
+
+impl Drop for Description {
+    fn drop(&mut self) {
+        self.pollers.wake();
+    }
+}
+
+/// The guard of [`Description::enter`].
+pub(super) struct Entered<'a>(&'a Description);
+
+impl Drop for Entered<'_> {
+    fn drop(&mut self) {
+        self.0.users.update(|users| users - 1);
+        if self.0.is_contended.take() {
+            self.0.pollers.wake();
+        }
+    }
+}
+
+/// The descriptor table of a process, with the `FD_CLOEXEC` flag of each entry.
+#[derive(Default)]
+pub(super) struct Descriptors(BTreeMap<i32, (Rc<Description>, bool)>);
+
+impl Descriptors {
+    /// Creates a table with standard input, output and error.
+    pub(super) fn standard(pollers: &Rc<Pollers>) -> Self {
+        let devices = [Device::Null, Device::Output, Device::Errors];
+        let open = |device| {
+            (
+                Description::new(Object::Device(device), libc::O_RDWR, pollers),
+                false,
+            )
+        };
+        Self((0..).zip(devices.map(open)).collect())
+    }
+
+    pub(super) fn get(&self, descriptor: i32) -> nix::Result<Rc<Description>> {
+        Ok(self.0.get(&descriptor).ok_or(Errno::EBADF)?.0.clone())
+    }
+
+    /// Assigns the first free descriptor from `lowest`. `flags` may contain `O_CLOEXEC`.
+    pub(super) fn add(
+        &mut self,
+        open: Rc<Description>,
+        flags: i32,
+        lowest: i32,
+    ) -> nix::Result<i32> {
+        let taken = self.0.range(lowest..).zip(lowest..);
+        let free = lowest + taken.take_while(|((used, _), next)| *used == next).count() as i32;
+        if free >= DESCRIPTORS_MAX {
+            return Err(Errno::EMFILE);
+        }
+        self.0.insert(free, (open, flags & libc::O_CLOEXEC != 0));
+        Ok(free)
+    }
+}
+
+pub(super) fn close(call: Call<'_>, descriptor: i32) -> Outcome {
+    let closed = call.kernel.descriptors.borrow_mut().0.remove(&descriptor);
+    if let Object::File(file) = &closed.ok_or(Errno::EBADF)?.0.object {
+        call.kernel.locks.release_file(file.inode());
+    }
+    Ok(0)
+}
+
+pub(super) fn duplicate(call: Call<'_>, descriptor: i32, flags: i32, lowest: i32) -> Outcome {
+    let description = call.description(descriptor)?;
+    if !(0..DESCRIPTORS_MAX).contains(&lowest) {
+        return fail(Errno::EINVAL);
+    }
+    let mut descriptors = call.kernel.descriptors.borrow_mut();
+    Ok(descriptors.add(description, flags, lowest)?.into())
+}
+
+pub(super) fn duplicate_to(call: Call<'_>, descriptor: i32, new: i32, flags: i32) -> Outcome {
+    call.description(descriptor)?;
+    if new == descriptor {
+        return Ok(new.into());
+    }
+    if call.description(new).is_ok() {
+        close(call, new)?;
+    }
+    duplicate(call, descriptor, flags, new)
+}
+
+/// Returns the `FD_CLOEXEC` flag, after setting it to `new`.
+fn close_on_exec(call: Call<'_>, descriptor: i32, new: Option<bool>) -> Outcome {
+    let mut descriptors = call.kernel.descriptors.borrow_mut();
+    let (_, flag) = descriptors.0.get_mut(&descriptor).ok_or(Errno::EBADF)?;
+    *flag = new.unwrap_or(*flag);
+    Ok((*flag).into())
+}
+
+pub(super) async fn fcntl(call: Call<'_>, descriptor: i32, command: i32, argument: u64) -> Outcome {
+    let (description, value) = (call.description(descriptor)?, argument as i32);
+    match command {
+        libc::F_DUPFD => duplicate(call, descriptor, 0, value),
+        libc::F_DUPFD_CLOEXEC => duplicate(call, descriptor, libc::O_CLOEXEC, value),
+        libc::F_GETFD => close_on_exec(call, descriptor, None),
+        libc::F_SETFD => close_on_exec(call, descriptor, Some(value & 1 != 0)).and(Ok(0)),
+        libc::F_GETFL => Ok(description.flags.get().into()),
+        libc::F_SETFL if description.has(libc::O_APPEND) != (value & libc::O_APPEND != 0) => {
+            unsupported("changing `O_APPEND`")
+        }
+        libc::F_SETFL => {
+            description.set(libc::O_NONBLOCK, value & libc::O_NONBLOCK != 0);
+            Ok(0)
+        }
+        libc::F_GETLK..=libc::F_SETLKW | libc::F_OFD_GETLK..=libc::F_OFD_SETLKW => {
+            locks::record_lock(call, &description, command, argument).await
+        }
+        _ => unsupported(format!("command {command}")),
+    }
+}
+
+pub(super) fn ioctl(call: Call<'_>, descriptor: i32, request: u64, address: u64) -> Outcome {
+    let description = call.description(descriptor)?;
+    match request & u64::from(u32::MAX) {
+        libc::FIONBIO => description.set(libc::O_NONBLOCK, call.memory.int(address)? != 0),
+        libc::FIOCLEX => drop(close_on_exec(call, descriptor, Some(true))),
+        libc::FIONCLEX => drop(close_on_exec(call, descriptor, Some(false))),
+        libc::FIONREAD => {
+            let available = match &description.object {
+                Object::Socket(socket) => socket.available(),
+                Object::Pipe(pipe) => pipe.available(),
+                Object::File(file) => file.len().saturating_sub(file.offset()) as usize,
+                Object::Device(_) | Object::Counter(_) | Object::Timer(_) | Object::Epoll(_) => {
+                    return fail(Errno::ENOTTY);
+                }
+            };
+            call.memory
+                .write(address, &(available as i32).to_ne_bytes())?;
+        }
+        libc::TCGETS | libc::TCGETS2 | libc::TIOCGWINSZ => return fail(Errno::ENOTTY),
+        libc::FICLONE => return fail(Errno::EOPNOTSUPP),
+        request => return unsupported(format!("request {request:#x}")),
+    }
+    Ok(0)
+}

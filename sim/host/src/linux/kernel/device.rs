@@ -1,0 +1,125 @@
+//! Standard output and error, which become notes in the trace, and the files in `/dev`.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::path::Path;
+
+use super::Kernel;
+
+/// The length at which a line of output is split, in bytes.
+const LINE_MAX: usize = 1_000;
+
+/// The number of lines of standard error that are part of a program's error.
+const ERROR_LINES: usize = 3;
+
+/// The maximum number of bytes that one read of a device returns.
+const READ_MAX: usize = 1 << 20;
+
+/// A character device.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Device {
+    Null,
+    Zero,
+    Random,
+    Output,
+    Errors,
+}
+
+impl Device {
+    pub(super) fn at(path: &Path) -> Option<Self> {
+        Some(match path.strip_prefix("/dev").ok()?.to_str()? {
+            "null" | "stdin" => Self::Null,
+            "zero" => Self::Zero,
+            "random" | "urandom" => Self::Random,
+            "stdout" => Self::Output,
+            "stderr" => Self::Errors,
+            _ => return None,
+        })
+    }
+
+    pub(super) fn read(self, kernel: &Kernel, len: usize) -> Vec<u8> {
+        let len = len.min(READ_MAX);
+        match self {
+            Self::Null | Self::Output | Self::Errors => Vec::new(),
+            Self::Zero => vec![0; len],
+            Self::Random => {
+                let mut random = kernel.random.borrow_mut();
+                let words = std::iter::repeat_with(|| random.next_u64().to_le_bytes());
+                words.flatten().take(len).collect()
+            }
+        }
+    }
+
+    pub(super) fn write(self, kernel: &Kernel, bytes: &[u8]) {
+        match self {
+            Self::Null | Self::Zero | Self::Random => {}
+            Self::Output => kernel.console.write(kernel, false, bytes),
+            Self::Errors => kernel.console.write(kernel, true, bytes),
+        }
+    }
+}
+
+/// The output of a process.
+#[derive(Default)]
+pub(super) struct Console {
+    /// The unfinished lines of standard output and standard error.
+    lines: [RefCell<Vec<u8>>; 2],
+    last_errors: RefCell<VecDeque<String>>,
+}
+
+impl Console {
+    /// Records a note of the process in the trace.
+    pub(super) fn note(&self, kernel: &Kernel, text: &str) {
+        kernel
+            .runtime
+            .note(format!("[{}] {}", kernel.name, printable(text)));
+    }
+
+    /// Records the unfinished lines.
+    pub(super) fn flush(&self, kernel: &Kernel) {
+        self.write(kernel, false, b"\n");
+        self.write(kernel, true, b"\n");
+    }
+
+    /// Appends the last lines of standard error to the description of an exit.
+    pub(super) fn with_last_errors(&self, exit: String) -> String {
+        let lines = self.last_errors.borrow();
+        lines
+            .iter()
+            .fold(exit, |text, line| format!("{text}; {line}"))
+    }
+
+    fn write(&self, kernel: &Kernel, is_error: bool, bytes: &[u8]) {
+        let mut line = self.lines[usize::from(is_error)].borrow_mut();
+        for byte in bytes {
+            line.extend((*byte != b'\n').then_some(byte));
+            if (*byte != b'\n' && line.len() < LINE_MAX) || line.is_empty() {
+                continue;
+            }
+            let text = printable(&String::from_utf8_lossy(&line));
+            line.clear();
+            self.note(kernel, &text);
+            if is_error {
+                let mut lines = self.last_errors.borrow_mut();
+                lines.push_back(text);
+                if lines.len() > ERROR_LINES {
+                    lines.pop_front();
+                }
+            }
+        }
+    }
+}
+
+/// Removes colors, and replaces other control characters with spaces.
+fn printable(text: &str) -> String {
+    let mut parts = text.split("\x1b[");
+    let first = parts.next();
+    let after_color = parts.map(|part| {
+        let rest = part.trim_start_matches(|it: char| it.is_ascii_digit() || it == ';');
+        rest.strip_prefix('m').unwrap_or(part)
+    });
+    let characters = first.into_iter().chain(after_color).flat_map(str::chars);
+    characters
+        .map(|it| if it.is_control() { ' ' } else { it })
+        .collect()
+}

@@ -1,0 +1,204 @@
+//! Waiting for several descriptors: `epoll` and `poll`.
+
+use std::cell::RefCell;
+use std::rc::{Rc, Weak};
+use std::task::Context;
+
+use nix::errno::Errno;
+use nix::libc::{self, EPOLLERR, EPOLLHUP, EPOLLOUT};
+
+use super::Kernel;
+use super::call::{Call, Failure, Outcome, fail, unsupported};
+use super::descriptor::{DESCRIPTORS_MAX, Description, Events, Object};
+use crate::platform::memory::field;
+
+/// An `epoll` instance. Its interests are in the order in which they are next reported.
+#[derive(Default)]
+pub(super) struct Epoll(RefCell<Vec<Interest>>);
+
+struct Interest {
+    descriptor: i32,
+    /// The interest ends when the last duplicate of the descriptor is closed.
+    description: Weak<Description>,
+    /// The requested events and flags, or `None` after a report with `EPOLLONESHOT`.
+    wanted: Option<i32>,
+    data: [u8; 8],
+    /// The input and output counters at the last check, if that direction was ready.
+    seen: Edges,
+}
+
+type Edges = [Option<u64>; 2];
+
+impl Interest {
+    /// Returns the events to report, which may be none, and the new value of `seen`.
+    fn check(&self, kernel: &Kernel, context: &mut Context<'_>) -> (i32, Edges) {
+        let (Some(description), Some(wanted)) = (self.description.upgrade(), self.wanted) else {
+            return (0, self.seen);
+        };
+        let events = description.watch(kernel, context);
+        let mask = events.mask & (wanted | EPOLLERR | EPOLLHUP);
+        let edges = [
+            (mask & !EPOLLOUT != 0).then_some(events.input),
+            (mask & EPOLLOUT != 0).then_some(events.output),
+        ];
+        let is_new = edges
+            .iter()
+            .zip(self.seen)
+            .any(|(now, seen)| now.is_some() && *now != seen);
+        let is_reported = is_new || wanted & libc::EPOLLET == 0;
+        (if is_reported { mask } else { 0 }, edges)
+    }
+}
+
+impl Epoll {
+    /// Returns the readiness of the instance itself, without consuming events.
+    pub(super) fn watch(&self, kernel: &Kernel, context: &mut Context<'_>) -> Events {
+        let mut events = Events::new(0, 0);
+        // The borrow fails if the instance is part of a cycle.
+        for interest in self.0.try_borrow_mut().iter().flat_map(|it| it.iter()) {
+            let (mask, edges) = interest.check(kernel, context);
+            events = events.with(libc::EPOLLIN, mask != 0);
+            events.input += edges.iter().flatten().sum::<u64>();
+        }
+        events
+    }
+
+    /// Takes up to `max` events, as an array of `epoll_event`.
+    fn take(&self, kernel: &Kernel, context: &mut Context<'_>, max: usize) -> Vec<u8> {
+        let mut interests = self.0.borrow_mut();
+        interests.retain(|interest| interest.description.strong_count() > 0);
+        let (mut events, mut checked) = (Vec::new(), 0);
+        for interest in interests.iter_mut() {
+            if events.len() == max * size_of::<libc::epoll_event>() {
+                break;
+            }
+            let mask;
+            (mask, interest.seen) = interest.check(kernel, context);
+            if mask != 0 {
+                events.extend(mask.to_ne_bytes().into_iter().chain(interest.data));
+                interest
+                    .wanted
+                    .take_if(|wanted| *wanted & libc::EPOLLONESHOT != 0);
+            }
+            checked += 1;
+        }
+        interests.rotate_left(checked);
+        events
+    }
+}
+
+pub(super) fn create(call: Call<'_>, flags: i32) -> Outcome {
+    call.open(Object::Epoll(Epoll::default()), flags | libc::O_RDWR)
+}
+
+pub(super) fn control(
+    call: Call<'_>,
+    epoll: i32,
+    operation: i32,
+    descriptor: i32,
+    event: u64,
+) -> Outcome {
+    let (instance, target) = (call.description(epoll)?, call.description(descriptor)?);
+    let (Object::Epoll(epoll), false) = (&instance.object, Rc::ptr_eq(&instance, &target)) else {
+        return fail(Errno::EINVAL);
+    };
+    if matches!(target.object, Object::File(_) | Object::Device(_)) {
+        return fail(Errno::EPERM);
+    }
+    let (mut interests, description) = (epoll.0.borrow_mut(), Rc::downgrade(&target));
+    let is_same =
+        |it: &Interest| it.descriptor == descriptor && it.description.ptr_eq(&description);
+    let known = interests.iter().position(is_same);
+    let new = || {
+        let event = call.memory.read(event, size_of::<libc::epoll_event>())?;
+        nix::Result::Ok(Interest {
+            descriptor,
+            description: description.clone(),
+            wanted: Some(i32::from_ne_bytes(field(&event, 0))),
+            data: field(&event, 4),
+            seen: [None; 2],
+        })
+    };
+    match (operation, known) {
+        (libc::EPOLL_CTL_ADD, None) => interests.push(new()?),
+        (libc::EPOLL_CTL_MOD, Some(index)) => interests[index] = new()?,
+        (libc::EPOLL_CTL_DEL, Some(index)) => drop(interests.remove(index)),
+        (libc::EPOLL_CTL_ADD, Some(_)) => return fail(Errno::EEXIST),
+        (libc::EPOLL_CTL_MOD | libc::EPOLL_CTL_DEL, None) => return fail(Errno::ENOENT),
+        _ => return fail(Errno::EINVAL),
+    }
+    call.kernel.pollers.wake();
+    Ok(0)
+}
+
+pub(super) async fn wait(call: Call<'_>, arguments: [u64; 6], deadline: Option<u64>) -> Outcome {
+    let [epoll, address, max, ..] = arguments;
+    let instance = call.description(epoll as i32)?;
+    let (Object::Epoll(epoll), max @ 1..) = (&instance.object, max as i32) else {
+        return fail(Errno::EINVAL);
+    };
+    let take = |context: &mut Context<'_>| {
+        Some(epoll.take(call.kernel, context, max as usize)).filter(|events| !events.is_empty())
+    };
+    let events = call.wait_for_files(deadline, take).await;
+    let events = events.map_err(never_restarted)?.unwrap_or_default();
+    call.memory.write(address, &events)?;
+    Ok((events.len() / size_of::<libc::epoll_event>()) as i64)
+}
+
+pub(super) async fn poll(
+    call: Call<'_>,
+    address: u64,
+    count: u64,
+    deadline: Option<u64>,
+) -> Outcome {
+    const ENTRY: usize = size_of::<libc::pollfd>();
+    if count > DESCRIPTORS_MAX as u64 {
+        return fail(Errno::EINVAL);
+    }
+    let mut entries = call.memory.read(address, count as usize * ENTRY)?;
+    let check = |context: &mut Context<'_>| {
+        let mut ready = 0;
+        for entry in entries.chunks_exact_mut(ENTRY) {
+            let descriptor = i32::from_ne_bytes(field(entry, 0));
+            let wanted = i32::from(u16::from_ne_bytes(field(entry, 4))) | EPOLLERR | EPOLLHUP;
+            let found = match call.description(descriptor) {
+                Ok(description) => with_aliases(description.watch(call.kernel, context)) & wanted,
+                Err(_) if descriptor < 0 => 0,
+                Err(_) => libc::POLLNVAL.into(),
+            };
+            entry[6..].copy_from_slice(&(found as u16).to_ne_bytes());
+            ready += i64::from(found != 0);
+        }
+        (ready > 0).then_some(ready)
+    };
+    let ready = call
+        .wait_for_files(deadline, check)
+        .await
+        .map_err(never_restarted)?;
+    call.memory.write(address, &entries)?;
+    Ok(ready.unwrap_or(0))
+}
+
+/// Rejects the signal mask of `ppoll` and `epoll_pwait`.
+pub(super) fn without_mask(mask: u64) -> Outcome<()> {
+    match mask {
+        0 => Ok(()),
+        _ => unsupported("a signal mask for the wait"),
+    }
+}
+
+/// Returns the mask with `POLLRDNORM` and `POLLWRNORM`.
+const fn with_aliases(events: Events) -> i32 {
+    let events = events.with(libc::EPOLLRDNORM, events.mask & libc::EPOLLIN != 0);
+    events
+        .with(libc::EPOLLWRNORM, events.mask & EPOLLOUT != 0)
+        .mask
+}
+
+fn never_restarted(failure: Failure) -> Failure {
+    if matches!(failure, Failure::Restartable) {
+        return Errno::EINTR.into();
+    }
+    failure
+}

@@ -1,0 +1,108 @@
+//! Socket options.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+use nix::errno::Errno;
+use nix::libc::{self, IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET};
+
+use super::address::write_sized;
+use super::call::{Call, Outcome, fail, unsupported};
+use super::descriptor::Object;
+use super::socket::{Protocol, Socket};
+use crate::platform::memory::field;
+
+/// The level and the name of an option.
+type Name = (i32, i32);
+
+/// The options that have been set on a socket. Only `SO_REUSEADDR`, `SO_KEEPALIVE`, `SO_LINGER`
+/// and the timeouts have an effect; the others can be read back.
+#[derive(Default, Clone)]
+pub(super) struct Options(RefCell<BTreeMap<Name, Vec<u8>>>);
+
+impl Options {
+    pub(super) fn is_on(&self, option: i32) -> bool {
+        let options = self.0.borrow();
+        options
+            .get(&(SOL_SOCKET, option))
+            .is_some_and(|value| value[..4] != [0; 4])
+    }
+
+    /// Returns whether `SO_LINGER` is on with a time of zero.
+    pub(super) fn resets_on_close(&self) -> bool {
+        let name = (SOL_SOCKET, libc::SO_LINGER);
+        self.is_on(libc::SO_LINGER) && self.0.borrow()[&name][4..] == [0; 4]
+    }
+
+    /// Returns `SO_RCVTIMEO` or `SO_SNDTIMEO` in nanoseconds.
+    pub(super) fn timeout(&self, option: i32) -> Option<u64> {
+        let options = self.0.borrow();
+        let value = options.get(&(SOL_SOCKET, option))?;
+        let [seconds, micros] = [0, 8].map(|offset| u64::from_ne_bytes(field(value, offset)));
+        let micros = seconds.saturating_mul(1_000_000).saturating_add(micros);
+        (micros > 0).then(|| micros.saturating_mul(1_000))
+    }
+}
+
+/// Returns the initial value of an option that can be set.
+fn initial(name: Name) -> Outcome<Vec<u8>> {
+    let number: i32 = match name {
+        (SOL_SOCKET, libc::SO_RCVTIMEO | libc::SO_SNDTIMEO) => return Ok(vec![0; 16]),
+        (SOL_SOCKET, libc::SO_LINGER) => return Ok(vec![0; 8]),
+        (SOL_SOCKET, libc::SO_RCVBUF | libc::SO_SNDBUF) => 65_536,
+        (SOL_SOCKET, libc::SO_BROADCAST | libc::SO_KEEPALIVE | libc::SO_PRIORITY)
+        | (SOL_SOCKET, libc::SO_REUSEADDR | libc::SO_REUSEPORT)
+        | (IPPROTO_TCP, libc::TCP_CORK | libc::TCP_NODELAY | libc::TCP_QUICKACK)
+        | (IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT | libc::TCP_USER_TIMEOUT)
+        | (IPPROTO_IP, libc::IP_BIND_ADDRESS_NO_PORT | libc::IP_TOS)
+        | (IPPROTO_IPV6, libc::IPV6_TCLASS | libc::IPV6_V6ONLY) => 0,
+        (IPPROTO_TCP, libc::TCP_KEEPIDLE) => 7_200,
+        (IPPROTO_TCP, libc::TCP_KEEPINTVL) => 75,
+        (IPPROTO_TCP, libc::TCP_KEEPCNT) => 9,
+        (IPPROTO_IP, libc::IP_TTL) | (IPPROTO_IPV6, libc::IPV6_UNICAST_HOPS) => 64,
+        (level, option) => return unsupported(format!("option {option} of level {level}")),
+    };
+    Ok(number.to_ne_bytes().to_vec())
+}
+
+pub(super) fn set(call: Call<'_>, descriptor: i32, name: Name, address: u64, len: u32) -> Outcome {
+    let description = call.description(descriptor)?;
+    let (socket, size) = (Socket::of(&description)?, initial(name)?.len());
+    if (len as usize) < size {
+        return fail(Errno::EINVAL);
+    }
+    let value = call.memory.read(address, size)?;
+    socket.options.0.borrow_mut().insert(name, value);
+    if let Protocol::Tcp(tcp) = &socket.protocol {
+        tcp.apply(&socket.options);
+    }
+    Ok(0)
+}
+
+pub(super) fn get(call: Call<'_>, descriptor: i32, name: Name, address: u64, len: u64) -> Outcome {
+    let description = call.description(descriptor)?;
+    let is_pair = matches!(&description.object, Object::Pipe(pipe) if pipe.is_socket());
+    if is_pair && name == (SOL_SOCKET, libc::SO_ERROR) {
+        return write_sized(call, &[0; 4], address, len);
+    }
+    let socket = Socket::of(&description)?;
+    let code = |error: Option<std::io::Error>| error.and_then(|it| it.raw_os_error()).unwrap_or(0);
+    let number = match (name, &socket.protocol) {
+        ((SOL_SOCKET, libc::SO_ERROR), Protocol::Tcp(tcp)) => code(tcp.take_error()),
+        ((SOL_SOCKET, libc::SO_ERROR), Protocol::Udp(udp)) => code(udp.take_error()),
+        ((SOL_SOCKET, libc::SO_TYPE), Protocol::Tcp(_)) => libc::SOCK_STREAM,
+        ((SOL_SOCKET, libc::SO_TYPE), Protocol::Udp(_)) => libc::SOCK_DGRAM,
+        ((SOL_SOCKET, libc::SO_ACCEPTCONN), Protocol::Tcp(tcp)) => tcp.is_listening().into(),
+        ((SOL_SOCKET, libc::SO_DOMAIN), _) => socket.family,
+        _ => {
+            let value = socket.options.0.borrow().get(&name).cloned();
+            return write_sized(
+                call,
+                &value.map_or_else(|| initial(name), Ok)?,
+                address,
+                len,
+            );
+        }
+    };
+    write_sized(call, &number.to_ne_bytes(), address, len)
+}

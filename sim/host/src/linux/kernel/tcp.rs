@@ -1,0 +1,250 @@
+//! The states of a TCP socket, on top of the simulator's listeners and streams.
+
+use std::cell::{Cell, RefCell};
+use std::net::SocketAddr;
+use std::task::{Context, Poll, Waker, ready};
+
+use nix::errno::Errno;
+use nix::libc::{self, EPOLLERR, EPOLLHUP, EPOLLIN, EPOLLOUT, EPOLLRDHUP};
+use steadfast_sim::sockets::{PortReservation, Readiness, TcpListener, TcpStream};
+
+use super::Kernel;
+use super::call::{Outcome, fail};
+use super::descriptor::Events;
+use super::options::Options;
+use super::socket::explained;
+
+/// The default of `net.core.somaxconn`.
+const BACKLOG_MAX: u32 = 4_096;
+
+/// A TCP socket.
+#[derive(Default)]
+pub(super) struct Tcp {
+    state: RefCell<State>,
+    reservation: RefCell<Option<PortReservation>>,
+    /// Whether the handshake is known to have completed.
+    is_established: Cell<bool>,
+    is_input_shut: Cell<bool>,
+    /// The number of reads that the simulator cut short. On Linux, a short read means that the
+    /// buffer is empty, and tokio waits for the next edge. The rest counts as a new arrival.
+    short_reads: Cell<u64>,
+    /// The number of writes that filled the buffer, each of which leads to an edge.
+    filling_writes: Cell<u64>,
+}
+
+#[derive(Default)]
+enum State {
+    #[default]
+    Unconnected,
+    Listening(TcpListener),
+    Stream(TcpStream),
+}
+
+impl Tcp {
+    pub(super) fn bind(&self, kernel: &Kernel, address: SocketAddr, options: &Options) -> Outcome {
+        if self.local().is_some() {
+            return fail(Errno::EINVAL);
+        }
+        let reuses = options.is_on(libc::SO_REUSEADDR);
+        let reservation = PortReservation::bind(&kernel.runtime, address, reuses)?;
+        self.reservation.replace(Some(reservation));
+        Ok(0)
+    }
+
+    pub(super) fn listen(&self, kernel: &Kernel, unspecified: SocketAddr, backlog: i32) -> Outcome {
+        match &*self.state.borrow() {
+            State::Unconnected => {}
+            State::Listening(_) => return Ok(0),
+            State::Stream(_) => return fail(Errno::EINVAL),
+        }
+        // The listener would conflict with its own reservation.
+        let address = self
+            .reservation
+            .take()
+            .map_or(unspecified, |it| it.local_addr());
+        // Linux queues one connection more than requested.
+        let backlog = (backlog as u32).min(BACKLOG_MAX) + 1;
+        let listener = TcpListener::bind(&kernel.runtime, address, backlog)?;
+        self.state.replace(State::Listening(listener));
+        kernel.pollers.wake();
+        Ok(0)
+    }
+
+    pub(super) fn accept(&self, context: &mut Context<'_>) -> Poll<Outcome<(Self, SocketAddr)>> {
+        let State::Listening(listener) = &*self.state.borrow() else {
+            return Poll::Ready(fail(Errno::EINVAL));
+        };
+        let (stream, peer) = ready!(listener.poll_accept(context))?;
+        let accepted = Self {
+            state: RefCell::new(State::Stream(stream)),
+            is_established: Cell::new(true),
+            ..Self::default()
+        };
+        Poll::Ready(Ok((accepted, peer)))
+    }
+
+    /// Starts connecting. Returns `false` if an earlier call has done so.
+    pub(super) fn connect(&self, kernel: &Kernel, to: SocketAddr) -> Outcome<bool> {
+        match &*self.state.borrow() {
+            State::Unconnected => {}
+            State::Stream(_) if !self.is_established.get() => return Ok(false),
+            State::Stream(_) | State::Listening(_) => return fail(Errno::EISCONN),
+        }
+        let stream = explained(
+            kernel,
+            TcpStream::connect(&kernel.runtime, self.local(), to),
+        )?;
+        self.state.replace(State::Stream(stream));
+        kernel.pollers.wake();
+        Ok(true)
+    }
+
+    /// Polls for the end of the handshake. After a failure, the socket can connect again.
+    pub(super) fn poll_connected(&self, context: &mut Context<'_>) -> Poll<Outcome> {
+        let connected = match &*self.state.borrow() {
+            State::Stream(_) if self.is_established.get() => Ok(()),
+            State::Stream(stream) => ready!(stream.poll_connected(context)),
+            State::Unconnected | State::Listening(_) => Err(Errno::ECONNABORTED.into()),
+        };
+        self.is_established.set(connected.is_ok());
+        if connected.is_err() {
+            self.state.take();
+        }
+        Poll::Ready(Ok(connected.map(|()| 0)?))
+    }
+
+    /// Applies the options that have an effect on a stream.
+    pub(super) fn apply(&self, options: &Options) {
+        if let State::Stream(stream) = &*self.state.borrow() {
+            stream.set_keepalive(options.is_on(libc::SO_KEEPALIVE));
+            stream.set_reset_on_drop(options.resets_on_close());
+        }
+    }
+
+    pub(super) fn watch(&self, context: &mut Context<'_>) -> Events {
+        let ready = match &*self.state.borrow() {
+            State::Unconnected => return Events::new(0, 0).with(EPOLLOUT | EPOLLHUP, true),
+            State::Listening(listener) => listener.watch(context),
+            State::Stream(stream) => self.readiness(stream, context),
+        };
+        let is_shut = self.is_input_shut.get();
+        let changes = 1 + u64::from(ready.closed) + u64::from(is_shut);
+        let input = changes + ready.arrivals + self.short_reads.get();
+        Events::new(input, changes + self.filling_writes.get())
+            .with(EPOLLIN, ready.readable || is_shut)
+            .with(EPOLLOUT, ready.writable)
+            .with(EPOLLRDHUP, ready.read_closed || is_shut)
+            .with(EPOLLHUP, ready.closed)
+            .with(EPOLLERR, ready.has_error)
+    }
+
+    fn readiness(&self, stream: &TcpStream, context: &mut Context<'_>) -> Readiness {
+        let ready = stream.watch(context);
+        if !self.is_established.get() && ready.writable && !ready.closed {
+            // This records the connection in the trace.
+            self.is_established
+                .set(stream.poll_connected(context).is_ready());
+        }
+        ready
+    }
+
+    pub(super) fn available(&self, context: &mut Context<'_>) -> usize {
+        self.with_stream(|stream| stream.watch(context).available)
+            .unwrap_or(0)
+    }
+
+    pub(super) fn read(
+        &self,
+        kernel: &Kernel,
+        context: &mut Context<'_>,
+        max: usize,
+        peeks: bool,
+    ) -> Poll<Outcome<Vec<u8>>> {
+        let mut bytes = Vec::new();
+        let take = |part: &[u8]| bytes.extend_from_slice(part);
+        let read = self.with_stream(|stream| match peeks {
+            true => stream.poll_peek(context, max, take),
+            false => stream.poll_read(context, max, take),
+        });
+        let len = match read.ok_or(Errno::ENOTCONN)? {
+            Poll::Ready(len) => len?,
+            Poll::Pending if self.is_input_shut.get() => 0,
+            Poll::Pending => return Poll::Pending,
+        };
+        if !peeks && len < max && self.available(context) > 0 {
+            self.short_reads.update(|count| count + 1);
+            kernel.pollers.wake();
+        }
+        Poll::Ready(Ok(bytes))
+    }
+
+    pub(super) fn write(
+        &self,
+        kernel: &Kernel,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<Outcome<usize>> {
+        let written = self.with_stream(|stream| {
+            if !self.is_established.get() && !self.readiness(stream, context).writable {
+                return Poll::Pending;
+            }
+            stream.poll_write(context, &[bytes])
+        });
+        let written = written.ok_or(Errno::EPIPE)?;
+        if matches!(written, Poll::Ready(Ok(_)))
+            && self.with_stream(|stream| stream.watch(context).writable) == Some(false)
+        {
+            self.filling_writes.update(|count| count + 1);
+            kernel.pollers.wake();
+        }
+        written.map_err(Into::into)
+    }
+
+    pub(super) fn shut_down(&self, input: bool, output: bool) -> Outcome {
+        if self.is_listening() {
+            if input {
+                self.state.take();
+            }
+            return Ok(0);
+        }
+        self.peer().ok_or(Errno::ENOTCONN)?;
+        self.is_input_shut.update(|is_shut| is_shut || input);
+        if output {
+            self.with_stream(TcpStream::shutdown).transpose()?;
+        }
+        Ok(0)
+    }
+
+    pub(super) fn is_listening(&self) -> bool {
+        matches!(*self.state.borrow(), State::Listening(_))
+    }
+
+    pub(super) fn take_error(&self) -> Option<std::io::Error> {
+        self.with_stream(TcpStream::take_error)?.ok()?
+    }
+
+    pub(super) fn local(&self) -> Option<SocketAddr> {
+        match &*self.state.borrow() {
+            State::Unconnected => self
+                .reservation
+                .borrow()
+                .as_ref()
+                .map(PortReservation::local_addr),
+            State::Listening(listener) => Some(listener.local_addr()),
+            State::Stream(stream) => stream.local_addr().ok(),
+        }
+    }
+
+    pub(super) fn peer(&self) -> Option<SocketAddr> {
+        self.watch(&mut Context::from_waker(Waker::noop()));
+        let peer = self.with_stream(TcpStream::peer_addr)?.ok();
+        peer.filter(|_| self.is_established.get())
+    }
+
+    fn with_stream<T>(&self, work: impl FnOnce(&TcpStream) -> T) -> Option<T> {
+        match &*self.state.borrow() {
+            State::Stream(stream) => Some(work(stream)),
+            State::Unconnected | State::Listening(_) => None,
+        }
+    }
+}

@@ -1,0 +1,34 @@
+//! The platforms on which process hosts cannot run.
+
+use std::env::consts::{ARCH, OS};
+use std::future::{Ready, ready};
+use std::process::Termination;
+use std::sync::Arc;
+
+use crate::Process;
+
+/// The `main` function of a program.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Entry;
+
+impl Entry {
+    pub(crate) fn new<T: Termination>(_main: fn() -> T) -> Self {
+        Self
+    }
+}
+
+fn reason() -> String {
+    format!(
+        "process hosts need x86-64 Linux with glibc, and this test was built for {ARCH} {OS}: run \
+         it on such a machine, or use `steadfast-tokio` and `Test::host`"
+    )
+}
+
+#[track_caller]
+pub(crate) fn check() {
+    panic!("{}", reason());
+}
+
+pub(crate) fn run(_name: &'static str, _process: Arc<Process>) -> Ready<Result<(), String>> {
+    ready(Err(reason()))
+}

@@ -1,0 +1,83 @@
+//! A seed determines everything that a process can observe.
+
+use std::collections::{BTreeSet, HashSet};
+use std::hash::BuildHasher as _;
+use std::thread;
+use std::time::{Instant, SystemTime};
+
+use steadfast_host::{Process, ProcessHosts as _};
+use steadfast_sim::Test;
+use steadfast_sim::isolation::relay;
+
+use super::libraries::http;
+use super::{SECOND, seeds, test};
+
+/// Prints values that differ between executions on a real machine.
+fn observer() {
+    let observe = || {
+        let (stack, heap) = (0, Box::new(0));
+        println!(
+            "{:p} {heap:p} {:p}",
+            &raw const stack, observer as *const ()
+        );
+        println!("{:?} {:?}", Instant::now(), SystemTime::now());
+        println!(
+            "{} {} {:?}",
+            std::process::id(),
+            nix::unistd::gettid(),
+            nix::sched::sched_getcpu()
+        );
+        println!("{:?}", (0..8).collect::<HashSet<_>>());
+        println!("{}", foldhash::fast::RandomState::default().hash_one(0));
+    };
+    thread::scope(|scope| (0..3).for_each(|_| drop(scope.spawn(observe))));
+    observe();
+}
+
+fn workload() -> Test {
+    http::service().process_host("observer", Process::new(observer))
+}
+
+#[test]
+fn digest_is_the_same_alone_in_a_batch_and_in_another_process() {
+    let seeds = seeds(3);
+    let digests = |test: Test| test.digests(|_| async { Ok(()) });
+    // Each relayed call runs in a new execution of the test.
+    let batch = digests(workload().seeds(seeds.clone()).jobs(2));
+    assert_eq!(batch, digests(workload().seeds(seeds.clone()).jobs(1)));
+    let alone = relay(|_| {
+        let alone = seeds
+            .clone()
+            .flat_map(|seed| digests(workload().seeds(seed..seed + 1)));
+        alone.collect::<Vec<_>>()
+    });
+    assert_eq!(batch, alone.unwrap());
+    assert_eq!(
+        batch.iter().map(|it| it.0).collect::<BTreeSet<_>>().len(),
+        batch.len()
+    );
+}
+
+#[test]
+fn payloads_do_not_depend_on_the_environment_of_the_test() {
+    workload().seeds(0..1).check_determinism().run_programs();
+}
+
+#[test]
+fn seeds_explore_different_orders_of_threads() {
+    fn main() {
+        thread::scope(|scope| {
+            for name in ["a", "b"] {
+                scope.spawn(move || print!("{name}"));
+            }
+        });
+    }
+    let log = |seed| {
+        test()
+            .duration(SECOND)
+            .process_host("s", Process::new(main))
+            .event_log(seed)
+    };
+    let logs: String = relay(|_| (0..20).map(log).collect()).unwrap();
+    assert!(logs.contains("[s] ab") && logs.contains("[s] ba"), "{logs}");
+}

@@ -1,0 +1,111 @@
+//! The reports of processes that fail.
+
+use std::hint::black_box;
+use std::net::TcpListener;
+use std::process::{Command, Termination};
+use std::thread;
+
+use steadfast_host::{Process, ProcessHosts as _};
+use steadfast_sim::Test;
+
+use super::{CRASH, Checked, MILLISECOND, assert_fails, test, test_with};
+
+/// Returns a test whose host fails before a crash restarts it, which must not hide the failure.
+fn host<T: Termination>(main: fn() -> T) -> Test {
+    test_with(CRASH).process_host("server", Process::new(main).spin_limit(50 * MILLISECOND))
+}
+
+#[test]
+fn error_of_main_is_reported_with_the_error_output() {
+    let main = || -> Checked { Err("no such table".into()) };
+    let parts = ["server on n1: exit code 1; Error: \"no such table\""];
+    assert_fails(test().process_host("server", Process::new(main)), &parts);
+}
+
+#[test]
+fn abort_ends_only_the_process() {
+    let process = Process::new::<()>(|| std::process::abort());
+    assert_fails(
+        test().process_client("client", process),
+        &["client: killed by SIGABRT"],
+    );
+}
+
+#[test]
+fn panic_on_any_thread_fails_the_run_unless_it_is_ignored() {
+    let on_thread = || drop(thread::spawn(|| panic!("lost")).join());
+    assert_fails(
+        host(on_thread),
+        &["panicked", "lost", "in server", "failures.rs:"],
+    );
+    host(on_thread).ignore_lost_panics().run_programs();
+    assert_fails(
+        host::<()>(|| panic!("fatal")).ignore_lost_panics(),
+        &["fatal", "failures.rs:"],
+    );
+}
+
+#[test]
+fn unsupported_call_is_named_with_its_caller() {
+    fn create_link() {
+        drop(std::os::unix::fs::symlink("a", "b"));
+    }
+    assert_fails(
+        host(create_link),
+        &["server called `symlink`", "links", "create_link"],
+    );
+    assert_fails(host(nix::unistd::pause), &["server called `pause`"]);
+}
+
+#[test]
+fn child_process_is_refused() {
+    fn start_helper() {
+        drop(Command::new("/nonexistent").status());
+    }
+    assert_fails(host(start_helper), &["child processes", "start_helper"]);
+}
+
+#[test]
+fn spinning_thread_is_located() {
+    fn wait_for_flag() {
+        while black_box(true) {}
+    }
+    assert_fails(
+        host(wait_for_flag),
+        &["without a system call", "wait_for_flag"],
+    );
+}
+
+#[test]
+fn stack_overflow_is_reported_for_its_host() {
+    fn recurse(depth: u64) -> u64 {
+        if black_box(true) {
+            black_box(recurse(depth + 1))
+        } else {
+            depth
+        }
+    }
+    let main = || drop(thread::spawn(|| recurse(0)).join());
+    assert_fails(host(main), &["server was killed by SIGSEGV"]);
+}
+
+#[test]
+fn stalled_client_is_listed_with_its_socket() {
+    let main = || drop(TcpListener::bind("0.0.0.0:81").unwrap().accept());
+    let parts = [
+        "stalled",
+        "client \"client\" is waiting for a connection on port 81",
+    ];
+    assert_fails(test().process_client("client", Process::new(main)), &parts);
+}
+
+#[test]
+fn invalid_file_or_argument_is_reported_at_the_start() {
+    let file = Process::new(|| ()).file("a", "").file("a/b", "");
+    assert_fails(
+        test().process_host("server", file),
+        &["cannot create \"a/b\""],
+    );
+    let argument = Process::new(|| ()).args(["a\0b"]);
+    assert_fails(test().process_host("server", argument), &["nul byte"]);
+}

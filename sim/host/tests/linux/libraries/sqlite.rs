@@ -1,0 +1,121 @@
+//! SQLite, a C library with its own file handling and locks.
+
+use std::io::{Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
+
+use rusqlite::Connection;
+use steadfast_host::{Process, ProcessHosts as _};
+use steadfast_sim::fault::{Episode, Fault, FaultKind, Swarm, Target};
+use steadfast_sim::isolation::relay;
+use steadfast_sim::{Key, Test};
+
+use crate::linux::{CRASH, Checked, MILLISECOND, SECOND, seeds, test};
+
+/// Inserts a row for each connection, and responds with the number of rows after the commit.
+/// The arguments are pragmas.
+fn server() -> Checked {
+    let database = Connection::open("/data/shop.db")?;
+    for pragma in std::env::args().skip(1) {
+        database.execute_batch(&format!("PRAGMA {pragma}"))?;
+    }
+    database.execute_batch("CREATE TABLE IF NOT EXISTS orders (text)")?;
+    let integrity: String = database.query_row("PRAGMA integrity_check", [], |row| row.get(0))?;
+    assert_eq!(integrity, "ok");
+    for stream in TcpListener::bind("0.0.0.0:7000")?.incoming() {
+        database.execute("INSERT INTO orders VALUES (randomblob(3000))", [])?;
+        let count: u32 = database.query_row("SELECT count(*) FROM orders", [], |row| row.get(0))?;
+        drop(stream?.write_all(&count.to_be_bytes()));
+    }
+    Ok(())
+}
+
+fn client() -> Checked {
+    let insert = || {
+        let mut stream =
+            TcpStream::connect_timeout(&([10, 0, 0, 1], 7000).into(), 20 * MILLISECOND)?;
+        let mut count = [0; 4];
+        stream.set_read_timeout(Some(20 * MILLISECOND))?;
+        stream
+            .read_exact(&mut count)
+            .map(|()| u32::from_be_bytes(count))
+    };
+    let mut committed = 0;
+    for count in std::iter::repeat_with(insert).flatten().take(25) {
+        if count <= committed {
+            return Err(format!(
+                "{committed} rows were committed, and {} are left",
+                count - 1
+            )
+            .into());
+        }
+        committed = count;
+    }
+    Ok(())
+}
+
+/// Returns a test with partitions, pauses and two crashes, which may hit any point of a
+/// transaction. Half of the seeds tear writes.
+fn crashing(pragmas: &[&str]) -> Test {
+    let faults = |seed| {
+        let crash = |from: u64| {
+            let at = Duration::from_micros(from + Key::new(seed, "crash").with(from).below(40_000));
+            Episode::during(CRASH, Target::All, at..at + MILLISECOND)
+        };
+        let torn = Episode::during(Fault::TornTail, Target::All, Duration::ZERO..SECOND);
+        [crash(5_000), crash(50_000)]
+            .into_iter()
+            .chain((seed % 2 == 1).then_some(torn))
+            .collect()
+    };
+    let (others, window) = (
+        Swarm::of(&[FaultKind::Cut, FaultKind::Pause]),
+        100 * MILLISECOND,
+    );
+    test()
+        .seeds(seeds(6))
+        .faults(faults)
+        .swarm(
+            others
+                .between(Duration::ZERO, window)
+                .lengths(MILLISECOND, window / 4),
+        )
+        .process_host(
+            "server",
+            Process::new(server).args(pragmas).directory("/data"),
+        )
+        .process_client("client", Process::new(client))
+}
+
+#[test]
+fn synced_commits_survive_crashes() {
+    crashing(&["synchronous = EXTRA"]).run_programs();
+}
+
+#[test]
+fn synced_commits_in_a_write_ahead_log_survive_crashes() {
+    crashing(&[
+        "locking_mode = EXCLUSIVE",
+        "journal_mode = WAL",
+        "synchronous = FULL",
+    ])
+    .run_programs();
+}
+
+#[test]
+fn commits_are_lost_without_syncing() {
+    let loses_commits = |seed: &u64| {
+        let test = crashing(&["synchronous = OFF"]).seeds(*seed..seed + 1);
+        let panic = catch_unwind(AssertUnwindSafe(|| test.run_programs())).err();
+        panic.is_some_and(|it| {
+            it.downcast::<String>()
+                .unwrap()
+                .contains("rows were committed")
+        })
+    };
+    // The relayed process runs each seed without executing the test again.
+    let losses = relay(|_| seeds(4).filter(loses_commits).count()).unwrap();
+    println!("{losses} of {} seeds lost commits", seeds(4).end);
+    assert!(losses > 0);
+}

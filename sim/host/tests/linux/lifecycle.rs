@@ -1,0 +1,205 @@
+//! The start, faults and shutdown of a process.
+
+use std::fs::{self, File};
+use std::io::Write as _;
+use std::net::{ToSocketAddrs as _, UdpSocket};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant, SystemTime};
+
+use steadfast_host::{Process, ProcessHosts as _};
+use steadfast_sim::Test;
+use steadfast_sim::fault::Fault;
+use tokio::signal::unix::{SignalKind, signal};
+
+use super::{CRASH, Checked, SECOND, assert_contains, assert_fails, test, test_with};
+
+/// Runs a process as the host `server`, and returns the event log.
+fn log(test: Test, process: Process) -> String {
+    test.process_host("server", process).event_log(0)
+}
+
+#[test]
+fn process_has_exactly_its_arguments_variables_and_files() {
+    fn main() -> Checked {
+        assert_eq!(
+            std::env::args().collect::<Vec<_>>(),
+            ["client", "--port", "80"]
+        );
+        assert_eq!(
+            std::env::vars().collect::<Vec<_>>(),
+            [("MODE".into(), "fast".into())]
+        );
+        assert_eq!(nix::unistd::gethostname()?, "client");
+        assert_eq!(thread::available_parallelism()?.get(), 2);
+        std::env::set_current_dir("/etc/shop")?;
+        assert_eq!(fs::read_to_string("shop.toml")?, "port = 80");
+        assert_eq!(std::env::current_dir()?.to_str(), Some("/etc/shop"));
+        assert_eq!(fs::read_dir("/data")?.count(), 0);
+        Ok(())
+    }
+    let process = Process::new(main)
+        .args(["--port", "80"])
+        .env("MODE", "fast");
+    let process = process
+        .file("/etc/shop/shop.toml", "port = 80")
+        .directory("data");
+    test().process_client("client", process).run_programs();
+}
+
+#[test]
+fn crash_resets_statics_and_locks_and_keeps_only_synced_data() {
+    static HAS_RUN: AtomicBool = AtomicBool::new(false);
+    struct Guard;
+    impl Drop for Guard {
+        fn drop(&mut self) {
+            println!("a destructor ran");
+        }
+    }
+    fn main() -> Checked {
+        let (_guard, has_run) = (Guard, HAS_RUN.swap(true, Ordering::Relaxed));
+        let (text, has_other) = (fs::read_to_string("log")?, fs::exists("other")?);
+        println!("static {has_run}, log {text:?}, other {has_other}");
+        let mut log = File::options().append(true).open("log")?;
+        log.try_lock()?;
+        log.write_all(b" synced")?;
+        log.sync_data()?;
+        log.write_all(b" unsynced")?;
+        File::create("other")?.sync_all()?;
+        loop {
+            thread::park();
+        }
+    }
+    let process = Process::new(main).file("log", "given");
+    let kept = log(test_with(CRASH), process.clone());
+    assert_contains(
+        &kept,
+        &["[server] static false, log \"given synced\", other false"],
+    );
+    assert!(!kept.contains("destructor"), "{kept}");
+    let wiped = log(test_with(Fault::Crash { wipe_disk: true }), process);
+    assert_eq!(wiped.matches("log \"given\"").count(), 2, "{wiped}");
+}
+
+#[test]
+fn clock_faults_and_pauses_reach_the_standard_clocks() {
+    fn main() {
+        let (wall, monotonic) = (SystemTime::now(), Instant::now());
+        thread::sleep(Duration::from_millis(1_500));
+        let [wall, monotonic] = [wall.elapsed().unwrap(), monotonic.elapsed()];
+        println!(
+            "wall {:.1}, monotonic {:.1}",
+            wall.as_secs_f64(),
+            monotonic.as_secs_f64()
+        );
+    }
+    let cases = [
+        (
+            Fault::ClockOffset { offset_ms: 60_000 },
+            "+1.50",
+            "wall 61.5, monotonic 1.5",
+        ),
+        (
+            Fault::ClockDrift { rate_ppm: 250_000 },
+            "+1.40",
+            "wall 1.5, monotonic 1.5",
+        ),
+        (Fault::Pause, "+2.00", "wall 2.0, monotonic 2.0"),
+    ];
+    for (fault, time, readings) in cases {
+        let log = log(test_with(fault), Process::new(main));
+        let is_expected = |line: &str| line.contains(time) && line.contains(readings);
+        assert!(log.lines().any(is_expected), "{log}");
+    }
+}
+
+#[test]
+fn full_disk_fails_writes() {
+    fn main() -> Checked {
+        let mut file = File::create("file")?;
+        thread::sleep(Duration::from_millis(1_500));
+        println!("{:?}", file.write(b"x").map_err(|error| error.kind()));
+        Ok(())
+    }
+    assert_contains(
+        &log(test_with(Fault::DiskFull), Process::new(main)),
+        &["Err(StorageFull)"],
+    );
+}
+
+#[test]
+fn sigterm_ends_the_run_gracefully_and_must_be_obeyed() {
+    #[tokio::main]
+    async fn main() -> Checked {
+        signal(SignalKind::terminate())?.recv().await;
+        if std::env::args().len() > 1 {
+            std::future::pending::<()>().await;
+        }
+        print!("\x1b[32mshutting\tdown\x1b[0m");
+        Ok(())
+    }
+    let log = log(test(), Process::new(main));
+    assert_contains(&log, &["[server] shutting down\n", "server has ended"]);
+    let stubborn = Process::new(main).args(["--stubborn"]);
+    assert_fails(test().process_host("server", stubborn), &["stop"]);
+}
+
+#[test]
+fn failed_process_is_restarted_by_the_policy_with_its_files() {
+    fn main() -> Checked {
+        if !fs::exists("started")? {
+            File::create("started")?;
+            std::process::exit(3);
+        }
+        Ok(())
+    }
+    let log = log(test().restart_on_failure(1, SECOND), Process::new(main));
+    assert_contains(
+        &log,
+        &[
+            "server has ended with an error: exit code 3",
+            "server has ended\n",
+        ],
+    );
+}
+
+#[test]
+fn names_resolve_to_hosts_that_exchange_datagrams() {
+    fn server() -> Checked {
+        let (socket, mut buffer) = (UdpSocket::bind("[::]:7")?, [0; 8]);
+        let (len, from) = socket.recv_from(&mut buffer)?;
+        assert_eq!(from.ip().to_string(), "::ffff:10.255.0.1");
+        socket.send_to(&buffer[..len], from)?;
+        Ok(())
+    }
+    fn client() -> Checked {
+        assert!("nowhere.invalid:7".to_socket_addrs().is_err());
+        let socket = UdpSocket::bind("0.0.0.0:0")?;
+        thread::sleep(SECOND);
+        socket.send_to(b"echo", "server:7")?;
+        assert_eq!(socket.recv_from(&mut [0; 8])?, (4, "10.0.0.1:7".parse()?));
+        Ok(())
+    }
+    let test = test().process_host("server", Process::new(server));
+    test.process_client("client", Process::new(client))
+        .run_programs();
+}
+
+#[test]
+fn clients_share_a_disk_and_an_exit_releases_their_locks() {
+    fn holder() -> Checked {
+        let file = File::create("lock")?;
+        file.lock()?;
+        thread::sleep(2 * SECOND);
+        std::process::exit(0)
+    }
+    fn waiter() -> Checked {
+        thread::sleep(SECOND);
+        let file = File::open("lock")?;
+        assert!(file.try_lock().is_err());
+        Ok(file.lock()?)
+    }
+    let test = test().process_client("holder", Process::new(holder));
+    test.process_client("waiter", Process::new(waiter))
+        .run_programs();
+}
