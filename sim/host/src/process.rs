@@ -15,11 +15,11 @@ const SPIN_LIMIT: Duration = Duration::from_secs(10);
 /// method of [`ProcessHosts`](crate::ProcessHosts).
 #[derive(Debug, Clone)]
 #[must_use = "pass the process to `process_host` or `process_client`"]
+#[cfg_attr(
+    not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")),
+    expect(dead_code, reason = "no process starts on this platform")
+)]
 pub struct Process {
-    #[cfg_attr(
-        not(all(target_os = "linux", target_arch = "x86_64", target_env = "gnu")),
-        expect(dead_code, reason = "no process starts on this platform")
-    )]
     pub(crate) entry: Entry,
     pub(crate) arguments: Vec<OsString>,
     pub(crate) environment: BTreeMap<OsString, OsString>,

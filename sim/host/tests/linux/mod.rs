@@ -5,6 +5,7 @@
     clippy::disallowed_types,
     clippy::print_stderr,
     clippy::print_stdout,
+    clippy::unused_io_amount,
     clippy::unwrap_used,
     reason = "the programs under test are ordinary programs"
 )]

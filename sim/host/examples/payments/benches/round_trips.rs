@@ -24,7 +24,7 @@ mod linux {
     use steadfast_host::{Process, ProcessHosts as _};
     use steadfast_sim::TestError;
 
-    const ROUND_TRIPS: u32 = 20_000;
+    const ROUND_TRIPS: u32 = 10_000;
     const REPETITIONS: usize = 5;
 
     fn address() -> String {

@@ -69,7 +69,7 @@ pub(super) fn call(number: i64, arguments: [u64; 6]) -> i64 {
     forward(number, arguments, None)
 }
 
-fn forward(number: i64, arguments: [u64; 6], mut registers: Option<&mut Registers>) -> i64 {
+fn forward(number: i64, arguments: [u64; 6], registers: Option<&mut Registers>) -> i64 {
     if IS_RESOLVING.load(Relaxed) {
         return read_only(number, arguments);
     }

@@ -2,16 +2,14 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use rusqlite::Connection;
 use steadfast_host::{Process, ProcessHosts as _};
 use steadfast_sim::fault::{Episode, Fault, FaultKind, Swarm, Target};
-use steadfast_sim::isolation::relay;
 use steadfast_sim::{Key, Test};
 
-use crate::linux::{CRASH, Checked, MILLISECOND, SECOND, seeds, test};
+use crate::linux::{CRASH, Checked, MILLISECOND, SECOND, assert_fails, seeds, test};
 
 /// Inserts a row for each connection, and responds with the number of rows after the commit.
 /// The arguments are pragmas.
@@ -105,17 +103,5 @@ fn synced_commits_in_a_write_ahead_log_survive_crashes() {
 
 #[test]
 fn commits_are_lost_without_syncing() {
-    let loses_commits = |seed: &u64| {
-        let test = crashing(&["synchronous = OFF"]).seeds(*seed..seed + 1);
-        let panic = catch_unwind(AssertUnwindSafe(|| test.run_programs())).err();
-        panic.is_some_and(|it| {
-            it.downcast::<String>()
-                .unwrap()
-                .contains("rows were committed")
-        })
-    };
-    // The relayed process runs each seed without executing the test again.
-    let losses = relay(|_| seeds(4).filter(loses_commits).count()).unwrap();
-    println!("{losses} of {} seeds lost commits", seeds(4).end);
-    assert!(losses > 0);
+    assert_fails(crashing(&["synchronous = OFF"]), &["rows were committed"]);
 }
