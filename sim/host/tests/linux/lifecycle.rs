@@ -1,8 +1,8 @@
 //! The start, faults and shutdown of a process.
 
 use std::fs::{self, File};
-use std::io::Write as _;
-use std::net::{ToSocketAddrs as _, UdpSocket};
+use std::io::{Read as _, Write as _};
+use std::net::{TcpStream, ToSocketAddrs as _, UdpSocket};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
@@ -201,5 +201,31 @@ fn clients_share_a_disk_and_an_exit_releases_their_locks() {
     }
     let test = test().process_client("holder", Process::new(holder));
     test.process_client("waiter", Process::new(waiter))
+        .run_programs();
+}
+
+/// The simulated network cuts reads short, which tokio takes for an empty socket.
+#[test]
+fn rest_of_a_short_read_wakes_tokio_again() {
+    #[tokio::main(flavor = "current_thread")]
+    async fn server() -> Checked {
+        let listener = tokio::net::TcpListener::bind("0.0.0.0:7").await?;
+        let (mut reader, mut writer) = listener.accept().await?.0.into_split();
+        tokio::io::copy(&mut reader, &mut writer).await?;
+        Ok(())
+    }
+    fn client() -> Checked {
+        thread::sleep(SECOND);
+        let mut stream = TcpStream::connect("server:7")?;
+        for _ in 0..20 {
+            stream.write_all(&[0; 100])?;
+            stream.read_exact(&mut [0; 100])?;
+        }
+        Ok(())
+    }
+    let test = test()
+        .seeds(0..8)
+        .process_host("server", Process::new(server));
+    test.process_client("client", Process::new(client))
         .run_programs();
 }
