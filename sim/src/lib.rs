@@ -102,6 +102,9 @@ pub use plan::{Limits, Operation, Plan, PlanError, SimulationModel, Topology};
 pub use run::run_plan;
 pub use run_report::{EpisodeReport, Run, RunReport};
 pub use runtime::SimRuntime;
+/// Implementation detail of `steadfast-host`; not public API.
+#[doc(hidden)]
+pub use runtime::host_support as __host;
 /// Implementation detail of `steadfast-tokio`; not public API.
 #[doc(hidden)]
 pub use runtime::tokio_support as __tokio;

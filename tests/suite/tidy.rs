@@ -275,7 +275,11 @@ const BANS: &[Ban] = &[
         folders: EVERYWHERE,
         except: &[
             "scenarios/src/cli/interruption.rs",
+            "sim/host/src/linux/guest/start.rs",
+            "sim/host/src/linux/guest/trap.rs",
+            "sim/host/src/linux/sys.rs",
             "sim/src/isolation/child.rs",
+            "sim/src/isolation/libc_io.rs",
             "sim/src/runtime/libc_clocks.rs",
             SELF,
         ],

@@ -16,6 +16,7 @@ mod file_content;
 mod file_tree;
 mod files;
 mod handle_marker;
+pub mod host_support;
 mod journal;
 mod libc_clocks;
 mod links;
