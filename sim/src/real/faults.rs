@@ -20,6 +20,8 @@ use crate::trace::{FaultEvent, NodeEvent, RunEvent, TraceEvent};
 /// of their faults.
 pub(super) fn leave_out(plan: &mut Plan, loses_packets: bool) -> Vec<String> {
     let can_be = |episode: &Episode| match episode.fault {
+        // The proxy and the disk wrapper do not implement extended faults.
+        _ if episode.fault.extended().is_some() => false,
         Fault::Cut { .. }
         | Fault::Hold
         | Fault::Delay(_)
@@ -300,5 +302,26 @@ impl Play<'_> {
 
     fn record_fault(&mut self, event: FaultEvent) {
         self.record(None, TraceEvent::Fault(event));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fault::{Corruption, ExtendedFault, Target};
+
+    #[test]
+    fn extended_faults_are_left_out_and_named() {
+        let bytes_per_second = 1;
+        let faults = [
+            ExtendedFault::LinkBandwidth { bytes_per_second }.into(),
+            Fault::Pause,
+            ExtendedFault::Corrupt(Corruption::FlipBit).into(),
+        ];
+        let during = |fault| Episode::during(fault, Target::All, Duration::ZERO..Duration::MAX);
+        let mut plan = Plan::new("real", 0, 3);
+        plan.episodes = faults.map(during).into();
+        assert_eq!(leave_out(&mut plan, true), ["flip_bit", "link_bandwidth"]);
+        assert_eq!(plan.episodes, [during(Fault::Pause)]);
     }
 }
