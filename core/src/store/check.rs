@@ -19,17 +19,19 @@ fn key(limits: &Limits, key: &Key) -> Result<(), Invalid> {
     }
 }
 
-/// Checks a range of a request. A single key must be valid; bounds may be empty, but not too long.
+/// Checks a range of a request. A single key must be valid. A bound may be empty, or the longest
+/// key followed by a zero byte, which is where the next page starts.
 pub(super) fn range(limits: &Limits, range: &KeyRange) -> Result<(), Invalid> {
     if let Some(single) = range.single() {
         return key(limits, single);
     }
     let len_max = limits.key_len_max;
     let bounds = [Some(range.start()), range.end()];
-    let longest = bounds.into_iter().flatten().map(|bound| bound.len()).max();
-    match longest {
-        Some(len) if len > len_max => Err(Invalid::KeyTooLong { len, len_max }),
-        Some(_) | None => Ok(()),
+    let is_too_long = |bound: &&Key| bound.strip_suffix(&[0]).unwrap_or(bound).len() > len_max;
+    let too_long = bounds.into_iter().flatten().filter(is_too_long);
+    match too_long.map(|bound| bound.len()).max() {
+        Some(len) => Err(Invalid::KeyTooLong { len, len_max }),
+        None => Ok(()),
     }
 }
 

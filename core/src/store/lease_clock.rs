@@ -11,11 +11,15 @@ use crate::runtime::Timestamp;
 struct Term {
     ttl: Duration,
     deadline: Timestamp,
+    /// Whether the lease has not been renewed since this clock started.
+    inherited: bool,
+    /// Whether a checkpoint of the lease is or may become part of the state.
+    checkpointed: bool,
 }
 
-/// The deadlines of all leases. They are not replicated: a new leader resets every lease to
-/// its full TTL, as in etcd. Replicated deadlines would compare the clocks of different
-/// nodes.
+/// The deadlines of all leases. They are not replicated, because that would compare the clocks
+/// of different nodes. A new leader gives each lease its full TTL, or the remaining TTL that
+/// an earlier leader has recorded in a checkpoint.
 ///
 /// A lease whose deadline has passed is *due*. It cannot be renewed, because its expiry may
 /// already have been proposed.
@@ -26,11 +30,18 @@ pub(super) struct LeaseClock {
 }
 
 impl LeaseClock {
-    /// Creates deadlines for all leases, each a full TTL from `now`.
+    /// Creates deadlines for all leases, counting from `now`.
     pub(super) fn restarted(machine: &Machine, now: Timestamp) -> Self {
         let mut clock = Self::default();
         for (lease, ttl) in machine.leases() {
-            clock.set(lease, ttl, now);
+            let checkpoint = machine.lease_checkpoint(lease);
+            let term = Term {
+                ttl,
+                deadline: now + checkpoint.unwrap_or(ttl),
+                inherited: true,
+                checkpointed: checkpoint.is_some(),
+            };
+            clock.insert(lease, term);
         }
         clock
     }
@@ -39,7 +50,7 @@ impl LeaseClock {
     pub(super) fn follow(&mut self, changes: &[LeaseChange], now: Timestamp) {
         for change in changes {
             match *change {
-                LeaseChange::Granted(lease, ttl) => self.set(lease, ttl, now),
+                LeaseChange::Granted(lease, ttl) => self.set(lease, ttl, now, false),
                 LeaseChange::Ended(lease) => self.forget(lease),
             }
         }
@@ -53,7 +64,7 @@ impl LeaseClock {
             return None;
         }
         let ttl = term.ttl;
-        self.set(lease, ttl, now);
+        self.set(lease, ttl, now, term.checkpointed);
         Some(ttl)
     }
 
@@ -75,17 +86,51 @@ impl LeaseClock {
         due.take(limit).map(|(_, lease)| *lease).collect()
     }
 
-    fn set(&mut self, lease: LeaseId, ttl: Duration, now: Timestamp) {
+    fn set(&mut self, lease: LeaseId, ttl: Duration, now: Timestamp, checkpointed: bool) {
+        let term = Term {
+            ttl,
+            deadline: now + ttl,
+            inherited: false,
+            checkpointed,
+        };
+        self.insert(lease, term);
+    }
+
+    fn insert(&mut self, lease: LeaseId, term: Term) {
         self.forget(lease);
-        let deadline = now + ttl;
-        self.terms.insert(lease, Term { ttl, deadline });
-        self.deadlines.insert((deadline, lease));
+        self.terms.insert(lease, term);
+        self.deadlines.insert((term.deadline, lease));
     }
 
     fn forget(&mut self, lease: LeaseId) {
         if let Some(term) = self.terms.remove(&lease) {
             self.deadlines.remove(&(term.deadline, lease));
         }
+    }
+}
+
+#[cfg(feature = "raft")]
+impl LeaseClock {
+    /// Returns the remaining TTLs of the leases that have not been renewed since this clock
+    /// started. Their next renewals must remove the checkpoints.
+    pub(super) fn checkpoint(&mut self, now: Timestamp) -> Vec<(LeaseId, Duration)> {
+        let inherited = self.terms.iter_mut().filter(|(_, term)| term.inherited);
+        let remaining = inherited.map(|(lease, term)| {
+            term.checkpointed = true;
+            (*lease, term.deadline.since(now))
+        });
+        remaining.collect()
+    }
+
+    pub(super) fn is_checkpointed(&self, lease: LeaseId) -> bool {
+        self.terms.get(&lease).is_some_and(|term| term.checkpointed)
+    }
+
+    /// Records that the checkpoint of a renewed lease was removed. Returns `false` if this
+    /// clock has not seen the renewal.
+    pub(super) fn checkpoint_removed(&mut self, lease: LeaseId) -> bool {
+        let renewed = self.terms.get_mut(&lease).filter(|term| !term.inherited);
+        renewed.map(|term| term.checkpointed = false).is_some()
     }
 }
 

@@ -9,6 +9,7 @@ use crate::store::bytes::{Key, Value};
 use crate::store::entry::Revision;
 use crate::store::error::{Invalid, ReadError, TransactError};
 use crate::store::range::KeyRange;
+use crate::store::read::Read;
 
 promises! {
     "keys.put" "A written value is visible through every handle." put;
@@ -131,6 +132,9 @@ async fn bounds<H: Harness>(harness: Arc<H>) -> Verdict {
     );
     ensure(refused, "an oversized value was not rejected")?;
     store.put(vec![b'k'; key_max], "1").await?;
+    let next_page = KeyRange::since([vec![b'k'; key_max], vec![0]].concat());
+    let rest = store.read(Read::new(next_page)).await?;
+    same("the keys after the longest key", rest.count, 0)?;
     store.put("a", vec![0; value_max]).await?;
     let entry = store.get("a").await?;
     let expected = Some(Revision(before.0 + 2));

@@ -22,10 +22,13 @@ use crate::store::watch::Changes;
 /// The deterministic state machine of a store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Machine {
-    limits: Limits,
-    keys: KeySpace,
-    leases: Leases,
-    sessions: Sessions,
+    pub(super) limits: Limits,
+    pub(super) keys: KeySpace,
+    pub(super) leases: Leases,
+    pub(super) sessions: Sessions,
+    /// Whether all replicas understand control commands.
+    #[serde(skip)]
+    pub(super) upgraded: bool,
 }
 
 impl Machine {
@@ -37,6 +40,7 @@ impl Machine {
             keys: KeySpace::new(),
             leases: Leases::new(),
             sessions: Sessions::new(),
+            upgraded: false,
         }
     }
 
@@ -141,6 +145,11 @@ impl Machine {
     #[must_use]
     pub fn lease_ttl(&self, lease: LeaseId) -> Option<Duration> {
         self.leases.ttl(lease)
+    }
+
+    /// Returns the remaining TTL of a lease, if a leader has recorded it since the last renewal.
+    pub(crate) fn lease_checkpoint(&self, lease: LeaseId) -> Option<Duration> {
+        self.leases.checkpoint(lease)
     }
 
     /// Returns the keys attached to a lease, sorted.
@@ -271,7 +280,7 @@ impl Machine {
     fn end(&mut self, lease: LeaseId) -> Option<Revoked> {
         let keys = self.leases.remove(lease)?;
         let mut writing = self.keys.write();
-        for key in &keys {
+        for key in keys.iter() {
             writing.delete(key);
         }
         let revision = writing.finish();

@@ -61,12 +61,22 @@ pub(super) fn read(keys: &KeySpace, read: &Read, limits: &Limits) -> Result<Read
 
 /// Reads at a revision, which may still be in progress.
 pub(super) fn read_at(keys: &KeySpace, read: &Read, at: Revision, limits: &Limits) -> Reading {
-    let mut count = 0;
-    let counted = keys.entries_at(&read.range, at).inspect(|_| count += 1);
+    let limit = read.limit.unwrap_or(usize::MAX).min(limits.read_len_max);
+    // In the stored order, one entry beyond the limit shows that there are more.
+    let needed = match (read.order, read.descending) {
+        (Order::Key, false) => limit.saturating_add(1),
+        _ => usize::MAX,
+    };
     let wanted = read.create_revision_max;
-    let mut entries: Vec<Entry> = counted
+    let mut entries: Vec<Entry> = keys
+        .entries_at(&read.range, at)
         .filter(|entry| wanted.is_none_or(|max| entry.create_revision <= max))
+        .take(needed)
         .collect();
+    let count = match wanted {
+        None if entries.len() < needed => entries.len(),
+        Some(_) | None => keys.count_at(&read.range, at),
+    };
     match read.order {
         Order::Key => {}
         Order::CreateRevision => entries.sort_by_key(|entry| entry.create_revision),
@@ -80,7 +90,6 @@ pub(super) fn read_at(keys: &KeySpace, read: &Read, at: Revision, limits: &Limit
             Order::ModRevision => entries.sort_by_key(|entry| Reverse(entry.mod_revision)),
         }
     }
-    let limit = read.limit.unwrap_or(usize::MAX).min(limits.read_len_max);
     let more = entries.len() > limit;
     entries.truncate(limit);
     Reading {

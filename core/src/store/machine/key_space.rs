@@ -1,10 +1,13 @@
 //! Keys, their history, and compaction.
 
-use std::collections::BTreeMap;
-use std::collections::btree_map;
+use std::ops::{Bound, Deref};
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::paged_map::PagedMap;
+#[cfg(feature = "raft")]
+use super::pieces::Item;
 use crate::store::bytes::{Key, Value};
 use crate::store::entry::{Entry, Revision};
 use crate::store::lease::LeaseId;
@@ -14,7 +17,7 @@ use crate::store::watch::{Change, Changes};
 
 /// A version of a key, or a tombstone if it has no value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Version {
+pub(super) struct Version {
     revision: Revision,
     live: Option<Live>,
 }
@@ -42,6 +45,68 @@ impl Version {
     fn bytes(&self, key: &Key) -> usize {
         key.len() + self.live.as_ref().map_or(0, |live| live.value.len())
     }
+
+    /// Returns the contribution of a live version to the hash of the key space.
+    fn hash(&self, key: &Key) -> u64 {
+        self.live.as_ref().map_or(0, |live| {
+            let lease = live.lease.map_or(0, |lease| lease.0);
+            let numbers = [self.revision.0, live.create_revision.0, live.version, lease];
+            let numbers = numbers.map(u64::to_le_bytes);
+            let parts = [numbers.as_flattened(), key.as_bytes(), &live.value];
+            let chain = |seed, part| xxh3_64_with_seed(part, seed);
+            parts.into_iter().fold(0, chain)
+        })
+    }
+}
+
+/// The versions of a key, in ascending order. Most keys have one, which is stored inline.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(from = "Vec<Version>")]
+enum Row {
+    One(Version),
+    Many(Vec<Version>),
+}
+
+impl Row {
+    fn edit(&mut self, edit: impl FnOnce(&mut Vec<Version>)) {
+        let mut versions = match std::mem::replace(self, Self::Many(Vec::new())) {
+            Self::One(version) => vec![version],
+            Self::Many(versions) => versions,
+        };
+        edit(&mut versions);
+        *self = versions.into();
+    }
+}
+
+impl From<Vec<Version>> for Row {
+    fn from(versions: Vec<Version>) -> Self {
+        <[Version; 1]>::try_from(versions).map_or_else(Self::Many, |[one]| Self::One(one))
+    }
+}
+
+impl Deref for Row {
+    type Target = [Version];
+
+    fn deref(&self) -> &[Version] {
+        match self {
+            Self::One(version) => std::slice::from_ref(version),
+            Self::Many(versions) => versions,
+        }
+    }
+}
+
+impl PartialEq for Row {
+    fn eq(&self, other: &Self) -> bool {
+        **self == **other
+    }
+}
+
+impl Eq for Row {}
+
+impl Serialize for Row {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        (**self).serialize(serializer)
+    }
 }
 
 /// All keys with their history.
@@ -50,14 +115,34 @@ impl Version {
 /// `changes` lists the keys of each revision since the last compaction, so that the history
 /// can be read in order and compacted oldest first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(remote = "Self")]
 pub(super) struct KeySpace {
     revision: Revision,
     compacted: Revision,
-    versions: BTreeMap<Key, Vec<Version>>,
-    changes: BTreeMap<Revision, Vec<Key>>,
+    versions: PagedMap<Key, Row>,
+    changes: PagedMap<Revision, Vec<Key>>,
     history_len: usize,
     live_bytes: usize,
     history_bytes: usize,
+    /// The wrapping sum of the hashes of all live versions.
+    #[serde(skip)]
+    hash: u64,
+}
+
+impl Serialize for KeySpace {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Self::serialize(self, serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for KeySpace {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut keys = Self::deserialize(deserializer)?;
+        let rows = keys.versions.iter();
+        let hashes = rows.filter_map(|(key, row)| Some(row.last()?.hash(key)));
+        keys.hash = hashes.fold(0, u64::wrapping_add);
+        Ok(keys)
+    }
 }
 
 impl KeySpace {
@@ -65,11 +150,12 @@ impl KeySpace {
         Self {
             revision: Revision::FIRST,
             compacted: Revision::NONE,
-            versions: BTreeMap::new(),
-            changes: BTreeMap::new(),
+            versions: PagedMap::new(),
+            changes: PagedMap::new(),
             history_len: 0,
             live_bytes: 0,
             history_bytes: 0,
+            hash: 0,
         }
     }
 
@@ -107,6 +193,14 @@ impl KeySpace {
             })
     }
 
+    /// Returns the number of keys in a range at a revision.
+    pub(super) fn count_at(&self, range: &KeyRange, revision: Revision) -> usize {
+        let rows = range.bounds().map(|bounds| self.versions.range(bounds));
+        let is_live = |row: &Row| at(row, revision).is_some_and(|it| it.live.is_some());
+        let rows = rows.into_iter().flatten();
+        rows.filter(|(_, row)| is_live(row)).count()
+    }
+
     /// Begins the next revision, which is created only if it has changes.
     pub(super) const fn write(&mut self) -> Writing<'_> {
         let revision = self.revision.next();
@@ -129,7 +223,9 @@ impl KeySpace {
 
     /// Returns the changes of the first revision at or after `from` that affects the range.
     pub(super) fn next_changes(&self, range: &KeyRange, from: Revision) -> Option<Changes> {
-        let mut later = self.changes.range(from..);
+        let mut later = self
+            .changes
+            .range((Bound::Included(&from), Bound::Unbounded));
         later.find_map(|(revision, _)| self.changes_in(range, *revision))
     }
 
@@ -142,10 +238,8 @@ impl KeySpace {
     /// Compacts the history before `revision`.
     pub(super) fn compact(&mut self, revision: Revision) {
         self.compacted = revision;
-        while let Some(oldest) = self.changes.first_entry()
-            && *oldest.key() < revision
-        {
-            for key in oldest.remove() {
+        while let Some(oldest) = self.changed_revision(0).filter(|oldest| *oldest < revision) {
+            for key in self.changes.remove(&oldest).unwrap_or_default() {
                 self.history_len -= 1;
                 self.trim(&key);
             }
@@ -168,10 +262,16 @@ impl KeySpace {
             && (self.history_len > limits.history_len_max
                 || self.history_bytes > limits.history_bytes_max)
         {
-            if let Some(second) = self.changes.keys().nth(1).copied() {
+            if let Some(second) = self.changed_revision(1) {
                 self.compact(second);
             }
         }
+    }
+
+    /// Returns the revision at a position in the retained history.
+    fn changed_revision(&self, position: usize) -> Option<Revision> {
+        let changes = self.changes.iter().nth(position);
+        changes.map(|(revision, _)| *revision)
     }
 
     fn change(&self, key: &Key, revision: Revision) -> Option<Change> {
@@ -193,10 +293,9 @@ impl KeySpace {
     /// Removes the unreadable versions of a key. A tombstone at the compaction revision
     /// itself is kept for watches.
     fn trim(&mut self, key: &Key) {
-        let btree_map::Entry::Occupied(mut row) = self.versions.entry(key.clone()) else {
+        let Some(versions) = self.versions.get(key) else {
             return;
         };
-        let versions = row.get_mut();
         let shown = versions.partition_point(|version| version.revision <= self.compacted);
         let mut gone = shown.saturating_sub(1);
         if let Some(version) = versions.get(gone)
@@ -205,11 +304,123 @@ impl KeySpace {
         {
             gone += 1;
         }
-        for version in versions.drain(..gone) {
-            self.history_bytes -= version.bytes(key);
+        let freed = versions[..gone].iter().map(|version| version.bytes(key));
+        self.history_bytes -= freed.sum::<usize>();
+        if gone == versions.len() {
+            self.versions.remove(key);
+        } else if gone > 0
+            && let Some(row) = self.versions.get_mut(key)
+        {
+            row.edit(|versions| drop(versions.drain(..gone)));
         }
-        if versions.is_empty() {
-            row.remove();
+    }
+
+    /// Adds the newest version of a key.
+    fn push(&mut self, key: &Key, version: Version) {
+        // A tombstone counts as history immediately.
+        match version.live {
+            Some(_) => self.live_bytes += version.bytes(key),
+            None => self.history_bytes += version.bytes(key),
+        }
+        self.hash = self.hash.wrapping_add(version.hash(key));
+        let Some(row) = self.versions.get_mut(key) else {
+            return self.versions.insert(key.clone(), Row::One(version));
+        };
+        if let Some(before) = row.last().filter(|before| before.live.is_some()) {
+            self.history_bytes += before.bytes(key);
+            self.live_bytes -= before.bytes(key);
+            self.hash = self.hash.wrapping_sub(before.hash(key));
+        }
+        row.edit(|versions| versions.push(version));
+    }
+}
+
+#[cfg(feature = "raft")]
+impl KeySpace {
+    pub(super) const fn hash(&self) -> u64 {
+        self.hash
+    }
+
+    /// Returns the size of all versions, in bytes.
+    pub(super) const fn total_bytes(&self) -> usize {
+        self.live_bytes + self.history_bytes
+    }
+
+    /// Returns the number of keys plus the number of retained changes.
+    pub(super) const fn item_count(&self) -> usize {
+        self.versions.len() + self.history_len
+    }
+
+    pub(super) const fn history_len(&self) -> usize {
+        self.history_len
+    }
+
+    /// Estimates the number of keys in a range.
+    pub(super) fn span(&self, range: &KeyRange) -> usize {
+        let bounds = range.bounds().filter(|_| range.single().is_none());
+        bounds.map_or(0, |bounds| self.versions.span(bounds))
+    }
+
+    /// Estimates the number of keys that the automatic compaction after a write visits.
+    pub(super) fn compaction_cost(&self, limits: &Limits) -> usize {
+        let len = self.history_len.saturating_add(limits.transaction_len_max);
+        let bytes = self
+            .history_bytes
+            .saturating_add(limits.transaction_bytes_max);
+        if len <= limits.history_len_max && bytes <= limits.history_bytes_max {
+            return 0;
+        }
+        let oldest = self.changes.iter().take(2);
+        oldest.map(|(_, keys)| keys.len()).sum()
+    }
+
+    pub(super) fn into_items(self) -> impl Iterator<Item = Item> {
+        let head = Item::Keys {
+            revision: self.revision,
+            compacted: self.compacted,
+        };
+        let versions = self.versions.into_entries().flat_map(|(key, row)| {
+            (0..row.len()).map(move |index| Item::Version(key.clone(), row[index].clone()))
+        });
+        let changes = self.changes.into_entries().flat_map(|(revision, keys)| {
+            keys.into_iter().map(move |key| Item::Change(revision, key))
+        });
+        std::iter::once(head).chain(versions).chain(changes)
+    }
+
+    pub(super) const fn load_head(&mut self, revision: Revision, compacted: Revision) {
+        (self.revision, self.compacted) = (revision, compacted);
+    }
+
+    /// Adds a version, sharing its memory with `similar` if that has the same one. Returns
+    /// the leases of the key before and after.
+    pub(super) fn load_version(
+        &mut self,
+        key: &Key,
+        version: Version,
+        similar: Option<&Self>,
+    ) -> [Option<LeaseId>; 2] {
+        let lease = |version: &Version| version.live.as_ref()?.lease;
+        let before = self.versions.get(key).and_then(|row| row.last());
+        let leases = [before.and_then(lease), lease(&version)];
+        let known = similar.and_then(|similar| {
+            let (key, row) = similar.versions.get_key_value(key)?;
+            Some((key, at(row, version.revision).filter(|it| **it == version)?))
+        });
+        match known {
+            Some((key, version)) => self.push(key, version.clone()),
+            None => self.push(key, version),
+        }
+        leases
+    }
+
+    pub(super) fn load_change(&mut self, revision: Revision, key: Key) {
+        let stored = self.versions.get_key_value(&key);
+        let key = stored.map_or(key, |(stored, _)| stored.clone());
+        self.history_len += 1;
+        match self.changes.get_mut(&revision) {
+            Some(keys) => keys.push(key),
+            None => self.changes.insert(revision, vec![key]),
         }
     }
 }
@@ -283,19 +494,7 @@ impl Writing<'_> {
             revision: self.revision,
             live,
         };
-        let versions = self.keys.versions.entry(key.clone()).or_default();
-        let bytes = version.bytes(key);
-        if let Some(before) = versions.last().filter(|before| before.live.is_some()) {
-            let bytes = before.bytes(key);
-            self.keys.history_bytes += bytes;
-            self.keys.live_bytes -= bytes;
-        }
-        // A tombstone counts as history immediately.
-        match version.live {
-            Some(_) => self.keys.live_bytes += bytes,
-            None => self.keys.history_bytes += bytes,
-        }
-        versions.push(version);
+        self.keys.push(key, version);
         self.changed.push(key.clone());
     }
 }

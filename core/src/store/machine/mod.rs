@@ -12,13 +12,20 @@
 //! | `sessions.rs` | responses cached for retries |
 //! | `apply.rs` | the state machine |
 //! | `evaluate.rs` | comparisons and reads |
-//! | `snapshot.rs` | snapshot encoding |
+//! | `paged_map.rs` | the copy-on-write map that makes the state cheap to clone |
+//! | `replica.rs` | control commands, the state hash and cost estimates, for replicated stores |
+//! | `snapshot.rs`, `pieces.rs` | snapshot encoding, whole and in pieces |
 
 mod apply;
 mod command;
 mod evaluate;
 mod key_space;
 mod leases;
+mod paged_map;
+#[cfg(feature = "raft")]
+mod pieces;
+#[cfg(feature = "raft")]
+mod replica;
 mod sessions;
 mod snapshot;
 
@@ -31,4 +38,8 @@ mod tests;
 
 pub use apply::Machine;
 pub use command::{Applied, Command, LeaseChange, Proposal, Refusal, Response, SessionId, Stamp};
+#[cfg(feature = "raft")]
+pub(crate) use pieces::{Assembler, Pieces};
+#[cfg(feature = "raft")]
+pub(crate) use replica::Control;
 pub use snapshot::SnapshotError;

@@ -4,13 +4,16 @@
 //! commands. A command that was already applied returns its cached response.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use super::command::{Refusal, Response, SessionId, Stamp};
+#[cfg(feature = "raft")]
+use super::pieces::Item;
 use crate::store::limits::Limits;
 
-type Answer = Result<Response, Refusal>;
+pub(super) type Answer = Result<Response, Refusal>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Session {
@@ -24,7 +27,7 @@ struct Session {
 /// All sessions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Sessions {
-    sessions: BTreeMap<SessionId, Session>,
+    sessions: BTreeMap<SessionId, Arc<Session>>,
     opened: u64,
     uses: u64,
 }
@@ -57,7 +60,7 @@ impl Sessions {
             forgotten: 0,
             used: self.uses,
         };
-        self.sessions.insert(id, session);
+        self.sessions.insert(id, Arc::new(session));
         if self.sessions.len() > limits.sessions_max {
             let oldest = self.sessions.iter().min_by_key(|(_, session)| session.used);
             if let Some(oldest) = oldest.map(|(id, _)| *id) {
@@ -70,7 +73,7 @@ impl Sessions {
     /// Checks whether a stamped command has already been applied.
     pub(super) fn known(&mut self, stamp: Stamp) -> Known {
         self.uses += 1;
-        let Some(session) = self.sessions.get_mut(&stamp.session) else {
+        let Some(session) = self.sessions.get_mut(&stamp.session).map(Arc::make_mut) else {
             return Known::Answered(Err(Refusal::SessionForgotten));
         };
         session.used = self.uses;
@@ -93,7 +96,7 @@ impl Sessions {
 
     /// Caches a response and discards those that are no longer needed.
     pub(super) fn remember(&mut self, stamp: Stamp, answer: Answer, limits: &Limits) {
-        let Some(session) = self.sessions.get_mut(&stamp.session) else {
+        let Some(session) = self.sessions.get_mut(&stamp.session).map(Arc::make_mut) else {
             return;
         };
         session.answers.insert(stamp.serial, answer);
@@ -106,5 +109,55 @@ impl Sessions {
             }
         }
         session.answers = session.answers.split_off(&(session.forgotten + 1));
+    }
+}
+
+#[cfg(feature = "raft")]
+impl Sessions {
+    /// Returns the number of sessions ever opened.
+    pub(super) const fn opened(&self) -> u64 {
+        self.opened
+    }
+
+    pub(super) fn into_items(self) -> impl Iterator<Item = Item> {
+        let head = Item::Sessions {
+            opened: self.opened,
+            uses: self.uses,
+        };
+        let sessions = self.sessions.into_iter().flat_map(|(id, session)| {
+            let Session {
+                answers,
+                forgotten,
+                used,
+            } = Arc::unwrap_or_clone(session);
+            let head = Item::Session {
+                id,
+                forgotten,
+                used,
+            };
+            let answers = answers.into_iter();
+            let answers = answers.map(move |(serial, answer)| Item::Answer(id, serial, answer));
+            std::iter::once(head).chain(answers)
+        });
+        std::iter::once(head).chain(sessions)
+    }
+
+    pub(super) const fn load_head(&mut self, opened: u64, uses: u64) {
+        (self.opened, self.uses) = (opened, uses);
+    }
+
+    pub(super) fn load(&mut self, id: SessionId, forgotten: u64, used: u64) {
+        let session = Session {
+            answers: BTreeMap::new(),
+            forgotten,
+            used,
+        };
+        self.sessions.insert(id, Arc::new(session));
+    }
+
+    pub(super) fn load_answer(&mut self, id: SessionId, serial: u64, answer: Answer) {
+        if let Some(session) = self.sessions.get_mut(&id) {
+            Arc::make_mut(session).answers.insert(serial, answer);
+        }
     }
 }

@@ -1,0 +1,261 @@
+//! An ordered map that is cheap to clone, so that a snapshot does not copy the state.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use serde::de::{MapAccess, Visitor};
+use serde::ser::SerializeMap as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+/// The maximum number of entries in a page.
+const PAGE_LEN: usize = 128;
+
+/// An ordered map of copy-on-write pages. A clone copies one pointer per page, and a page is
+/// copied when it is first modified afterwards. It is serialized like a `BTreeMap`.
+#[derive(Clone)]
+pub(super) struct PagedMap<K, V> {
+    /// Sorted, and never empty.
+    pages: Vec<Arc<Vec<(K, V)>>>,
+    len: usize,
+}
+
+impl<K, V> PagedMap<K, V> {
+    pub(super) const fn new() -> Self {
+        let pages = Vec::new();
+        Self { pages, len: 0 }
+    }
+
+    pub(super) const fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &(K, V)> {
+        self.pages.iter().flat_map(|page| page.iter())
+    }
+}
+
+impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
+    /// Returns the page and offset of the first entry whose key is not `before`.
+    fn partition(&self, before: impl Fn(&K) -> bool) -> (usize, usize) {
+        let is_before = |page: &Arc<Vec<(K, V)>>| before(&page[page.len() - 1].0);
+        let page = self.pages.partition_point(is_before);
+        let entries = self.pages.get(page);
+        let offset = entries.map_or(0, |it| it.partition_point(|(key, _)| before(key)));
+        (page, offset)
+    }
+
+    fn find(&self, key: &K) -> Result<(usize, usize), (usize, usize)> {
+        let (page, offset) = self.partition(|other| other < key);
+        match self.pages.get(page) {
+            Some(entries) if entries[offset].0 == *key => Ok((page, offset)),
+            Some(_) | None => Err((page, offset)),
+        }
+    }
+
+    fn start(&self, bound: Bound<&K>) -> (usize, usize) {
+        self.partition(|key| match bound {
+            Bound::Included(start) => key < start,
+            Bound::Excluded(start) => key <= start,
+            Bound::Unbounded => false,
+        })
+    }
+
+    fn end(&self, bound: Bound<&K>) -> (usize, usize) {
+        self.partition(|key| match bound {
+            Bound::Included(end) => key <= end,
+            Bound::Excluded(end) => key < end,
+            Bound::Unbounded => true,
+        })
+    }
+
+    pub(super) fn get_key_value(&self, key: &K) -> Option<&(K, V)> {
+        let (page, offset) = self.find(key).ok()?;
+        Some(&self.pages[page][offset])
+    }
+
+    pub(super) fn get(&self, key: &K) -> Option<&V> {
+        self.get_key_value(key).map(|(_, value)| value)
+    }
+
+    pub(super) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
+        let (page, offset) = self.find(key).ok()?;
+        Some(&mut Arc::make_mut(&mut self.pages[page])[offset].1)
+    }
+
+    /// Returns the entries between two bounds, in order.
+    pub(super) fn range<'a>(
+        &'a self,
+        (start, end): (Bound<&K>, Bound<&K>),
+    ) -> impl Iterator<Item = &'a (K, V)> + use<'a, K, V> {
+        let (start, end) = (self.start(start), self.end(end));
+        let pages = self.pages[start.0..].iter().zip(start.0..=end.0);
+        pages.flat_map(move |(entries, page)| {
+            let from = if page == start.0 { start.1 } else { 0 };
+            let to = if page == end.0 { end.1 } else { entries.len() };
+            entries.get(from..to).unwrap_or_default()
+        })
+    }
+
+    /// Estimates the number of entries between two bounds without visiting them.
+    #[cfg(feature = "raft")]
+    pub(super) fn span(&self, (start, end): (Bound<&K>, Bound<&K>)) -> usize {
+        self.end(end).0.saturating_sub(self.start(start).0) * PAGE_LEN
+    }
+
+    pub(super) fn insert(&mut self, key: K, value: V) {
+        let (mut page, mut offset) = match self.find(&key) {
+            Ok((page, offset)) => {
+                Arc::make_mut(&mut self.pages[page])[offset].1 = value;
+                return;
+            }
+            Err(place) => place,
+        };
+        self.len += 1;
+        if offset == 0 {
+            // Between two pages. Filling the earlier one keeps ascending insertions dense.
+            match page.checked_sub(1) {
+                Some(before) if self.pages[before].len() < PAGE_LEN => {
+                    (page, offset) = (before, self.pages[before].len());
+                }
+                _ if page == self.pages.len() => {
+                    return self.pages.push(Arc::new(vec![(key, value)]));
+                }
+                Some(_) | None => {}
+            }
+        }
+        if self.pages[page].len() == PAGE_LEN {
+            let upper = Arc::make_mut(&mut self.pages[page]).split_off(PAGE_LEN / 2);
+            self.pages.insert(page + 1, Arc::new(upper));
+            if offset > PAGE_LEN / 2 {
+                (page, offset) = (page + 1, offset - PAGE_LEN / 2);
+            }
+        }
+        Arc::make_mut(&mut self.pages[page]).insert(offset, (key, value));
+    }
+
+    pub(super) fn remove(&mut self, key: &K) -> Option<V> {
+        let (page, offset) = self.find(key).ok()?;
+        let entries = Arc::make_mut(&mut self.pages[page]);
+        let (_, value) = entries.remove(offset);
+        if entries.is_empty() {
+            self.pages.remove(page);
+        } else if entries.len() * 4 < entries.capacity() {
+            entries.shrink_to_fit();
+        }
+        self.len -= 1;
+        Some(value)
+    }
+
+    /// Returns the entries in order, and releases each page once it has been visited.
+    #[cfg(feature = "raft")]
+    pub(super) fn into_entries(self) -> impl Iterator<Item = (K, V)> {
+        self.pages.into_iter().flat_map(Arc::unwrap_or_clone)
+    }
+}
+
+impl<K: PartialEq, V: PartialEq> PartialEq for PagedMap<K, V> {
+    fn eq(&self, other: &Self) -> bool {
+        self.iter().eq(other.iter())
+    }
+}
+
+impl<K: Eq, V: Eq> Eq for PagedMap<K, V> {}
+
+impl<K: fmt::Debug, V: fmt::Debug> fmt::Debug for PagedMap<K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let entries = self.iter().map(|(key, value)| (key, value));
+        f.debug_map().entries(entries).finish()
+    }
+}
+
+impl<K: Serialize, V: Serialize> Serialize for PagedMap<K, V> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut map = serializer.serialize_map(Some(self.len))?;
+        for (key, value) in self.iter() {
+            map.serialize_entry(key, value)?;
+        }
+        map.end()
+    }
+}
+
+struct Entries<K, V>(PhantomData<(K, V)>);
+
+impl<'de, K, V> Visitor<'de> for Entries<K, V>
+where
+    K: Deserialize<'de> + Ord + Clone,
+    V: Deserialize<'de> + Clone,
+{
+    type Value = PagedMap<K, V>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a map")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Self::Value, A::Error> {
+        let mut map = PagedMap::new();
+        while let Some((key, value)) = entries.next_entry()? {
+            map.insert(key, value);
+        }
+        Ok(map)
+    }
+}
+
+impl<'de, K, V> Deserialize<'de> for PagedMap<K, V>
+where
+    K: Deserialize<'de> + Ord + Clone,
+    V: Deserialize<'de> + Clone,
+{
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(Entries(PhantomData))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use xxhash_rust::xxh3::xxh3_64;
+
+    use super::*;
+
+    fn assert_same(map: &PagedMap<u64, u64>, model: &BTreeMap<u64, u64>) {
+        let encoded = postcard::to_allocvec(map).unwrap();
+        assert_eq!(encoded, postcard::to_allocvec(model).unwrap());
+        assert_eq!(postcard::from_bytes(&encoded).as_ref(), Ok(map));
+        for (start, end) in [(0, 0), (3, 700), (128, 129), (500, 2_000)] {
+            for bounds in [
+                (Bound::Included(&start), Bound::Included(&end)),
+                (Bound::Included(&start), Bound::Excluded(&end)),
+                (Bound::Excluded(&start), Bound::Unbounded),
+            ] {
+                let expected = model.range(bounds).map(|(key, value)| (*key, *value));
+                assert!(map.range(bounds).copied().eq(expected), "{bounds:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn map_and_its_earlier_clones_match_a_btree_map() {
+        let (mut map, mut model) = (PagedMap::new(), BTreeMap::new());
+        let mut clones = Vec::new();
+        for step in 0..9_000_u64 {
+            let random = xxh3_64(&step.to_le_bytes()) % 1_000;
+            let key = if step < 300 { step * 3 } else { random };
+            if step < 3_000 {
+                map.insert(key, step);
+                model.insert(key, step);
+            } else {
+                assert_eq!(map.remove(&key), model.remove(&key));
+            }
+            assert_eq!(map.get(&random), model.get(&random));
+            if step % 500 == 0 {
+                clones.push((map.clone(), model.clone()));
+            }
+        }
+        for (map, model) in &clones {
+            assert_same(map, model);
+        }
+    }
+}
