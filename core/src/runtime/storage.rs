@@ -70,7 +70,7 @@ impl From<FileName> for String {
 /// Reads and writes the files of one node.
 ///
 /// Only synced data survives a crash. Until [`sync`](Self::sync) returns `Ok` for a file, a
-/// crash can lose any suffix of the data appended to it, leave a torn final write, and undo
+/// crash can lose any suffix of the data appended to it, leave any of its pages zeroed, and undo
 /// a [`replace`](Self::replace) or [`remove`](Self::remove). It never mixes the old and new
 /// contents of a replace. A node's operations on one file take effect in call order.
 pub trait Storage {

@@ -3,13 +3,14 @@
 use std::error::Error;
 use std::time::Duration;
 
+use super::admission;
 use super::backup::{self, Backup, BackupError};
 use super::cluster::ClusterId;
+use super::health::{self, Problem};
 use super::members::{ChangeMembersError, latest};
 use super::new_cluster::{FoundError, found};
 use super::options::RaftOptions;
 use super::store::RaftStore;
-use super::{admission, join};
 use crate::runtime::{AnyRuntime, NodeId, Runtime};
 use crate::store::error::Unavailable;
 
@@ -39,8 +40,9 @@ impl<R: Runtime> RaftStore<R> {
     }
 
     /// Like [`bootstrap`](Self::bootstrap), but starts from a backup. The cluster gets a
-    /// new ID. Its revisions, and therefore its fencing tokens, continue 10^12 above those
-    /// of the backup, so that values issued after the backup are not reissued.
+    /// new ID. Its revisions, and therefore its fencing tokens, continue at the wall-clock
+    /// time in microseconds plus 10^12. Values issued after the backup, even by a cluster that
+    /// was restored from it earlier, are therefore not reissued unless the clock was set back.
     ///
     /// # Errors
     ///
@@ -109,18 +111,24 @@ impl<R: Runtime> RaftStore<R> {
     /// Returns the reason why this node cannot participate in its cluster, if known.
     pub(crate) fn obstacle(&self) -> Option<Obstacle> {
         let running = self.engine().running().ok()?;
-        if let Some(problem) = join::problem(&running) {
-            return Some(Obstacle {
-                reason: Box::new(problem),
-                remains: false,
-            });
-        }
+        let problem = health::problem(&running);
         let members = latest(&running);
         let voters = members.membership().get_joint_config();
-        let mismatch = running.requester.outnumbered(voters)?;
-        Some(Obstacle {
-            reason: Box::new(mismatch),
-            remains: true,
+        if let Some(mismatch) = running.requester.outnumbered(voters) {
+            return Some(Obstacle {
+                reason: Box::new(mismatch),
+                remains: true,
+            });
+        }
+        problem.map(|problem| Obstacle {
+            remains: matches!(problem, Problem::Halted(_)),
+            reason: Box::new(problem),
         })
+    }
+
+    /// Returns the number of bytes received of the snapshot that this node is receiving.
+    pub(crate) fn snapshot_received(&self) -> Option<u64> {
+        let progress = self.engine().running().ok()?.incoming.progress();
+        progress.map(|progress| progress.received)
     }
 }

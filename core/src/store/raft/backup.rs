@@ -4,13 +4,16 @@
 //! |---|---|
 //! | 8 | magic |
 //! | 4 | version of the layout |
-//! | 8 | xxh3-64 of the rest |
-//! | | [`Header`], encoded by postcard |
-//! | | a snapshot of the store |
+//! | | frames |
+//!
+//! A frame is a 4-byte length, the xxh3-64 of its payload, and the payload. The first holds the
+//! [`Header`], encoded by postcard, and the others hold the pieces of a snapshot. Version 1 has
+//! one checksum instead of frames, then the header and [`Machine::snapshot`].
 //!
 //! Numbers are little-endian.
 
 use std::fmt;
+use std::io::{self, Read, Write};
 use std::time::Duration;
 
 use openraft::EntryPayload;
@@ -18,21 +21,21 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::cluster::{Affiliation, ClusterId, Identity};
-use super::current_runtime::WithRuntime;
 use super::engine::RaftEngine;
+use super::files::Files;
 use super::options::RaftOptions;
-use super::record::replay;
+use super::recovery::{self, Found, LoadError};
+use super::rpc::{decode, encode};
 use super::snapshot_file::SnapshotFiles;
-use super::state_machine::Checkpoint;
 use crate::process::ends_a_process;
-use crate::runtime::{AnyRuntime, BoxFuture, Clock, FileName, Storage, StorageError};
+use crate::runtime::{AnyRuntime, BoxFuture, Clock, StorageError};
 use crate::store::entry::Revision;
 use crate::store::error::Unavailable;
-use crate::store::machine::{Machine, SnapshotError};
+use crate::store::machine::{Assembler, Machine, Pieces, SnapshotError};
 
 const MAGIC: [u8; 8] = *b"sfbackup";
-const VERSION: u32 = 1;
-const PREFIX_LEN: usize = 20;
+const VERSION: u32 = 2;
+const PIECE_LEN: usize = 1 << 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Header {
@@ -44,7 +47,7 @@ struct Header {
 #[derive(Clone, PartialEq, Eq)]
 pub struct Backup {
     header: Header,
-    state: Vec<u8>,
+    machine: Machine,
 }
 
 /// A backup could not be read. Retrying with the same bytes fails again.
@@ -102,16 +105,26 @@ impl Backup {
     /// Does not panic in practice: every header can be encoded.
     #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(PREFIX_LEN + 32 + self.state.len());
-        bytes.extend(MAGIC);
-        bytes.extend(VERSION.to_le_bytes());
-        bytes.extend([0; 8]);
-        let mut bytes =
-            postcard::to_extend(&self.header, bytes).expect("encoding a header cannot fail");
-        bytes.extend(&self.state);
-        let checksum = xxh3_64(&bytes[PREFIX_LEN..]);
-        bytes[PREFIX_LEN - 8..PREFIX_LEN].copy_from_slice(&checksum.to_le_bytes());
+        let mut bytes = Vec::new();
+        self.clone()
+            .write_to(&mut bytes)
+            .expect("writing to memory cannot fail");
         bytes
+    }
+
+    /// Writes the backup one piece at a time.
+    pub(crate) fn write_to(self, writer: &mut dyn Write) -> io::Result<()> {
+        writer.write_all(&MAGIC)?;
+        writer.write_all(&VERSION.to_le_bytes())?;
+        write_frame(writer, &encode(&self.header))?;
+        let mut pieces = Pieces::new(self.machine, PIECE_LEN);
+        loop {
+            let (piece, is_last) = pieces.next_piece();
+            write_frame(writer, &piece)?;
+            if is_last {
+                return Ok(());
+            }
+        }
     }
 
     /// Deserializes a backup.
@@ -119,26 +132,87 @@ impl Backup {
     /// # Errors
     ///
     /// Returns [`BackupError`] if the bytes are not a valid backup of a supported version.
-    pub fn from_bytes(bytes: &[u8]) -> Result<Self, BackupError> {
-        let rest = bytes.strip_prefix(&MAGIC).ok_or(BackupError::Foreign)?;
-        let (version, rest) = rest.split_first_chunk().ok_or(BackupError::Damaged)?;
-        let found = u32::from_le_bytes(*version);
-        if found != VERSION {
-            return Err(BackupError::Version { found });
+    pub fn from_bytes(mut bytes: &[u8]) -> Result<Self, BackupError> {
+        Self::read_from(&mut bytes)
+    }
+
+    /// Reads a backup one piece at a time.
+    pub(crate) fn read_from(reader: &mut dyn Read) -> Result<Self, BackupError> {
+        if read_up_to(reader, 8)? != MAGIC {
+            return Err(BackupError::Foreign);
         }
-        let (checksum, rest) = rest.split_first_chunk().ok_or(BackupError::Damaged)?;
+        let version = read_up_to(reader, 4)?.try_into();
+        match u32::from_le_bytes(version.map_err(|_short| BackupError::Damaged)?) {
+            VERSION => {}
+            1 => return Self::from_whole(&read_up_to(reader, u64::MAX)?),
+            found => return Err(BackupError::Version { found }),
+        }
+        let header = read_frame(reader)?.and_then(|header| decode(&header));
+        let header = header.ok_or(BackupError::Damaged)?;
+        let mut assembler = Assembler::new();
+        while let Some(piece) = read_frame(reader)? {
+            assembler.add(&piece, None)?;
+        }
+        let machine = assembler.finish().map_err(|_cut| BackupError::Damaged)?;
+        Ok(Self { header, machine })
+    }
+
+    /// Decodes the part of a version 1 backup that follows the version.
+    fn from_whole(bytes: &[u8]) -> Result<Self, BackupError> {
+        let (checksum, rest) = bytes.split_first_chunk().ok_or(BackupError::Damaged)?;
         if xxh3_64(rest) != u64::from_le_bytes(*checksum) {
             return Err(BackupError::Damaged);
         }
         let (header, state) =
             postcard::take_from_bytes(rest).map_err(|_error| BackupError::Damaged)?;
-        let state = state.to_vec();
-        Ok(Self { header, state })
+        let machine = Machine::from_snapshot(state)?;
+        Ok(Self { header, machine })
     }
 
-    pub(super) fn machine(&self) -> Result<Machine, BackupError> {
-        Ok(Machine::from_snapshot(&self.state)?)
+    fn new(cluster: Option<ClusterId>, machine: Machine) -> Self {
+        let revision = machine.revision();
+        let header = Header { cluster, revision };
+        Self { header, machine }
     }
+
+    pub(super) fn machine(&self) -> Machine {
+        self.machine.clone()
+    }
+}
+
+fn write_frame(writer: &mut dyn Write, payload: &[u8]) -> io::Result<()> {
+    let len = u32::try_from(payload.len()).map_err(io::Error::other)?;
+    writer.write_all(&len.to_le_bytes())?;
+    writer.write_all(&xxh3_64(payload).to_le_bytes())?;
+    writer.write_all(payload)
+}
+
+/// Returns the payload of the next frame, or `None` at the end.
+fn read_frame(reader: &mut dyn Read) -> Result<Option<Vec<u8>>, BackupError> {
+    let (len, checksum) = match read_up_to(reader, 12)?[..] {
+        [] => return Ok(None),
+        [l0, l1, l2, l3, ref checksum @ ..] => ([l0, l1, l2, l3], checksum.to_vec()),
+        _ => return Err(BackupError::Damaged),
+    };
+    let len = u64::from(u32::from_le_bytes(len));
+    let payload = read_up_to(reader, len)?;
+    if payload.len() as u64 != len || checksum != xxh3_64(&payload).to_le_bytes() {
+        return Err(BackupError::Damaged);
+    }
+    Ok(Some(payload))
+}
+
+fn read_up_to(reader: &mut dyn Read, len: u64) -> Result<Vec<u8>, BackupError> {
+    let mut bytes = Vec::new();
+    match reader.take(len).read_to_end(&mut bytes) {
+        Ok(_) => Ok(bytes),
+        Err(error) => Err(unusable(&error)),
+    }
+}
+
+fn unusable(reason: &dyn fmt::Display) -> BackupError {
+    let reason = reason.to_string();
+    BackupError::Files { reason }
 }
 
 impl fmt::Debug for Backup {
@@ -157,19 +231,11 @@ pub(super) fn of_running(
 ) -> BoxFuture<'_, Result<Backup, Unavailable>> {
     Box::pin(async move {
         let deadline = engine.runtime.now() + limit;
-        let checkpoint = engine.look(true, limit, |state| Checkpoint::at(state));
-        let checkpoint = checkpoint.await?;
-        let running = engine.ready(deadline).await?;
-        let saved = WithRuntime::new(running.host.clone(), checkpoint.encode()).await;
-        let saved = saved.map_err(|_interrupted| Unavailable::NotRunning)?;
-        let header = Header {
-            cluster: running.identity.get().cluster(),
-            revision: checkpoint.revision(),
-        };
-        Ok(Backup {
-            header,
-            state: saved.state,
-        })
+        let machine = engine
+            .look(true, limit, |state| state.machine.clone())
+            .await?;
+        let cluster = engine.ready(deadline).await?.identity.get().cluster();
+        Ok(Backup::new(cluster, machine))
     })
 }
 
@@ -179,43 +245,35 @@ pub(super) async fn of_stopped(
     storage: &AnyRuntime,
     options: &RaftOptions,
 ) -> Result<Backup, BackupError> {
-    let unusable = |error: &dyn std::error::Error| BackupError::Files {
-        reason: error.to_string(),
+    let files = Files::new(storage.clone(), options.files.clone());
+    let identity = Identity::new(storage.clone(), files.name("cluster")?, 0);
+    let snapshots = SnapshotFiles::new(files.clone(), PIECE_LEN);
+    let data = match recovery::load(&files, &identity, &snapshots).await {
+        Ok(Found::Data(data)) if data.log.content.vote.is_some() => data,
+        Ok(Found::Data(_) | Found::Waiting(_)) => {
+            return Err(unusable(&"the node has no complete copy of the store"));
+        }
+        Ok(Found::Lost { loss, .. }) => return Err(unusable(&loss)),
+        Err(LoadError::Storage(error)) => return Err(error.into()),
+        Err(error) => return Err(unusable(&error)),
     };
-    let named = |name: &str| FileName::new(format!("{}/{name}", options.files));
-    let identity = Identity::new(storage.clone(), named("cluster")?, 0);
-    let affiliation = identity.read().await.map_err(|error| unusable(&error))?;
-    if matches!(affiliation, Some(Affiliation::New { .. })) {
-        let reason = "the node has no complete copy of the store".to_owned();
-        return Err(BackupError::Files { reason });
-    }
-    let files = SnapshotFiles::new(storage.clone(), format!("{}/snapshot-", options.files));
-    let snapshot = files.load().await.map_err(|error| unusable(&error))?;
-    let log = storage.read(&named("log")?).await?;
-    let (log, _) = replay(&log).map_err(|error| unusable(&error))?;
-    let last = snapshot.as_ref().and_then(|saved| saved.meta.last_log_id);
-    if log.purged > last {
-        let reason = "a snapshot is missing".to_owned();
-        return Err(BackupError::Files { reason });
-    }
-    let mut machine = match &snapshot {
-        Some(saved) => Machine::from_snapshot(&saved.state)?,
-        None => Machine::new(options.limits.clone()),
+    let (last, mut machine) = match data.snapshot {
+        Some(loaded) => (loaded.meta.last_log_id, loaded.machine),
+        None => (None, Machine::new(options.limits.clone())),
     };
     let next = last.map_or(0, |last| last.index + 1);
-    for (_, entry) in log.entries.into_iter().filter(|(index, _)| *index >= next) {
-        if let EntryPayload::Normal(batch) = entry.payload {
-            for proposal in batch.0 {
-                machine.apply(proposal);
-            }
+    let entries = data.log.content.entries.into_values();
+    for entry in entries.map(|stored| stored.entry) {
+        if let EntryPayload::Normal(batch) = entry.payload
+            && entry.log_id.index >= next
+        {
+            batch.apply(entry.log_id, &mut machine);
         }
     }
-    let header = Header {
-        cluster: affiliation.and_then(Affiliation::cluster),
-        revision: machine.revision(),
-    };
-    let state = machine.snapshot();
-    Ok(Backup { header, state })
+    Ok(Backup::new(
+        data.affiliation.and_then(Affiliation::cluster),
+        machine,
+    ))
 }
 
 #[cfg(test)]
@@ -225,13 +283,7 @@ mod tests {
     use crate::testing::read_damaged;
 
     fn backup() -> Backup {
-        Backup {
-            header: Header {
-                cluster: Some(ClusterId(7)),
-                revision: Revision(1),
-            },
-            state: Machine::new(Limits::default()).snapshot(),
-        }
+        Backup::new(Some(ClusterId(7)), Machine::new(Limits::default()))
     }
 
     #[test]
@@ -239,16 +291,19 @@ mod tests {
         let backup = backup();
         let read = Backup::from_bytes(&backup.to_bytes());
         assert_eq!(read.as_ref(), Ok(&backup));
-        assert_eq!(backup.machine(), Ok(Machine::new(Limits::default())));
     }
 
     #[test]
-    fn a_damaged_backup_with_a_right_checksum_is_read_without_a_panic() {
-        let whole = backup().to_bytes();
-        read_damaged(&[whole[PREFIX_LEN..].to_vec()], |content| {
+    fn backup_of_version_1_is_read_and_never_causes_a_panic() {
+        let backup = backup();
+        let file = |content: &[u8]| {
             let checksum = xxh3_64(content).to_le_bytes();
-            let bytes = [&whole[..PREFIX_LEN - 8], &checksum, content].concat();
-            drop(Backup::from_bytes(&bytes).and_then(|backup| backup.machine()));
+            [&MAGIC[..], &1_u32.to_le_bytes(), &checksum, content].concat()
+        };
+        let content = [encode(&backup.header), backup.machine.snapshot()].concat();
+        assert_eq!(Backup::from_bytes(&file(&content)), Ok(backup));
+        read_damaged(&[content], |content| {
+            drop(Backup::from_bytes(&file(content)))
         });
     }
 

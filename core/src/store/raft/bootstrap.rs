@@ -16,7 +16,7 @@ use openraft::error::RaftError;
 
 use super::cluster::{Affiliation, ClusterId};
 use super::current_runtime::WithRuntime;
-use super::rpc::{Request, Response, decode, encode};
+use super::rpc::{Note, Request, Response};
 use super::running::Running;
 use crate::failure::Severity;
 use crate::process::ExitReason;
@@ -133,6 +133,10 @@ async fn begin(running: &Running) -> ExitReason {
     let runtime = running.node.runtime();
     let (begun, max_wait) = (runtime.now(), running.timeouts.election * ELECTIONS);
     let mut noticed = false;
+    // Damaged data must not be replaced by an empty cluster.
+    if running.health.loss().is_some() {
+        return ExitReason::Normal;
+    }
     while let Affiliation::New { must_join, .. } = running.identity.get() {
         let answers = ask_all(running).await;
         let waited = runtime.now().since(begun) >= max_wait;
@@ -165,7 +169,10 @@ async fn bootstrap(running: &Running, without: BTreeSet<u32>) -> Option<ExitReas
     // No request is served until the log has its first entry.
     let _change = running.identity.begin_change()?;
     let is_new = matches!(running.identity.get(), Affiliation::New { .. });
-    // openraft may still hold remnants of lost data.
+    // The files or openraft may still hold remnants of lost data.
+    if !running.files.list("snapshot-").await.ok()?.is_empty() {
+        return None;
+    }
     match running.raft.is_initialized().await {
         Ok(false) if is_new => {}
         Ok(_) => return None,
@@ -250,14 +257,11 @@ async fn ask_all(running: &Running) -> BTreeMap<u32, Answer> {
 }
 
 async fn ask(running: &Running, voter: u32) -> Option<(u32, Answer)> {
-    let (asked, limit) = (
-        encode(&Request::InitialVoters),
-        running.timeouts.election / 4,
-    );
+    let (asked, limit) = (Request::InitialVoters, running.timeouts.election / 4);
     let answer = running
         .requester
-        .ask(NodeId(voter), running.port, asked, limit);
-    let (theirs, answer) = match answer.await {
+        .ask(NodeId(voter), &asked, Note::default(), limit);
+    let answer = match answer.await {
         Ok(answer) => answer,
         Err(error) => {
             // The caller retries.
@@ -265,7 +269,7 @@ async fn ask(running: &Running, voter: u32) -> Option<(u32, Answer)> {
             return None;
         }
     };
-    let answer = match theirs {
+    let answer = match answer.theirs {
         Affiliation::Member(id) | Affiliation::Upgrading(id) => Answer::Established(id),
         Affiliation::New {
             must_join: true, ..
@@ -273,10 +277,12 @@ async fn ask(running: &Running, voter: u32) -> Option<(u32, Answer)> {
         Affiliation::New {
             must_join: false, ..
         }
-        | Affiliation::Bootstrapping(_) => match decode(&answer) {
-            Some(Response::InitialVoters(voters)) => Answer::Empty(voters),
-            Some(_) | None => return None,
-        },
+        | Affiliation::Bootstrapping(_) => {
+            let Response::InitialVoters(voters) = answer.response else {
+                return None;
+            };
+            Answer::Empty(voters)
+        }
     };
     Some((voter, answer))
 }

@@ -108,10 +108,7 @@ impl Affiliation {
 pub(super) enum IdentityError {
     #[error(transparent)]
     Storage(#[from] StorageError),
-    #[error(
-        "{file} is damaged: restore it, or remove all files of the store at this node, which then \
-         gets a snapshot from the others"
-    )]
+    #[error("{file} is damaged")]
     Damaged { file: FileName },
     #[error(
         "{file} has format {found}, but this release reads {VERSION}: use the release that wrote it"
@@ -166,32 +163,40 @@ impl Identity {
         *self.lock()
     }
 
-    /// Determines the affiliation from the file, from whether the log has a vote, and from
-    /// whether any data exists.
+    /// Adopts the affiliation that was found on disk. Data without one, recognized by
+    /// `has_vote`, was written by a release without cluster IDs.
     pub(super) async fn open(
         &self,
-        votes: bool,
-        data: bool,
+        found: Option<Affiliation>,
+        has_vote: bool,
         entropy: &mut EntropyStream,
-    ) -> Result<(), IdentityError> {
-        let must_join = match self.read().await? {
-            Some(Affiliation::New { .. }) => true,
-            Some(kept) if votes || !kept.is_established() => {
-                *self.lock() = kept;
-                return Ok(());
-            }
-            // The log is lost, including this node's votes.
-            Some(_) => true,
-            None if votes => {
+    ) -> Result<(), StorageError> {
+        match found {
+            Some(found) => *self.lock() = found,
+            None if has_vote => {
                 let id = ClusterId::random(entropy);
-                return Ok(self.set(Affiliation::Upgrading(id)).await?);
+                self.set(Affiliation::Upgrading(id)).await?;
             }
-            None => data,
-        };
-        if must_join {
-            self.join().await?;
+            None => {}
         }
         Ok(())
+    }
+
+    /// Stops this node from voting until it has received a snapshot. The file is unchanged.
+    pub(super) fn abandon(&self, run: u64) {
+        let must_join = true;
+        *self.lock() = Affiliation::New { run, must_join };
+    }
+
+    /// Writes the affiliation to the file. It is durable when this returns.
+    pub(super) async fn persist(&self) -> Result<(), StorageError> {
+        self.write(self.get()).await
+    }
+
+    async fn write(&self, affiliation: Affiliation) -> Result<(), StorageError> {
+        let bytes = file_format::encode(VERSION, &affiliation);
+        self.storage.replace(&self.file, &bytes).await?;
+        self.storage.sync(&self.file).await
     }
 
     /// Reads the file. Returns `None` if it does not exist.
@@ -214,9 +219,7 @@ impl Identity {
         if self.get() == to {
             return Ok(());
         }
-        let bytes = file_format::encode(VERSION, &to);
-        self.storage.replace(&self.file, &bytes).await?;
-        self.storage.sync(&self.file).await?;
+        self.write(to).await?;
         *self.lock() = to;
         Ok(())
     }
@@ -302,61 +305,14 @@ mod tests {
         Identity::new(runtime.clone(), file, run)
     }
 
-    /// Returns the affiliation found at startup, given whether a vote and data exist.
-    async fn open(runtime: &AnyRuntime, votes: bool, data: bool) -> Affiliation {
-        let found = identity(runtime, 8);
-        let mut entropy = runtime.stream("cluster");
-        found.open(votes, data, &mut entropy).await.unwrap();
-        found.get()
-    }
-
-    #[test]
-    fn a_start_finds_where_the_node_belongs() {
-        run(0, async |node| {
-            let node = node.erased();
-            let runtime = node.runtime();
-            let fresh = Affiliation::New {
-                run: 8,
-                must_join: false,
-            };
-            assert_eq!(open(runtime, false, false).await, fresh);
-            let kept = identity(runtime, 7);
-            kept.set(Affiliation::Bootstrapping(A)).await.unwrap();
-            assert_eq!(
-                open(runtime, false, false).await,
-                Affiliation::Bootstrapping(A)
-            );
-            kept.committed().await.unwrap();
-            assert_eq!(open(runtime, true, true).await, Affiliation::Member(A));
-        });
-    }
-
-    #[test]
-    fn a_node_that_lost_its_log_or_had_begun_to_join_founds_nothing() {
-        run(0, async |node| {
-            let node = node.erased();
-            let runtime = node.runtime();
-            let must_join = Affiliation::New {
-                run: 8,
-                must_join: true,
-            };
-            // Only a snapshot is left, written by a release without this file.
-            assert_eq!(open(runtime, false, true).await, must_join);
-            let kept = identity(runtime, 7);
-            kept.set(Affiliation::Member(A)).await.unwrap();
-            assert_eq!(open(runtime, false, false).await, must_join);
-            kept.set(NEW).await.unwrap();
-            assert_eq!(open(runtime, true, true).await, must_join);
-        });
-    }
-
     #[test]
     fn data_without_an_identity_get_one_that_stays() {
         run(0, async |node| {
             let node = node.erased();
-            let first = open(node.runtime(), true, true).await;
-            assert!(matches!(first, Affiliation::Upgrading(_)), "{first:?}");
-            assert_eq!(open(node.runtime(), true, true).await, first);
+            let (first, mut entropy) = (identity(node.runtime(), 8), node.runtime().stream("id"));
+            first.open(None, true, &mut entropy).await.unwrap();
+            assert!(matches!(first.get(), Affiliation::Upgrading(_)));
+            assert_eq!(first.read().await, Ok(Some(first.get())));
         });
     }
 
@@ -364,8 +320,7 @@ mod tests {
     fn a_damaged_or_later_file_is_refused_by_name() {
         run(0, async |node| {
             let node = node.erased();
-            let (runtime, mut entropy) = (node.runtime(), node.runtime().stream("cluster"));
-            let kept = identity(runtime, 7);
+            let (runtime, kept) = (node.runtime(), identity(node.runtime(), 7));
             kept.set(Affiliation::Member(A)).await.unwrap();
             let whole = runtime.read(&kept.file).await.unwrap();
             let file = kept.file.clone();
@@ -373,14 +328,13 @@ mod tests {
                 let mut damaged = whole.clone();
                 damaged[place] ^= 1;
                 runtime.replace(&file, &damaged).await.unwrap();
-                let refused = identity(runtime, 8).open(true, true, &mut entropy).await;
                 let damaged = IdentityError::Damaged { file: file.clone() };
-                assert_eq!(refused, Err(damaged), "{place}");
+                assert_eq!(kept.read().await, Err(damaged), "{place}");
             }
             let later = file_format::encode(9, &"anything");
             runtime.replace(&file, &later).await.unwrap();
-            let refused = identity(runtime, 8).open(true, true, &mut entropy).await;
-            assert_eq!(refused, Err(IdentityError::Version { file, found: 9 }));
+            let version = IdentityError::Version { file, found: 9 };
+            assert_eq!(kept.read().await, Err(version));
         });
     }
 }

@@ -6,7 +6,9 @@ use openraft::{EmptyNode, RaftTypeConfig};
 use serde::{Deserialize, Serialize};
 
 use super::async_runtime::CurrentRuntime;
-use crate::store::machine::{Proposal, Refusal, Response};
+use crate::store::machine::{
+    Command, Control, LeaseChange, Machine, Proposal, Refusal, Response, Stamp,
+};
 
 /// The type configuration of openraft.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -25,7 +27,55 @@ impl RaftTypeConfig for Types {
 
 /// The proposals of one log entry, in order.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Batch(pub(super) Vec<Proposal>);
+pub(super) struct Batch(pub(super) Vec<Step>);
+
+/// A proposal or a control command. The first two variants are encoded like a [`Proposal`].
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) enum Step {
+    Plain(Command),
+    Stamped(Stamp, Command),
+    Control(Control),
+}
+
+impl Step {
+    pub(super) const fn command(&self) -> Option<&Command> {
+        match self {
+            Self::Plain(command) | Self::Stamped(_, command) => Some(command),
+            Self::Control(_) => None,
+        }
+    }
+}
+
+impl From<Proposal> for Step {
+    fn from(Proposal { stamp, command }: Proposal) -> Self {
+        match stamp {
+            Some(stamp) => Self::Stamped(stamp, command),
+            None => Self::Plain(command),
+        }
+    }
+}
+
+impl Batch {
+    /// Applies the steps of the entry `at`. Returns their responses and the lease changes.
+    pub(super) fn apply(self, at: LogId, machine: &mut Machine) -> (Reply, Vec<LeaseChange>) {
+        let mut changes = Vec::new();
+        let answers = self.0.into_iter().map(|step| {
+            let (stamp, command) = match step {
+                Step::Plain(command) => (None, command),
+                Step::Stamped(stamp, command) => (Some(stamp), command),
+                Step::Control(control) => {
+                    machine.control(control, at.leader_id.term);
+                    // The proposer only needs to know that it was applied.
+                    return Ok(Response::Expired(0));
+                }
+            };
+            let applied = machine.apply(Proposal { stamp, command });
+            changes.extend(applied.leases);
+            applied.answer
+        });
+        (Reply(answers.collect()), changes)
+    }
+}
 
 /// The result of applying one entry: a response to each of its proposals.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -12,6 +12,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use crate::process::reply::reply;
 use crate::runtime::{BoxFuture, Timestamp};
 
 pub(super) type Work = BoxFuture<'static, ()>;
@@ -41,6 +42,27 @@ pub(super) fn current() -> Arc<dyn Host> {
     CURRENT
         .with_borrow(Clone::clone)
         .expect("openraft's futures are polled inside a `WithRuntime`")
+}
+
+/// Runs CPU-bound work in a separate process. Returns `None` if the store stops first.
+pub(super) async fn offload<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Option<T> {
+    let (sender, receiver) = reply();
+    // The receiver is dropped if the store stops.
+    current().spawn_cpu_bound(Box::pin(async move { drop(sender.send(work())) }));
+    receiver.await
+}
+
+/// The approximate size of a value, in bytes.
+#[derive(Clone, Copy)]
+pub(super) struct Weight(pub(super) u64);
+
+/// Drops a value, in a separate process if it is large enough to delay heartbeats.
+pub(super) fn discard(value: impl Send + 'static, Weight(weight): Weight) {
+    if weight > 1 << 21 {
+        current().spawn_cpu_bound(Box::pin(async move { drop(value) }));
+    }
 }
 
 /// A guard that restores the previous value, even if the poll panics.

@@ -2,35 +2,36 @@
 
 use std::collections::BTreeSet;
 use std::pin::{Pin, pin};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
 use super::admission::Candidates;
+use super::ballot::Ballot;
 use super::check_quorum::CheckQuorum;
-use super::cluster::{Affiliation, Identity};
+use super::cluster::Affiliation;
+use super::compaction::{self, Policy};
 use super::consensus::Consensus;
 use super::current_runtime::{Host, WithRuntime, Work};
 use super::engine::RaftEngine;
+use super::followers::Followers;
 use super::join::Joining;
 use super::leadership::Leadership;
-use super::log_events::LogEvents;
-use super::log_store::LogStore;
+use super::log_file::Obsolete;
 use super::network::Peers;
+use super::opening::{Opened, open};
 use super::peer_client::PeerClient;
 use super::pre_vote::Timeouts;
 use super::proposals::Proposals;
-use super::running::Running;
-use super::snapshot_file::SnapshotFiles;
-use super::state_machine::StateMachine;
+use super::running::{Run, Running};
 use super::tasks::Tasks;
-use super::{bootstrap, join, lease_expiry, members, pre_vote, proposals, restore, server};
+use super::{bootstrap, join, lease_expiry, members, pre_vote, proposals, restore, server, upkeep};
 use crate::label::Label;
 use crate::process::{Context, ExitReason, ProcessSpec, Signal};
 use crate::runtime::{
-    AnyRuntime, Clock, Entropy, EntropyStream, FileName, Identity as _, Port, RequestLimits,
-    Requester, Timestamp,
+    AnyRuntime, Clock, Entropy, EntropyStream, Identity as _, Port, RequestLimits, Requester,
+    Timestamp, timeout,
 };
 
 /// A guard that closes the engine when the process exits for any reason.
@@ -97,7 +98,7 @@ struct FilesTaken {
 
 /// Runs the store until it receives an exit signal or openraft fails.
 pub(super) async fn run(context: Context, closing: Closing) -> ExitReason {
-    let engine = &*closing.0;
+    let engine = &closing.0;
     let files = engine.options.files.clone();
     let claim = context
         .node()
@@ -128,100 +129,25 @@ pub(super) async fn run(context: Context, closing: Closing) -> ExitReason {
     engine.open(running.clone());
     context.ready();
     let quorum = CheckQuorum::new(engine.options.election);
-    let events = LogEvents::of(context.node(), engine.options.files.clone());
-    supervise(&context, engine, &running, quorum, &events).await
+    supervise(&context, engine, &running, quorum).await
 }
 
 /// The body of one of a run's child processes.
 type Part = Pin<Box<dyn Future<Output = ExitReason> + Send>>;
 
-/// The state loaded from the node's files.
-struct Found {
-    identity: Identity,
-    machine: StateMachine,
-    log: LogStore,
-}
-
-async fn open(context: &Context, engine: &RaftEngine) -> Result<Found, ExitReason> {
-    let (runtime, options) = (context.runtime().clone(), &engine.options);
-    let events = LogEvents::of(context.node(), options.files.clone());
-    let named = |name: &str| FileName::new(format!("{}/{name}", options.files));
-    let file = context.track_failure(named("cluster"))?;
-    let run = runtime.stream("store: run").next_u64();
-    let identity = Identity::new(runtime.clone(), file, run);
-    let files = SnapshotFiles::new(runtime.clone(), format!("{}/snapshot-", options.files));
-    let snapshots = files.progress();
-    let (shared, told) = (engine.shared.clone(), events.clone());
-    let machine = StateMachine::open(runtime.clone(), shared, files, identity.clone(), told).await;
-    let machine = context.track_failure(machine)?;
-    let file = context.track_failure(named("log"))?;
-    let log = LogStore::open(runtime.clone(), file, snapshots, events).await;
-    let log = context.track_failure(log)?;
-    let (votes, data) = (log.reader().vote().is_some(), log.last().is_some());
-    let mut entropy = runtime.stream("store: cluster");
-    context.track_failure(identity.open(votes, data, &mut entropy).await)?;
-    log.announce(engine.shared.lock().applied);
-    Ok(Found {
-        identity,
-        machine,
-        log,
-    })
-}
-
 async fn start(
     context: &Context,
-    engine: &RaftEngine,
+    engine: &Arc<RaftEngine>,
     host: &Arc<dyn Host>,
     leadership: Leadership,
 ) -> Result<Running, ExitReason> {
-    let (runtime, options) = (context.runtime().clone(), &engine.options);
-    context.track_failure(options.check())?;
+    context.track_failure(engine.options.check())?;
     // Bind the port first: another store with the same port may also use the same files.
     let requester = requester(context, engine)?;
-    let Found {
-        identity,
-        machine,
-        log,
-    } = open(context, engine).await?;
-    let inherited = log.last();
-    let requester = PeerClient::new(context.node().clone(), requester, identity.clone());
-    let reader = log.reader();
-    let silent = Arc::new(AtomicBool::new(false));
-    let peers = Peers {
-        node: context.node().clone(),
-        requester: requester.clone(),
-        port: options.port,
-        pause: options.heartbeat * 2,
-        silent: silent.clone(),
-        leadership: leadership.clone(),
-        log: reader.clone(),
-    };
-    let config = context.track_failure(options.config().validate())?;
-    let raft = Consensus::new(runtime.node().0, Arc::new(config), peers, log, machine).await;
-    let raft = context.track_failure(raft)?;
-    let joining = Joining::of(options, runtime.node());
-    let initial_voters = match joining {
-        Some(_) => BTreeSet::new(),
-        None => options.voters.iter().map(|node| node.0).collect(),
-    };
-    let running = Running {
-        node: context.node().clone(),
-        raft,
-        host: host.clone(),
-        requester,
-        identity,
-        initial_voters: Arc::new(initial_voters),
-        joining,
-        candidates: Candidates::new(options),
-        shared: engine.shared.clone(),
-        proposals: Proposals::new(),
-        inherited,
-        silent,
-        leadership,
-        log: reader,
-        port: options.port,
-        timeouts: Timeouts::of(options),
-    };
+    let opened = context.track_failure(Box::pin(open(context.node(), engine)).await)?;
+    let obsolete = opened.log.obsolete();
+    let running = assemble(context, engine, (host, leadership), requester, opened);
+    let running = Box::pin(running).await?;
     // The previous run stopped while bootstrapping a cluster.
     if matches!(running.identity.get(), Affiliation::Bootstrapping(_))
         && !context.track_failure(running.raft.is_initialized().await)?
@@ -230,38 +156,105 @@ async fn start(
             let (run, must_join) = (host.random(), true);
             let new = Affiliation::New { run, must_join };
             context.track_failure(running.identity.set(new).await)?;
-            return start_parts(context, &running, options.heartbeat).map(|()| running);
+        } else {
+            let initial_voters = (*running.initial_voters).clone();
+            context.track_failure(running.raft.initialize(initial_voters).await)?;
         }
-        let initial_voters = (*running.initial_voters).clone();
-        context.track_failure(running.raft.initialize(initial_voters).await)?;
     }
-    start_parts(context, &running, options.heartbeat)?;
+    start_parts(context, engine, &running, obsolete)?;
     Ok(running)
 }
 
+/// Starts openraft on the opened files.
+async fn assemble(
+    context: &Context,
+    engine: &RaftEngine,
+    (host, leadership): (&Arc<dyn Host>, Leadership),
+    requester: Requester<AnyRuntime>,
+    opened: Opened,
+) -> Result<Running, ExitReason> {
+    let (node, options) = (context.node(), &engine.options);
+    let (id, machine) = (node.runtime().node(), opened.machine);
+    let (identity, events) = (machine.identity.clone(), machine.events.clone());
+    let (snapshots, incoming) = (machine.files.clone(), machine.incoming.clone());
+    let peers = Peers {
+        node: node.clone(),
+        requester: PeerClient::new(node.clone(), requester, identity.clone(), options),
+        timeouts: Timeouts::of(options),
+        silent: Arc::default(),
+        leadership: leadership.clone(),
+        log: opened.log.reader(),
+        shared: engine.shared.clone(),
+        marks: machine.marks.clone(),
+        followers: Followers::default(),
+        ballot: Ballot::default(),
+        piece_len: options.piece_len(),
+    };
+    let config = Arc::new(context.track_failure(options.config().validate())?);
+    let raft = Consensus::new(id.0, config, peers.clone(), opened.log, machine).await;
+    let joining = Joining::of(options, id);
+    let initial_voters = match joining {
+        Some(_) => BTreeSet::new(),
+        None => options.voters.iter().map(|node| node.0).collect(),
+    };
+    Ok(Running(Arc::new(Run {
+        node: node.clone(),
+        raft: context.track_failure(raft)?,
+        host: host.clone(),
+        requester: peers.requester.clone(),
+        identity,
+        initial_voters: Arc::new(initial_voters),
+        joining,
+        candidates: Candidates::new(options),
+        shared: engine.shared.clone(),
+        proposals: Proposals::new(),
+        health: opened.health,
+        files: opened.files,
+        snapshots,
+        incoming,
+        events,
+        leadership,
+        log: peers.log.clone(),
+        timeouts: peers.timeouts,
+        peers,
+    })))
+}
+
 /// Starts the processes of a run.
-fn start_parts(context: &Context, running: &Running, pause: Duration) -> Result<(), ExitReason> {
+fn start_parts(
+    context: &Context,
+    engine: &Arc<RaftEngine>,
+    running: &Running,
+    obsolete: Obsolete,
+) -> Result<(), ExitReason> {
     let start = |name: &'static str, part: Part| {
         let started = context.spawn_child(ProcessSpec::new(name), move |_context| part);
         context.track_failure(started)?;
         Ok::<(), ExitReason>(())
     };
-    start("proposals", Box::pin(proposals::run(running.clone())))?;
-    let port = running.port;
-    start("server", Box::pin(server::run(running.clone(), port)))?;
+    let (options, run) = (&engine.options, || running.clone());
+    start("proposals", Box::pin(proposals::run(run())))?;
+    start("server", Box::pin(server::run(run(), options.port)))?;
     start(
         "leases",
-        Box::pin(lease_expiry::run(running.clone(), pause)),
+        Box::pin(lease_expiry::run(run(), options.heartbeat)),
     )?;
-    start("members", Box::pin(members::run(running.clone())))?;
-    start("copies", Box::pin(restore::run(running.clone())))?;
-    if let Some(joining) = running.joining.clone() {
-        start("joining", Box::pin(join::run(running.clone(), joining)))?;
+    start("members", Box::pin(members::run(run())))?;
+    start("copies", Box::pin(restore::run(run())))?;
+    start("joining", Box::pin(join::run(run())))?;
+    start("upkeep", Box::pin(upkeep::run(run(), options.quota)))?;
+    let compaction = compaction::run(run(), Policy::of(options), obsolete);
+    start("compaction", Box::pin(compaction))?;
+    if running.log.is_suspect() {
+        start(
+            "recovery",
+            Box::pin(upkeep::clear_suspicion(run(), engine.clone())),
+        )?;
     }
     if running.initial_voters.contains(&running.id()) {
-        start("founding", Box::pin(bootstrap::run(running.clone())))?;
+        start("founding", Box::pin(bootstrap::run(run())))?;
     }
-    start("campaign", Box::pin(run_elections(running.clone())))
+    start("campaign", Box::pin(run_elections(run())))
 }
 
 /// Starts elections when they are due, once this node belongs to a cluster.
@@ -295,7 +288,6 @@ async fn supervise(
     engine: &RaftEngine,
     running: &Running,
     mut quorum: CheckQuorum,
-    events: &LogEvents,
 ) -> ExitReason {
     let mut metrics = running.raft.server_metrics();
     let mut led = None;
@@ -329,6 +321,9 @@ async fn supervise(
                 ..
             }) => {
                 engine.service.retire(context.runtime().now());
+                // A lagging mark only narrows the detection of damage, so this may fail.
+                let marked = running.peers.marks.flush();
+                drop(timeout(context.runtime(), engine.options.heartbeat, marked).await);
                 return reason;
             }
             Some(Signal::Exit { linked: true, .. } | Signal::Down { .. }) => {}
@@ -345,16 +340,12 @@ async fn supervise(
                         metrics.running_state.clone(),
                     )
                 };
-                if let Some(term) = term
-                    && led != Some(term)
-                {
-                    events.led(term);
-                    led = Some(term);
+                if let Some(term) = term.filter(|term| led.replace(*term) != Some(*term)) {
+                    running.events.led(term);
                 }
-                events.follow(running.id(), running.term_and_leader(), &mut followed);
-                let now = context.runtime().now();
-                let silent = quorum.is_silent(now, term, answered);
-                running.silent.store(silent, Ordering::Release);
+                let leader = running.term_and_leader();
+                running.events.follow(running.id(), leader, &mut followed);
+                check_followers(running, &mut quorum, term, answered);
                 if let Err(error) = running.settle_identity().await {
                     return context.node().failure(error).escalate();
                 }
@@ -364,4 +355,26 @@ async fn supervise(
             }
         }
     }
+}
+
+/// Silences a leader without a quorum, and records whether all voters respond to it. `term` is
+/// the term that this node leads, if any; `answered` is openraft's time since a quorum responded.
+fn check_followers(
+    running: &Running,
+    quorum: &mut CheckQuorum,
+    term: Option<u64>,
+    mut answered: Option<Duration>,
+) {
+    if term.is_some() {
+        let members = members::latest(running);
+        let responding = running.responding(running.timeouts.election);
+        let is_degraded = members.voter_ids().any(|it| !responding.contains(&it));
+        running.peers.marks.set_degraded(is_degraded);
+        // openraft does not see the heartbeats that accompany a transfer.
+        if pre_vote::is_majority(members.membership().get_joint_config(), &responding) {
+            answered = Some(Duration::ZERO);
+        }
+    }
+    let silent = quorum.is_silent(running.node.runtime().now(), term, answered);
+    running.peers.silent.store(silent, Ordering::Release);
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::members::find_leader;
 use super::options::RaftOptions;
-use super::rpc::{Request, Response, RpcError, decode, encode};
+use super::rpc::{Request, Response, RpcError};
 use super::running::Running;
 use super::state::{Shared, State};
 use crate::runtime::{
@@ -135,6 +135,7 @@ impl RaftEngine {
     pub(super) async fn ready(&self, deadline: Timestamp) -> Result<Running, Unavailable> {
         loop {
             if let Ok(running) = self.running() {
+                self.shared.lock().check_halted()?;
                 return Ok(running);
             }
             let rest = deadline.since(self.runtime.now());
@@ -242,6 +243,16 @@ impl RaftEngine {
             Some(answer) => Ok(answer),
             None => self.own_answer(proposal, deadline, limit).await,
         }
+    }
+
+    /// Commits an entry without effect, and waits until this node has applied it. Returns `false`
+    /// if that fails.
+    pub(super) async fn barrier(&self, limit: Duration) -> bool {
+        let deadline = self.runtime.now() + limit;
+        let (leases, grants) = (Vec::new(), 0);
+        let proposal = Proposal::from(Command::Expire { leases, grants });
+        self.propose_until(&proposal, deadline, limit).await.is_ok()
+            && self.caught_up(deadline, limit).await.is_ok()
     }
 
     /// Looks up the response to an applied proposal in this node's state.
@@ -355,12 +366,23 @@ impl RaftEngine {
         // A failed leader or a lost message must not consume the whole timeout: every
         // request is safe to retry.
         let limit = rest.min(self.options.election);
-        let request = encode(&request);
-        let answer = running
-            .requester
-            .request(NodeId(leader), self.options.port, request, limit);
-        match answer.await {
-            Ok(answer) => decode(&answer).ok_or(RpcError::Unknown),
+        let answer = running.requester.request(NodeId(leader), &request, limit);
+        // The transfer of a large request is not bounded by `limit`.
+        let deadline = self.runtime.now() + rest;
+        let mut answer = pin!(answer);
+        let answer = loop {
+            let rest = deadline.since(self.runtime.now());
+            let turn = rest.min(self.options.election * 2);
+            match timeout(&self.runtime, turn, answer.as_mut()).await {
+                Ok(answer) => break answer,
+                Err(_) if turn == rest || running.leader().is_some_and(|it| it != leader) => {
+                    return Err(RpcError::Unknown);
+                }
+                Err(_) => {}
+            }
+        };
+        match answer {
+            Ok(answer) => Ok(answer),
             // The caller receives an error for the operation as a whole.
             Err(error) => {
                 let error = running.node.failure(error).into_error();
@@ -463,6 +485,7 @@ impl RaftEngine {
                 self.ready(deadline).await?;
             }
             let mut state = self.shared.lock();
+            state.check_halted()?;
             if state.open {
                 return Ok(look(&mut state));
             }

@@ -2,7 +2,8 @@
 //!
 //! A node without data polls its seeds until the leader adds it as a learner. It then
 //! receives a snapshot (see `restore.rs`) and polls the leader until it is promoted to
-//! voter (see `admission.rs`).
+//! voter (see `admission.rs`). Any member that has lost contact with the leader sends the same
+//! request, to find out whether it was removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,9 +12,10 @@ use super::admission::ASKS_AFTER;
 use super::bootstrap::names;
 use super::cluster::{Affiliation, ClusterId};
 use super::current_runtime::WithRuntime;
+use super::health::{self, Problem};
 use super::members::latest;
 use super::options::RaftOptions;
-use super::rpc::{Admitted, Applicant, Request, Response, RpcError, decode, encode};
+use super::rpc::{Admitted, Applicant, Note, Request, Response, RpcError};
 use super::running::Running;
 use crate::failure::Severity;
 use crate::process::ExitReason;
@@ -132,39 +134,40 @@ fn is_new(running: &Running) -> bool {
 }
 
 /// Sends join requests whenever this node lacks data, a vote or a leader.
-pub(super) async fn run(running: Running, joining: Joining) -> ExitReason {
+pub(super) async fn run(running: Running) -> ExitReason {
     let host = running.host.clone();
-    WithRuntime::new(host, async move { join(&running, &joining).await }).await
+    WithRuntime::new(host, async move { join(&running).await }).await
 }
 
-async fn join(running: &Running, joining: &Joining) -> ExitReason {
+async fn join(running: &Running) -> ExitReason {
     let (runtime, election) = (running.node.runtime(), running.timeouts.election);
     let begun = runtime.now();
-    let (mut hint, mut noticed) = (None, false);
-    for turn in 0_usize.. {
+    let (mut hint, mut noticed, mut turns) = (None, false, 0..);
+    let mut last_in_touch = begun;
+    loop {
         let had_data = !is_new(running);
-        if asks(running, joining).await {
-            let asked = hint.take().or_else(|| next(running, joining, turn));
-            match ask(running, joining, asked).await {
-                Some(Ok(Admitted::Removed)) => {
-                    running.shared.set_removed(true);
-                    if let Some(cluster) = running.identity.get().cluster()
-                        && !noticed
-                    {
-                        noticed = true;
-                        let node = NodeId(running.id());
-                        let removed = JoinProblem::Removed { node, cluster };
-                        running.node.failure(removed).report(Severity::Warning);
-                    }
+        if !had_data || running.leader() == Some(running.id()) {
+            last_in_touch = runtime.now();
+        }
+        last_in_touch = last_in_touch.max(running.leadership.last_heard().unwrap_or(begun));
+        let is_lonely = runtime.now().since(last_in_touch) > election * LONELY_AFTER;
+        if is_lonely || wants_admission(running) {
+            // A hint is followed once: the nodes of another cluster may name each other.
+            let followed = hint.take();
+            let asked = followed.or_else(|| next(running, turns.next().unwrap_or(0)));
+            match ask(running, asked).await {
+                Some(Ok(admitted)) => set_removed(running, admitted == Admitted::Removed),
+                Some(Err(RpcError::NotLeader(leader))) if followed.is_none() => {
+                    hint = leader.filter(|leader| *leader != running.id());
                 }
-                Some(Ok(Admitted::Learner | Admitted::Voter)) => running.shared.set_removed(false),
-                Some(Err(RpcError::NotLeader(leader))) => hint = leader,
-                Some(Err(RpcError::Unknown | RpcError::Busy | RpcError::Applied)) | None => {}
+                Some(Err(_)) | None => {}
             }
+        } else if running.leadership.last_heard().is_some() && is_member(running) {
+            set_removed(running, false);
         }
         if !noticed
             && runtime.now().since(begun) >= election * NOTICE_AFTER
-            && let Some(problem) = problem(running)
+            && let Some(Problem::Join(problem)) = health::problem(running).filter(|_| !had_data)
         {
             noticed = true;
             running.node.failure(problem).report(Severity::Warning);
@@ -176,54 +179,67 @@ async fn join(running: &Running, joining: &Joining) -> ExitReason {
         };
         runtime.sleep(pause).await;
     }
-    ExitReason::Normal
 }
 
-/// Returns `true` if this node lacks data or a vote, or has lost contact with the leader
-/// and may have been removed.
-async fn asks(running: &Running, joining: &Joining) -> bool {
-    if is_new(running) || (joining.may_vote && !running.is_voter(running.id())) {
-        return true;
+/// Records whether this node was removed, and reports a removal.
+fn set_removed(running: &Running, removed: bool) {
+    if running.shared.set_removed(removed)
+        && let Some(cluster) = running.identity.get().cluster().filter(|_| removed)
+    {
+        let node = NodeId(running.id());
+        let removed = JoinProblem::Removed { node, cluster };
+        running.node.failure(removed).report(Severity::Warning);
     }
-    let lonely = running.timeouts.election * LONELY_AFTER;
-    running.leader() != Some(running.id()) && running.time_since_leader().await > Some(lonely)
+}
+
+fn is_member(running: &Running) -> bool {
+    latest(running)
+        .membership()
+        .get_node(&running.id())
+        .is_some()
+}
+
+/// Returns `true` if this node is configured to join, and lacks data or a vote.
+fn wants_admission(running: &Running) -> bool {
+    running.joining.as_ref().is_some_and(|joining| {
+        is_new(running) || (joining.may_vote && !running.is_voter(running.id()))
+    })
 }
 
 /// Returns the next node to contact, alternating between the leader and, in case it is
-/// down, the seeds and other voters.
-fn next(running: &Running, joining: &Joining, turn: usize) -> Option<u32> {
-    let leader = running.leader().filter(|_| turn.is_multiple_of(2));
-    if leader.is_some() {
+/// down, each of the seeds and other voters.
+fn next(running: &Running, turn: usize) -> Option<u32> {
+    let leader = running.leader();
+    if leader.is_some() && turn.is_multiple_of(2) {
         return leader;
     }
-    let voters: BTreeSet<u32> = latest(running).membership().voter_ids().collect();
-    let known = (&joining.seeds | &voters).into_iter();
-    let others: Vec<u32> = known.filter(|node| *node != running.id()).collect();
-    others.get(turn.checked_rem(others.len())?).copied()
+    let mut known: BTreeSet<u32> = latest(running).membership().voter_ids().collect();
+    known.extend(running.joining.iter().flat_map(|joining| &joining.seeds));
+    known.remove(&running.id());
+    let turn = if leader.is_some() { turn / 2 } else { turn };
+    known.iter().nth(turn.checked_rem(known.len())?).copied()
 }
 
-async fn ask(
-    running: &Running,
-    joining: &Joining,
-    asked: Option<u32>,
-) -> Option<Result<Admitted, RpcError>> {
-    let asked = asked?;
-    let request = encode(&Request::Join(Applicant {
+async fn ask(running: &Running, asked: Option<u32>) -> Option<Result<Admitted, RpcError>> {
+    let (asked, joining) = (asked?, running.joining.as_ref());
+    let request = Request::Join(Applicant {
         node: running.id(),
         has_data: !is_new(running),
-        may_vote: joining.may_vote,
-    }));
+        may_vote: joining.is_some_and(|joining| joining.may_vote),
+    });
     let limit = running.timeouts.election * 2;
     let answer = running
         .requester
-        .ask(NodeId(asked), running.port, request, limit);
+        .ask(NodeId(asked), &request, Note::default(), limit);
     match answer.await {
-        Ok((theirs, answer)) => {
-            joining.heard().insert(asked, theirs);
-            match decode(&answer) {
-                Some(Response::Joined(answer)) => Some(answer),
-                Some(_) | None => None,
+        Ok(answer) => {
+            if let Some(joining) = joining {
+                joining.heard().insert(asked, answer.theirs);
             }
+            let Response::Joined(admitted) = answer.response else {
+                return None;
+            };
+            Some(admitted)
         }
         Err(error) => {
             // The next attempt contacts another node.

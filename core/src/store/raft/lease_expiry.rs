@@ -1,23 +1,71 @@
 //! The process that expires leases while its node is the leader.
+//!
+//! Under frequent leader changes, a lease that always restarts at its full TTL would never
+//! expire. A new leader therefore writes checkpoints of the leases that have not been renewed
+//! since it took over, at doubling intervals. Other leases need none.
 
 use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
-use super::consensus::Batch;
+use super::consensus::{Batch, Step};
 use super::current_runtime::WithRuntime;
+use super::proposals::Queued;
 use super::running::Running;
 use crate::process::ExitReason;
 use crate::runtime::{Clock, Timestamp, timeout};
 use crate::store::lease_clock::LeaseClock;
-use crate::store::machine::Command;
+use crate::store::machine::{Command, Control};
 
 /// The maximum number of leases expired by one log entry.
 const EXPIRED_AT_ONCE_MAX: usize = 256;
 
+/// The maximum number of leases in one checkpoint command.
+const CHECKPOINT_LEN_MAX: usize = 1_024;
+
+/// The checkpoints of one term.
+struct Checkpoints {
+    term: u64,
+    began: Timestamp,
+    /// `None` once no lease needs another.
+    next: Option<Timestamp>,
+    /// The last ones, which would be withdrawn if these were dropped.
+    queued: Vec<Queued>,
+}
+
+impl Checkpoints {
+    /// Proposes checkpoints if they are due.
+    fn write(&mut self, running: &Running) {
+        let now = running.node.runtime().now();
+        if self.next.is_none_or(|next| now < next) {
+            return;
+        }
+        self.next = Some(now + now.since(self.began));
+        // Queued under the lock, so that they precede the commands of later renewals.
+        let mut state = running.shared.lock();
+        if !state.machine.is_upgraded() {
+            return;
+        }
+        let (term, grants) = (self.term, state.machine.grants());
+        let leases = state.clock.as_mut().map(|clock| clock.checkpoint(now));
+        let leases = leases.unwrap_or_default();
+        self.next = self.next.filter(|_| !leases.is_empty());
+        let queued = leases.chunks(CHECKPOINT_LEN_MAX).filter_map(|leases| {
+            let checkpoint = Control::Checkpoint {
+                term,
+                grants,
+                leases: leases.to_vec(),
+            };
+            // A lost checkpoint only prolongs its leases.
+            running.proposals.enqueue(Step::Control(checkpoint)).ok()
+        });
+        self.queued = queued.collect();
+    }
+}
+
 /// The reason for a wake-up.
 enum Wake {
-    /// Leases are due.
+    /// Leases or checkpoints are due.
     Due,
     /// Leadership may have changed.
     Changed,
@@ -33,17 +81,23 @@ pub(super) async fn run(running: Running, pause: Duration) -> ExitReason {
 
 async fn expire_leases(running: &Running, pause: Duration) -> ExitReason {
     let mut metrics = running.raft.server_metrics();
-    let mut active_term: Option<u64> = None;
+    let mut active: Option<Checkpoints> = None;
     loop {
         let vote = metrics.borrow_and_update().vote;
         let leads = running.leader() == Some(running.id());
         let term = leads.then_some(vote.leader_id.term);
-        if term != active_term {
+        if term != active.as_ref().map(|active| active.term) {
             running.shared.lock().clock = None;
-            active_term = None;
-            if term.is_some() {
-                if begin(running, pause).await {
-                    active_term = term;
+            active = None;
+            if let Some(term) = term {
+                if begin(running, term, pause).await {
+                    let began = running.node.runtime().now();
+                    active = Some(Checkpoints {
+                        term,
+                        began,
+                        next: Some(began + running.timeouts.election * 2),
+                        queued: Vec::new(),
+                    });
                 } else {
                     // The request itself changed the metrics. Without a delay, this would
                     // be a busy loop for as long as no node responds.
@@ -53,7 +107,11 @@ async fn expire_leases(running: &Running, pause: Duration) -> ExitReason {
         }
         let wake = {
             let mut changed = pin!(metrics.changed());
-            let mut timer = pin!(wait(running, active_term.is_some(), term.is_some()));
+            let mut timer = pin!(wait(
+                running,
+                active.as_ref().map(|it| it.next),
+                term.is_some()
+            ));
             std::future::poll_fn(|task| {
                 if let Poll::Ready(changed) = changed.as_mut().poll(task) {
                     return Poll::Ready(changed.map_or(Wake::Stopped, |()| Wake::Changed));
@@ -65,14 +123,19 @@ async fn expire_leases(running: &Running, pause: Duration) -> ExitReason {
         match wake {
             Wake::Stopped => return ExitReason::Normal,
             Wake::Changed => {}
-            Wake::Due => expire(running, pause).await,
+            Wake::Due => {
+                if let Some(checkpoints) = &mut active {
+                    checkpoints.write(running);
+                }
+                expire(running, pause).await;
+            }
         }
     }
 }
 
-/// Resets every lease to its full TTL, once all entries committed before this node became
+/// Starts counting the TTLs, once all entries committed before this node became
 /// the leader are applied locally.
-async fn begin(running: &Running, pause: Duration) -> bool {
+async fn begin(running: &Running, term: u64, pause: Duration) -> bool {
     let runtime = running.node.runtime();
     let confirmed = async {
         match running.read_index().await {
@@ -85,19 +148,21 @@ async fn begin(running: &Running, pause: Duration) -> bool {
     }
     let mut state = running.shared.lock();
     state.clock = Some(LeaseClock::restarted(&state.machine, runtime.now()));
+    state.clock_term = term;
     true
 }
 
-/// Waits until leases are due or `begin` should be retried.
-async fn wait(running: &Running, is_active: bool, leads: bool) -> Wake {
+/// Waits until leases are due or `begin` should be retried. `active` holds the time of the next
+/// checkpoints once `begin` has succeeded.
+async fn wait(running: &Running, active: Option<Option<Timestamp>>, leads: bool) -> Wake {
     let runtime = running.node.runtime();
-    if !is_active {
+    let Some(checkpoint) = active else {
         if leads {
             // The retry delay has already elapsed.
             return Wake::Changed;
         }
         return std::future::pending().await;
-    }
+    };
     let mut timer = None;
     std::future::poll_fn(|task| {
         let deadline: Option<Timestamp> = {
@@ -105,7 +170,7 @@ async fn wait(running: &Running, is_active: bool, leads: bool) -> Wake {
             state.expiry = Some(task.waker().clone());
             state.clock.as_ref().and_then(LeaseClock::next_deadline)
         };
-        let Some(deadline) = deadline else {
+        let Some(deadline) = deadline.into_iter().chain(checkpoint).min() else {
             timer = None;
             return Poll::Pending;
         };
@@ -138,9 +203,11 @@ async fn expire(running: &Running, pause: Duration) {
         return runtime.sleep(pause).await;
     }
     let expire = Command::Expire { leases, grants };
-    let proposed = running.raft.client_write(Batch(vec![expire.into()]));
     // Due leases cannot be renewed.
-    if !matches!(timeout(runtime, pause * 10, proposed).await, Ok(Ok(_))) {
+    if !matches!(
+        running.commit(Batch(vec![Step::Plain(expire)])).await,
+        Some(Ok(_))
+    ) {
         runtime.sleep(pause).await;
     }
 }

@@ -7,7 +7,7 @@ use super::consensus::{Entry, LogId, Vote};
 use crate::event::{Event, LogEntry, LogPosition, StoreEvent};
 use crate::label::Label;
 use crate::process::Node;
-use crate::runtime::NodeId;
+use crate::runtime::{Identity as _, NodeId};
 
 /// Emits the log events of one store.
 #[derive(Clone)]
@@ -91,6 +91,20 @@ impl LogEvents {
             store: self.store.clone(),
             last: position(last),
         });
+    }
+
+    /// Logs the progress of a snapshot transfer to this node.
+    pub(super) fn receiving(&self, bytes: u64, total_bytes: u64) {
+        let runtime = self.node.runtime();
+        tracing::info!(
+            target: "steadfast",
+            event = "store.receiving",
+            node = %runtime.node(),
+            incarnation = runtime.incarnation().0,
+            store = %self.store,
+            bytes,
+            total_bytes,
+        );
     }
 
     pub(super) fn applied(&self, since: LogId, last: LogId) {

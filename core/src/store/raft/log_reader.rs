@@ -36,11 +36,63 @@ impl LogReader {
         self.lock().committed
     }
 
+    /// Returns the last entry, even if it exists only in a snapshot.
+    pub(super) fn last(&self) -> Option<LogId> {
+        self.lock().last()
+    }
+
+    /// Returns the estimated memory of the entries from `index` on, in bytes.
+    pub(super) fn weight_since(&self, index: u64) -> u64 {
+        self.lock().weight_since(index)
+    }
+
+    /// Returns the first index from which the entries up to `last` number at most `count` and
+    /// weigh at most `weight`.
+    pub(super) fn start_of_last(&self, last: u64, count: u64, weight: u64) -> u64 {
+        let content = self.lock();
+        let end = content.entries.get(&last).map_or(0, |it| it.weight.end);
+        let entries = content.entries.range(..=last).rev();
+        let kept = entries.take_while(|(index, stored)| {
+            last - **index < count && end.saturating_sub(stored.weight.start) <= weight
+        });
+        kept.last().map_or(last + 1, |(index, _)| *index)
+    }
+
+    /// Returns the committed entry of this log that `other` would replace, if any.
+    pub(super) fn committed_conflict(&self, other: LogId) -> Option<LogId> {
+        let content = self.lock();
+        content.committed.filter(|it| other.index <= it.index)?;
+        let own = content.entries.get(&other.index).map(|it| it.entry.log_id);
+        let own = own.or(content.purged.filter(|it| it.index == other.index));
+        own.filter(|own| *own != other)
+    }
+
+    /// Returns `true` if this node may have lost entries that it acknowledged.
+    pub(super) fn is_suspect(&self) -> bool {
+        self.lock().suspect.is_some()
+    }
+
+    /// Returns `true` if this node may have lost committed entries that a log ending with
+    /// `last` lacks. A leader that was elected after the loss has all committed entries.
+    pub(super) fn is_suspect_for(&self, last: Option<LogId>) -> bool {
+        let suspect = self.lock().suspect;
+        suspect.is_some_and(|vote| last.is_none_or(|last| last.leader_id <= vote.leader_id))
+    }
+
+    /// Records that this node has all entries that it ever acknowledged. The next append makes
+    /// this durable.
+    pub(super) fn clear_suspicion(&self) {
+        self.lock().suspect = None;
+    }
+
     /// Returns the voters of every membership entry at or after `index`, including entries
     /// still being written.
     pub(super) fn voters_since(&self, index: u64) -> Vec<Vec<BTreeSet<u32>>> {
         let content = self.lock();
-        let entries = content.entries.range(index..).map(|(_, entry)| entry);
+        let entries = content
+            .entries
+            .range(index..)
+            .map(|(_, stored)| &stored.entry);
         let changes = entries.filter_map(|entry| match &entry.payload {
             EntryPayload::Membership(members) => Some(members.get_joint_config().clone()),
             EntryPayload::Blank | EntryPayload::Normal(_) => None,
@@ -59,12 +111,12 @@ impl LogReader {
         }
         let mut bytes = 0;
         let found = content.entries.range((start, end));
-        let fitting = found.take_while(|(_, entry)| {
+        let fitting = found.take_while(|(_, stored)| {
             let first = bytes == 0;
-            bytes += size(entry);
+            bytes += stored.len;
             first || bytes <= bytes_max
         });
-        fitting.map(|(_, entry)| entry.clone()).collect()
+        fitting.map(|(_, stored)| stored.entry.clone()).collect()
     }
 }
 
@@ -79,11 +131,6 @@ fn is_empty(start: Bound<u64>, end: Bound<u64>) -> bool {
         Bound::Excluded(end) => end <= first,
         Bound::Unbounded => false,
     }
-}
-
-/// Returns the encoded size of an entry.
-fn size(entry: &Entry) -> usize {
-    postcard::experimental::serialized_size(entry).unwrap_or(usize::MAX / 2)
 }
 
 impl RaftLogReader<Types> for LogReader {

@@ -17,7 +17,7 @@ use super::consensus::{Membership, Types};
 use super::current_runtime::WithRuntime;
 use super::engine::RaftEngine;
 use super::pre_vote::{is_majority, who_answers};
-use super::rpc::{Request, Response, RpcError, decode, encode};
+use super::rpc::{Request, Response, RpcError};
 use super::running::Running;
 use crate::process::ExitReason;
 use crate::runtime::{BoxFuture, Clock, Elapsed, Identity, NodeId, Timestamp, timeout};
@@ -338,16 +338,13 @@ pub(super) async fn find_leader(running: &Running, turn: usize, limit: Duration)
     let others: Vec<u32> = others.collect();
     let member = others[turn.checked_rem(others.len())?];
     let limit = limit.min(running.timeouts.election);
-    let request = encode(&Request::ReadIndex);
     let answer = running
         .requester
-        .request(NodeId(member), running.port, request, limit);
+        .request(NodeId(member), &Request::ReadIndex, limit);
     match answer.await {
-        Ok(answer) => match decode(&answer) {
-            Some(Response::ReadIndex(Ok(_))) => Some(member),
-            Some(Response::ReadIndex(Err(RpcError::NotLeader(leader)))) => leader,
-            Some(_) | None => None,
-        },
+        Ok(Response::ReadIndex(Ok(_))) => Some(member),
+        Ok(Response::ReadIndex(Err(RpcError::NotLeader(leader)))) => leader,
+        Ok(_) => None,
         Err(error) => {
             // The next attempt contacts another member.
             running.node.failure(error).into_error();

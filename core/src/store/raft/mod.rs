@@ -13,18 +13,23 @@
 //! | `join.rs`, `admission.rs` | joining a cluster; leader-side admission, promotion and removal |
 //! | `admin.rs`, `new_cluster.rs`, `backup.rs` | administration: bootstrap, backup, restore, node removal |
 //! | `transfer.rs`, `leadership.rs` | leadership transfer and leader tracking |
-//! | `driver.rs` | the store process |
+//! | `driver.rs`, `upkeep.rs` | the store process, and its periodic work |
+//! | `opening.rs`, `recovery.rs`, `mark.rs` | opening the files; telling a crash from damage |
+//! | `health.rs`, `state_hashes.rs` | conditions under which a node stops voting or serving |
 //! | `running.rs`, `server.rs` | serving requests from other nodes |
 //! | `proposals.rs` | writing proposals into the log, in batches |
-//! | `lease_expiry.rs` | expiring leases |
+//! | `lease_expiry.rs` | expiring leases, and checkpoints of their TTLs |
 //! | `state.rs`, `state_machine.rs` | the state of the store, and the tasks that wait for it |
-//! | `record.rs`, `log_store.rs`, `log_reader.rs` | the log and its file |
-//! | `snapshot_file.rs`, `snapshot_progress.rs` | snapshots and the log purge boundary |
+//! | `files.rs` | the names of the files |
+//! | `record.rs`, `log_file.rs`, `log_store.rs`, `log_reader.rs` | the log and its files |
+//! | `snapshot_file.rs`, `snapshot_progress.rs`, `compaction.rs` | snapshots, and purging the log |
+//! | `snapshot_sender.rs`, `snapshot_receiver.rs` | snapshot transfers |
 //! | `log_events.rs` | events about the log |
-//! | `rpc.rs`, `peer_client.rs`, `network.rs` | requests between nodes |
+//! | `rpc.rs`, `peer_client.rs`, `network.rs`, `followers.rs` | requests between nodes |
+//! | `bulk.rs`, `bodies.rs`, `window.rs`, `gate.rs` | large messages: chunks and congestion control |
 //! | `cluster.rs` | the identity of the cluster |
 //! | `bootstrap.rs`, `restore.rs` | voters with empty disks: automatic bootstrap, or recovery from a snapshot |
-//! | `pre_vote.rs` | pre-vote and election timing |
+//! | `pre_vote.rs`, `ballot.rs` | pre-vote, election timing, and counting votes |
 //! | `check_quorum.rs` | silencing a leader without a quorum |
 //! | `current_runtime.rs`, `async_runtime.rs`, `tasks.rs`, `consensus.rs` | running openraft on the runtime of this crate |
 //!
@@ -51,39 +56,58 @@ mod admin;
 mod admission;
 mod async_runtime;
 mod backup;
+mod ballot;
+mod bodies;
 mod bootstrap;
+mod bulk;
 mod check_quorum;
 mod cluster;
+mod compaction;
 mod consensus;
 mod current_runtime;
 mod driver;
 mod engine;
+mod files;
+mod followers;
+mod gate;
+mod health;
 mod join;
 mod leadership;
 mod lease_expiry;
 mod log_events;
+mod log_file;
 mod log_reader;
 mod log_store;
+mod mark;
 mod members;
 mod network;
 mod new_cluster;
+mod opening;
 mod operations;
 mod options;
 mod peer_client;
 mod pre_vote;
 mod proposals;
 mod record;
+mod recovery;
 mod restore;
 mod rpc;
 mod running;
 mod server;
 mod snapshot_file;
 mod snapshot_progress;
+mod snapshot_receiver;
+mod snapshot_sender;
 mod state;
+mod state_hashes;
 mod state_machine;
+#[cfg(test)]
+mod storage_tests;
 mod store;
 mod tasks;
 mod transfer;
+mod upkeep;
+mod window;
 
 pub use backup::{Backup, BackupError};
 pub use cluster::ClusterId;

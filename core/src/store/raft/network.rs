@@ -4,47 +4,225 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use openraft::EmptyNode;
 use openraft::error::{
-    InstallSnapshotError, NetworkError, PayloadTooLarge, RPCError, RaftError, RemoteError,
-    Unreachable,
+    Fatal, InstallSnapshotError, NetworkError, PayloadTooLarge, RPCError, RaftError,
+    ReplicationClosed, StreamingError, Unreachable,
 };
 use openraft::network::{Backoff, RPCOption, RaftNetwork, RaftNetworkFactory};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
-    VoteRequest, VoteResponse,
+    SnapshotResponse, VoteRequest, VoteResponse,
 };
+use openraft::{EmptyNode, OptionalSend, Snapshot};
 
-use super::consensus::{Types, Vote};
+use super::ballot::Ballot;
+use super::cluster::Affiliation;
+use super::consensus::{LogId, Types, Vote};
+use super::current_runtime::current;
+use super::followers::Followers;
+use super::gate::first;
 use super::leadership::Leadership;
 use super::log_reader::LogReader;
+use super::mark::Marks;
 use super::peer_client::PeerClient;
-use super::rpc::{Request, Response, decode, encode};
+use super::pre_vote::Timeouts;
+use super::rpc::{Note, Request, Response, encoded_len};
+use super::snapshot_sender::Transfer;
+use super::state::Shared;
 use crate::failure::Severity;
 use crate::process::Node;
-use crate::runtime::{Clock, NodeId, Port, RequestError};
+use crate::process::reply::{ReplyReceiver, ReplySender, reply};
+use crate::runtime::{Clock, Identity as _, NodeId, RequestError};
 
 type Fault<E = openraft::error::Infallible> = RPCError<u32, EmptyNode, RaftError<u32, E>>;
+type Appended = Result<AppendEntriesResponse<u32>, PeerError>;
 
-/// A factory for peer clients.
+/// The timeout for storing a large append, in election timeouts.
+const LARGE_APPEND_ELECTIONS: u32 = 2;
+
+/// A request of the leader has failed.
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+pub(super) enum PeerError {
+    #[error(transparent)]
+    Request(#[from] RequestError),
+    #[error("the response does not match the request type")]
+    Stray,
+    /// The request was suppressed so that another node can be elected.
+    #[error("request suppressed: this leader has lost its quorum")]
+    Silent,
+    #[error("the node has lost entries that it acknowledged")]
+    Regressed,
+    #[error("the snapshot transfer was abandoned")]
+    Abandoned,
+}
+
+/// A factory for peer clients, and the state that they share.
 #[derive(Clone)]
 pub(super) struct Peers {
     pub(super) node: Node,
     pub(super) requester: PeerClient,
-    pub(super) port: Port,
-    pub(super) pause: Duration,
+    pub(super) timeouts: Timeouts,
     /// Whether this node's leader RPCs are suppressed.
     pub(super) silent: Arc<AtomicBool>,
     pub(super) leadership: Leadership,
     pub(super) log: LogReader,
+    pub(super) shared: Shared,
+    pub(super) marks: Marks,
+    pub(super) followers: Followers,
+    pub(super) ballot: Ballot,
+    /// The size of the pieces of a snapshot, in bytes.
+    pub(super) piece_len: usize,
 }
 
-/// The client for one other node.
+impl Peers {
+    /// Checks that this node may send as the leader with `vote`. Returns its latest vote if that
+    /// is higher.
+    ///
+    /// openraft does not stop the replication tasks of an earlier term. They would still send
+    /// the log, which another leader may have changed, with the vote of that term.
+    pub(super) fn superseded(&self, vote: Vote) -> Result<Option<Vote>, PeerError> {
+        match self.log.vote().filter(|latest| *latest > vote) {
+            None if self.silent.load(Ordering::Acquire) => Err(PeerError::Silent),
+            latest => Ok(latest),
+        }
+    }
+
+    async fn append(
+        &self,
+        target: NodeId,
+        rpc: AppendEntriesRequest<Types>,
+        limit: Duration,
+    ) -> Appended {
+        let (vote, previous) = (rpc.vote, rpc.prev_log_id.map(|log_id| log_id.index));
+        if let Some(latest) = self.superseded(vote)? {
+            return Ok(AppendEntriesResponse::HigherVote(latest));
+        }
+        let last = rpc.entries.last().map(|it| it.log_id.index).or(previous);
+        let note = Note {
+            is_degraded: self.marks.is_degraded(),
+            acknowledged: self.followers.acknowledged(vote, target.0),
+            state_hash: self.shared.lock().hashes.latest(),
+            ..Note::default()
+        };
+        let (request, sent) = (Request::Append(rpc), self.node.runtime().now());
+        let answer = self.requester.ask(target, &request, note, limit).await?;
+        let Response::Append(response) = answer.response else {
+            return Err(PeerError::Stray);
+        };
+        match response {
+            AppendEntriesResponse::Success => self.followers.responded(vote, target.0, sent, last),
+            // openraft assumes that this cannot happen. The note makes the node request a
+            // snapshot.
+            AppendEntriesResponse::Conflict if previous <= note.acknowledged => {
+                return Err(PeerError::Regressed);
+            }
+            AppendEntriesResponse::Conflict => self.followers.responded(vote, target.0, sent, None),
+            AppendEntriesResponse::PartialSuccess(_) | AppendEntriesResponse::HigherVote(_) => {}
+        }
+        Ok(response)
+    }
+
+    /// Sends a heartbeat, which succeeds if the target has the entry `previous`.
+    async fn heartbeat(&self, target: NodeId, vote: Vote, previous: Option<LogId>) -> Appended {
+        let rpc = AppendEntriesRequest {
+            vote,
+            prev_log_id: previous,
+            entries: Vec::new(),
+            leader_commit: None,
+        };
+        self.append(target, rpc, self.timeouts.answer * 2).await
+    }
+
+    /// Sends heartbeats until it is dropped, because openraft sends none during a transfer.
+    /// Returns only if `is_abandoned`.
+    async fn heartbeats(&self, target: NodeId, vote: Vote, is_abandoned: impl Fn() -> bool) {
+        let runtime = self.node.runtime();
+        let mut last = runtime.now();
+        loop {
+            runtime.sleep_until(last + self.timeouts.answer).await;
+            if is_abandoned() {
+                return;
+            }
+            last = runtime.now();
+            // The transfer detects an unreachable node and a later vote by itself.
+            drop(self.heartbeat(target, vote, None).await);
+        }
+    }
+
+    /// Sends a large append, unless the receiver of its result is dropped.
+    async fn append_large(
+        self,
+        target: NodeId,
+        rpc: AppendEntriesRequest<Types>,
+        result: ReplySender<Appended>,
+    ) {
+        let (vote, limit) = (rpc.vote, self.timeouts.election * LARGE_APPEND_ELECTIONS);
+        let abandoned = async {
+            self.heartbeats(target, vote, || !result.is_awaited()).await;
+            Err(PeerError::Abandoned)
+        };
+        let append = async {
+            // A node without data would decline the append only after its transfer.
+            let theirs = self.requester.affiliation(target);
+            if theirs.and_then(Affiliation::cluster).is_none() {
+                self.heartbeat(target, vote, None).await?;
+            }
+            self.append(target, rpc, limit).await
+        };
+        let appended = first(append, abandoned).await;
+        // The receiver may have been dropped.
+        drop(result.send(appended));
+    }
+
+    /// Brings a node up to the entry `needed` with a snapshot. Returns a higher vote, if the
+    /// node or this one has any.
+    async fn catch_up(
+        &self,
+        target: NodeId,
+        vote: Vote,
+        needed: Option<LogId>,
+    ) -> Result<Option<Vote>, PeerError> {
+        match self.heartbeat(target, vote, needed).await? {
+            // An earlier transfer has succeeded.
+            AppendEntriesResponse::Success => return Ok(None),
+            AppendEntriesResponse::HigherVote(higher) => return Ok(Some(higher)),
+            AppendEntriesResponse::Conflict | AppendEntriesResponse::PartialSuccess(_) => {}
+        }
+        let transfer = Transfer {
+            peers: self,
+            target,
+            vote,
+            run: None,
+            resumes_after: needed.map(|log_id| log_id.index),
+        };
+        let abandoned = async {
+            self.heartbeats(target, vote, || false).await;
+            Err(PeerError::Abandoned)
+        };
+        let higher = first(Box::pin(transfer.run()), abandoned).await?;
+        if higher.is_none() {
+            let (now, index) = (self.node.runtime().now(), needed.map(|it| it.index));
+            self.followers.responded(vote, target.0, now, index);
+        }
+        Ok(higher)
+    }
+}
+
+/// A large append in the background. openraft cancels a request after one heartbeat interval
+/// and repeats it, so the transfer must outlive the request.
+struct LargeAppend {
+    previous: Option<LogId>,
+    last: Option<LogId>,
+    result: ReplyReceiver<Appended>,
+}
+
+/// The client for one other node, in one term.
 pub(super) struct Peer {
     peers: Peers,
     target: NodeId,
     /// Whether a send failure has been reported since the last successful request.
-    is_reported: AtomicBool,
+    is_reported: bool,
+    large: Option<LargeAppend>,
 }
 
 impl RaftNetworkFactory<Types> for Peers {
@@ -54,95 +232,119 @@ impl RaftNetworkFactory<Types> for Peers {
         Peer {
             peers: self.clone(),
             target: NodeId(target),
-            is_reported: AtomicBool::new(false),
+            is_reported: false,
+            large: None,
         }
     }
 }
 
-/// The response does not match the request type.
-#[derive(Debug, thiserror::Error)]
-#[error("the response from {0} does not match the request type")]
-struct Stray(NodeId);
-
-/// The request was suppressed so that another node can be elected.
-#[derive(Debug, thiserror::Error)]
-#[error("request suppressed: this leader has lost its quorum")]
-struct Silent;
-
 impl Peer {
-    async fn request<E: std::error::Error>(
-        &self,
-        request: &Request,
-        entries: usize,
-        limit: Duration,
-    ) -> Result<Response, Fault<E>> {
-        let request = encode(request);
-        let answer = self
-            .peers
-            .requester
-            .request(self.target, self.peers.port, request, limit);
-        let answer = answer.await.map_err(|error| {
-            self.settle(error);
-            let fault: Fault<E> = if matches!(error, RequestError::NoConnection { .. }) {
-                Unreachable::new(&error).into()
-            } else if entries > 1 && matches!(error, RequestError::TooLong { .. }) {
-                PayloadTooLarge::new_entries_hint(entries as u64 / 2).into()
-            } else {
-                NetworkError::new(&error).into()
-            };
-            fault
-        })?;
-        if self.is_reported.swap(false, Ordering::AcqRel) {
-            self.peers.node.heard_of(self.target);
-        }
-        decode(&answer).ok_or_else(|| self.stray())
-    }
-
     /// Reports a send failure once until the peer responds again. openraft handles all
     /// other errors by retrying.
-    fn settle(&self, error: RequestError) {
+    fn settle<T>(&mut self, outcome: Result<T, PeerError>) -> Result<T, PeerError> {
+        let error = match outcome {
+            Err(PeerError::Request(error)) => error,
+            Err(_) => return outcome,
+            Ok(_) => {
+                if std::mem::take(&mut self.is_reported) {
+                    self.peers.node.heard_of(self.target);
+                }
+                return outcome;
+            }
+        };
         let severity = match error {
-            RequestError::NoConnection { .. } | RequestError::QueueFull { .. } => Severity::Warning,
-            RequestError::TooLong { .. } => Severity::Error,
+            RequestError::NoConnection { .. } | RequestError::QueueFull { .. } => {
+                Some(Severity::Warning)
+            }
+            RequestError::TooLong { .. } => Some(Severity::Error),
             RequestError::TimedOut { .. }
             | RequestError::Declined { .. }
             | RequestError::TooManyInFlight { .. }
-            | RequestError::Closed { .. } => {
-                self.peers.node.failure(error).into_error();
-                return;
-            }
+            | RequestError::Closed { .. } => None,
         };
         let failure = self.peers.node.failure(error);
-        if self.is_reported.swap(true, Ordering::AcqRel) {
-            failure.into_error();
-        } else {
-            failure.report(severity);
+        match severity.filter(|_| !std::mem::replace(&mut self.is_reported, true)) {
+            Some(severity) => failure.report(severity),
+            None => drop(failure.into_error()),
+        }
+        outcome
+    }
+
+    /// Starts a large append or continues to wait for it. Cancel safe.
+    async fn append_large(&mut self, rpc: AppendEntriesRequest<Types>) -> Appended {
+        let previous = rpc.prev_log_id;
+        let last = rpc.entries.last().map(|entry| entry.log_id);
+        // The log may have grown since the transfer began.
+        let running = self.large.take();
+        let running = running.filter(|it| it.previous == previous && it.last <= last);
+        let large = self.large.insert(running.unwrap_or_else(|| {
+            let (sender, result) = reply();
+            let transfer = self.peers.clone().append_large(self.target, rpc, sender);
+            current().spawn(Box::pin(transfer));
+            LargeAppend {
+                previous,
+                last,
+                result,
+            }
+        }));
+        let (appended, sent) = ((&mut large.result).await, large.last);
+        self.large = None;
+        match appended.ok_or(PeerError::Abandoned)?? {
+            AppendEntriesResponse::Success => Ok(AppendEntriesResponse::PartialSuccess(sent)),
+            other @ (AppendEntriesResponse::PartialSuccess(_)
+            | AppendEntriesResponse::Conflict
+            | AppendEntriesResponse::HigherVote(_)) => Ok(other),
         }
     }
 
-    /// Like [`request`](Self::request), for requests that only a leader sends.
-    async fn request_as_leader<E: std::error::Error>(
+    /// Requests a vote, and withholds a granted one until the election is safe.
+    async fn request_vote(
         &self,
-        request: &Request,
-        entries: usize,
+        rpc: VoteRequest<u32>,
         limit: Duration,
-    ) -> Result<Response, Fault<E>> {
-        if self.peers.silent.load(Ordering::Acquire) {
-            return Err(Unreachable::new(&Silent).into());
+    ) -> Result<VoteResponse<u32>, PeerError> {
+        let (peers, runtime) = (&self.peers, self.peers.node.runtime());
+        let (vote, is_suspect) = (rpc.vote, peers.log.is_suspect_for(rpc.last_log_id));
+        let request = Request::Vote(rpc, peers.leadership.replaces(runtime.now()));
+        let answer = peers
+            .requester
+            .ask(self.target, &request, Note::default(), limit);
+        let answer = answer.await?;
+        let Response::Vote(response) = answer.response else {
+            return Err(PeerError::Stray);
+        };
+        if response.vote_granted {
+            let theirs = answer.note.is_some_and(|note| note.is_suspect);
+            let grants = [(runtime.node().0, is_suspect), (self.target.0, theirs)];
+            peers.ballot.add(vote, grants);
+            if is_suspect || theirs {
+                let (applied, members) = {
+                    let state = peers.shared.lock();
+                    (state.applied, state.membership.clone())
+                };
+                let mut logged = peers.log.voters_since(applied.map_or(0, |it| it.index + 1));
+                let applied = || members.membership().get_joint_config().clone();
+                let voters = logged.pop().unwrap_or_else(applied);
+                peers.ballot.safe(vote, self.target.0, &voters).await;
+            }
         }
-        self.request(request, entries, limit).await
+        Ok(response)
     }
+}
 
-    /// Returns this node's latest vote if it is higher than `than`.
-    ///
-    /// openraft does not stop the replication tasks of an earlier term. They would still send
-    /// the log, which another leader may have changed, with the vote of that term.
-    fn higher_vote(&self, than: &Vote) -> Option<Vote> {
-        self.peers.log.vote().filter(|vote| vote > than)
-    }
-
-    fn stray<E: std::error::Error>(&self) -> Fault<E> {
-        NetworkError::new(&Stray(self.target)).into()
+/// Converts the failure of a request with this many entries. openraft retries an unreachable
+/// node after a pause, and any other immediately.
+fn fault<E: std::error::Error>(error: PeerError, entries: usize) -> Fault<E> {
+    match error {
+        PeerError::Request(RequestError::TooLong { .. }) if entries > 1 => {
+            PayloadTooLarge::new_entries_hint(entries as u64 / 2).into()
+        }
+        PeerError::Request(RequestError::TimedOut { .. }) => NetworkError::new(&error).into(),
+        PeerError::Request(_)
+        | PeerError::Stray
+        | PeerError::Silent
+        | PeerError::Regressed
+        | PeerError::Abandoned => Unreachable::new(&error).into(),
     }
 }
 
@@ -152,38 +354,41 @@ impl RaftNetwork<Types> for Peer {
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<u32>, Fault> {
-        if let Some(vote) = self.higher_vote(&rpc.vote) {
-            return Ok(AppendEntriesResponse::HigherVote(vote));
-        }
         let entries = rpc.entries.len();
-        let request = Request::Append(rpc);
-        let Response::Append(answer) = self
-            .request_as_leader(&request, entries, option.hard_ttl())
-            .await?
-        else {
-            return Err(self.stray());
+        // Leave room for the other fields of the request.
+        let small = self.peers.requester.links.bounds.small() - 128;
+        let appended = if encoded_len(&rpc.entries) > small {
+            self.append_large(rpc).await
+        } else {
+            self.peers.append(self.target, rpc, option.hard_ttl()).await
         };
-        Ok(answer)
+        self.settle(appended).map_err(|error| fault(error, entries))
     }
 
+    /// Never called: only the default implementation of `full_snapshot` uses it.
     async fn install_snapshot(
         &mut self,
-        rpc: InstallSnapshotRequest<Types>,
-        option: RPCOption,
+        _: InstallSnapshotRequest<Types>,
+        _: RPCOption,
     ) -> Result<InstallSnapshotResponse<u32>, Fault<InstallSnapshotError>> {
-        if let Some(vote) = self.higher_vote(&rpc.vote) {
-            return Ok(InstallSnapshotResponse { vote });
+        Err(fault(PeerError::Abandoned, 0))
+    }
+
+    /// Sends the current state, which includes `snapshot`.
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: Snapshot<Types>,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        _: RPCOption,
+    ) -> Result<SnapshotResponse<u32>, StreamingError<Types, Fatal<u32>>> {
+        let needed = snapshot.meta.last_log_id;
+        let sent = async { Ok(self.peers.catch_up(self.target, vote, needed).await) };
+        let sent = first(sent, async { Err(cancel.await) }).await?;
+        match self.settle(sent) {
+            Ok(higher) => Ok(SnapshotResponse::new(higher.unwrap_or(vote))),
+            Err(error) => Err(Unreachable::new(&error).into()),
         }
-        let response = self
-            .request_as_leader(&Request::Snapshot(rpc), 0, option.hard_ttl())
-            .await?;
-        let Response::Snapshot(answer) = response else {
-            return Err(self.stray());
-        };
-        answer.map_err(|mismatch| {
-            let error = RaftError::APIError(mismatch.into());
-            RemoteError::new(self.target.0, error).into()
-        })
     }
 
     async fn vote(
@@ -191,18 +396,11 @@ impl RaftNetwork<Types> for Peer {
         rpc: VoteRequest<u32>,
         option: RPCOption,
     ) -> Result<VoteResponse<u32>, Fault> {
-        let replaced = self
-            .peers
-            .leadership
-            .replaces(self.peers.node.runtime().now());
-        let request = Request::Vote(rpc, replaced);
-        let Response::Vote(answer) = self.request(&request, 0, option.hard_ttl()).await? else {
-            return Err(self.stray());
-        };
-        Ok(answer)
+        let voted = self.request_vote(rpc, option.hard_ttl()).await;
+        self.settle(voted).map_err(|error| fault(error, 0))
     }
 
     fn backoff(&self) -> Backoff {
-        Backoff::new(std::iter::repeat(self.peers.pause))
+        Backoff::new(std::iter::repeat(self.peers.timeouts.answer * 2))
     }
 }

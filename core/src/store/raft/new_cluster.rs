@@ -5,22 +5,41 @@
 //! identity is written last, so a directory that contains one is complete.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use openraft::{CommittedLeaderId, Membership as Members};
 
 use super::backup::{Backup, BackupError};
 use super::cluster::{Affiliation, ClusterId, Identity};
 use super::consensus::{LogId, Membership, Meta, Vote};
+use super::files::Files;
 use super::options::RaftOptions;
 use super::record::Content;
-use super::snapshot_file::{Saved, SnapshotFileError, SnapshotFiles};
+use super::snapshot_file::SnapshotFiles;
 use crate::process::{SpawnError, ends_a_process};
-use crate::runtime::{AnyRuntime, Entropy, FileName, Identity as _, Storage, StorageError};
+use crate::runtime::{AnyRuntime, Clock, Entropy, FileName, Identity as _, StorageError};
 use crate::store::machine::Machine;
 
-/// The number of revisions skipped on restore, so that values issued after the backup, such
-/// as fencing tokens, are not reissued. At 10,000 writes per second, they last three years.
-pub(super) const REVISIONS_SKIPPED: u64 = 1_000_000_000_000;
+/// The margin by which restored revisions exceed the clock. At 10,000 writes per second, it
+/// lasts three years.
+const REVISION_MARGIN: u64 = 1_000_000_000_000;
+
+/// Returns the number of revisions to skip on restore, so that values issued after the backup,
+/// such as fencing tokens, are not reissued.
+///
+/// The backup cannot show whether it has been restored before, so revisions continue from the
+/// wall clock in microseconds. No cluster creates revisions faster than that.
+fn skipped_revisions(revision: u64, unix_time: Duration) -> u64 {
+    let micros = u64::try_from(unix_time.as_micros()).unwrap_or(0);
+    match micros
+        .saturating_add(REVISION_MARGIN)
+        .saturating_sub(revision)
+    {
+        // The clock is behind the backup.
+        0 => REVISION_MARGIN,
+        skipped => skipped,
+    }
+}
 
 /// Bootstrapping a cluster failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -65,9 +84,9 @@ pub(super) async fn found(
     backup: Option<&Backup>,
 ) -> Result<ClusterId, FoundError> {
     options.check()?;
-    let named = |name: &str| FileName::new(format!("{}/{name}", options.files));
-    let identity = Identity::new(storage.clone(), named("cluster")?, 0);
-    if let Some(file) = storage.list(&format!("{}/", options.files)).await?.pop() {
+    let files = Files::new(storage.clone(), options.files.clone());
+    let identity = Identity::new(storage.clone(), files.name("cluster")?, 0);
+    if let Some(file) = files.list("").await?.pop() {
         // A corrupt identity is treated as missing.
         let found = identity.read().await.ok().flatten();
         return Err(match found.and_then(Affiliation::cluster) {
@@ -77,8 +96,8 @@ pub(super) async fn found(
     }
     let machine = match backup {
         Some(backup) => {
-            let mut machine = backup.machine()?;
-            machine.skip_revisions(REVISIONS_SKIPPED);
+            let mut machine = backup.machine();
+            machine.skip_revisions(skipped_revisions(machine.revision().0, storage.unix_time()));
             machine
         }
         None => Machine::new(options.limits.clone()),
@@ -86,29 +105,42 @@ pub(super) async fn found(
     let node = storage.node().0;
     let first = LogId::new(CommittedLeaderId::new(1, node), 1);
     let voters = vec![BTreeSet::from([node])];
-    let saved = Saved {
-        meta: Meta {
-            last_log_id: Some(first),
-            last_membership: Membership::new(Some(first), Members::new(voters, ())),
-            snapshot_id: first.to_string(),
-        },
-        state: machine.snapshot(),
+    let meta = Meta {
+        last_log_id: Some(first),
+        last_membership: Membership::new(Some(first), Members::new(voters, ())),
+        snapshot_id: first.to_string(),
     };
-    let snapshots = SnapshotFiles::new(storage.clone(), format!("{}/snapshot-", options.files));
-    snapshots.save(&saved).await.map_err(|error| match error {
-        SnapshotFileError::Storage(error) => error.into(),
-        SnapshotFileError::Damaged { file } => FoundError::Incomplete { file },
-    })?;
-    let log = Content {
+    let snapshots = SnapshotFiles::new(files.clone(), options.piece_len());
+    snapshots.save(meta, machine).await?;
+    let mut log = Content {
         vote: Some(Vote::new(1, node)),
         committed: Some(first),
         purged: Some(first),
         ..Content::default()
     };
-    let file = named("log")?;
-    storage.replace(&file, &log.encode()).await?;
-    storage.sync(&file).await?;
+    files
+        .write(&files.name("log")?, &log.begin_segment(true))
+        .await?;
     let cluster = ClusterId::random(&mut storage.stream("store: cluster"));
     identity.set(Affiliation::Member(cluster)).await?;
     Ok(cluster)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn later_restore_starts_above_everything_that_an_earlier_one_issued() {
+        let day = Duration::from_secs(86_400);
+        let restored = |revision, time| revision + skipped_revisions(revision, time);
+        // A million writes per second for a day.
+        let issued = 86_400_000_000 - 1;
+        let first = restored(7, day * 20_000);
+        assert!(restored(7, day * 20_001) > first + issued);
+        // A backup of the restored cluster is itself restored twice.
+        let second = restored(first + 7, day * 20_001);
+        assert!(restored(first + 7, day * 20_002) > second + issued);
+        assert_eq!(restored(first, Duration::ZERO), first + REVISION_MARGIN);
+    }
 }

@@ -1,16 +1,17 @@
 //! The operations of a replicated store.
 
+use std::sync::MutexGuard;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use super::engine::{Failed, RaftEngine};
 use super::rpc::{Request, Response, RpcError};
-use super::state::Shared;
+use super::state::{Shared, State};
 use crate::runtime::{AnyRuntime, Clock, Observer as _};
 use crate::store::engine::{Engine, Pending};
 use crate::store::entry::Revision;
 use crate::store::error::{
-    CompactError, LeaseError, ReadError, TransactError, Unavailable, WatchError,
+    CompactError, LeaseError, ReadError, TransactError, Unavailable, Unknown, WatchError,
 };
 use crate::store::lease::{Granted, LeaseId, LeaseInfo, Revoked};
 use crate::store::limits::Limits;
@@ -36,13 +37,25 @@ macro_rules! failures {
 failures!(TransactError, LeaseError, CompactError);
 
 /// Locks this node's state if it is serving. The state may be stale.
-fn serving(shared: &Shared) -> Result<std::sync::MutexGuard<'_, super::state::State>, Unavailable> {
+fn serving(shared: &Shared) -> Result<MutexGuard<'_, State>, Unavailable> {
     let state = shared.lock();
+    state.check_halted()?;
     if state.open {
         Ok(state)
     } else {
         Err(Unavailable::NotRunning)
     }
+}
+
+/// Evaluates a read. One of many keys uses a copy of the state, so that it does not block
+/// writes and heartbeats while it runs.
+fn evaluate(state: MutexGuard<'_, State>, read: &Read) -> Result<Reading, ReadError> {
+    if !state.machine.is_wide(&read.range) {
+        return state.machine.read(read);
+    }
+    let machine = state.machine.clone();
+    drop(state);
+    machine.read(read)
 }
 
 impl RaftEngine {
@@ -106,7 +119,7 @@ impl Engine for RaftEngine {
                 let max_wait = self.options.election;
                 if self.catches_up(deadline, limit, max_wait).await? {
                     if let Ok(state) = serving(&self.shared) {
-                        return state.machine.read(&read);
+                        return evaluate(state, &read);
                     }
                 } else if read.revision.is_none() {
                     let rest = deadline.since(self.runtime.now());
@@ -114,8 +127,8 @@ impl Engine for RaftEngine {
                 }
             }
             let rest = deadline.since(self.runtime.now());
-            let reading = self.look(linearizable, rest, |state| state.machine.read(&read));
-            reading.await?
+            self.look(linearizable, rest, |_| ()).await?;
+            evaluate(serving(&self.shared)?, &read)
         })
     }
 
@@ -166,7 +179,15 @@ impl Engine for RaftEngine {
             };
             info
         };
-        Box::pin(self.about_lease(Request::Lease, read, lease, limit))
+        Box::pin(async move {
+            let info = self.about_lease(Request::Lease, read, lease, limit).await;
+            // The request has no effect, so its outcome is never in doubt.
+            match info {
+                Err(LeaseError::Unknown(Unknown::Stopped)) => Err(Unavailable::NotRunning.into()),
+                Err(LeaseError::Unknown(_)) => Err(Unavailable::TimedOut { limit }.into()),
+                info => info,
+            }
+        })
     }
 
     fn leases(&self, limit: Duration) -> Pending<'_, Vec<LeaseId>, ReadError> {

@@ -36,10 +36,19 @@ pub struct RaftOptions {
     /// The election timeout. A node that has no contact with a leader for 1 to 1.5 times
     /// this duration starts an election if a majority would vote for it.
     pub election: Duration,
-    /// The number of log entries after which a snapshot is taken.
+    /// The number of log entries after which a snapshot is taken. Above 8 MiB of data, a
+    /// snapshot also waits until the log has grown by a quarter of that size.
     pub snapshot_after: u64,
-    /// The number of log entries retained after a snapshot, for lagging nodes.
+    /// The growth of the log, in bytes, after which a snapshot is taken even with fewer entries.
+    pub snapshot_bytes: u64,
+    /// The number of log entries retained after a snapshot, for lagging nodes. They are also
+    /// limited to a quarter of `snapshot_bytes`.
     pub log_kept: u64,
+    /// The value to which this node, while it is the leader, sets [`Limits::bytes_max`] on all
+    /// nodes. Unlike `limits`, it can be changed once the store has data.
+    pub quota: Option<usize>,
+    /// The time that a supervised store has to read its files.
+    pub start_limit: Duration,
     /// The maximum number of concurrent requests from this node.
     pub in_flight_max: usize,
     /// The maximum number of concurrent watches on this node.
@@ -68,7 +77,10 @@ impl RaftOptions {
             heartbeat: Duration::from_millis(50),
             election: Duration::from_millis(200),
             snapshot_after: 5_000,
+            snapshot_bytes: 1 << 25,
             log_kept: 1_000,
+            quota: None,
+            start_limit: Duration::from_secs(60),
             in_flight_max: 512,
             watches_max: 10_000,
         }
@@ -103,6 +115,13 @@ impl RaftOptions {
     pub const fn snapshot_after(mut self, entries: u64, kept: u64) -> Self {
         self.snapshot_after = entries;
         self.log_kept = kept;
+        self
+    }
+
+    /// Sets the growth of the log, in bytes, after which a snapshot is taken.
+    #[must_use]
+    pub const fn snapshot_bytes(mut self, bytes: u64) -> Self {
+        self.snapshot_bytes = bytes;
         self
     }
 
@@ -160,6 +179,7 @@ impl RaftOptions {
         self.election = self.election.min(LONGEST);
         self.snapshot_after = self.snapshot_after.clamp(1, MOST_ENTRIES);
         self.log_kept = self.log_kept.min(MOST_ENTRIES);
+        self.start_limit = self.start_limit.min(LONGEST);
         self
     }
 
@@ -168,6 +188,16 @@ impl RaftOptions {
     /// different times.
     pub(super) fn lease(&self) -> Duration {
         Duration::from_millis(self.config().election_timeout_max)
+    }
+
+    /// Returns the size of a log segment, in bytes.
+    pub(super) fn segment_len(&self) -> usize {
+        (self.snapshot_bytes / 4).clamp(1 << 12, 1 << 23) as usize
+    }
+
+    /// Returns the size of a piece of a snapshot, in bytes.
+    pub(super) fn piece_len(&self) -> usize {
+        (self.snapshot_bytes / 32).clamp(1 << 10, 1 << 20) as usize
     }
 
     pub(super) fn config(&self) -> Config {
@@ -184,10 +214,9 @@ impl RaftOptions {
             election_timeout_max: millis(self.election)
                 .saturating_sub(shortest)
                 .max(shortest + 1),
-            install_snapshot_timeout: millis(self.election * 5),
-            snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_after),
-            max_in_snapshot_log_to_keep: self.log_kept,
-            snapshot_max_chunk_size: 1 << 18,
+            // Snapshots and purges are started by `compaction`.
+            snapshot_policy: SnapshotPolicy::Never,
+            max_in_snapshot_log_to_keep: u64::MAX,
             max_payload_entries: 64,
             replication_lag_threshold: self.log_kept.max(self.snapshot_after),
             ..Config::default()

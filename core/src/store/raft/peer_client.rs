@@ -5,15 +5,21 @@
 //! |---|---|
 //! | 1 | marker that no message from a release without cluster IDs starts with |
 //! | | the sender's [`Affiliation`], encoded by postcard |
-//! | | the message; empty if a request was rejected |
+//! | | the message; in the first protocol, empty if a request was rejected |
+//! | | a [`Note`], unless the sender uses the first protocol |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
+use super::bodies::Bodies;
+use super::bulk::Links;
 use super::cluster::{Affiliation, ClusterId, Identity, Relation};
+use super::options::RaftOptions;
 use super::pre_vote::is_majority;
+use super::rpc::{Note, Request, Response, decode, decode_noted, encode};
+use super::window::Bounds;
 use crate::failure::Severity;
 use crate::process::Node;
 use crate::runtime::{AnyRuntime, NodeId, Port, RequestError, Requester};
@@ -38,12 +44,26 @@ pub(super) enum PeerMismatch {
          data with this node: upgrade it to the same release"
     )]
     OtherRelease { node: NodeId },
+    #[error(
+        "{node} runs an older release, which cannot read the data of this cluster since all its \
+         members were upgraded: upgrade it to the same release"
+    )]
+    Downgraded { node: NodeId },
+}
+
+/// A response with its envelope.
+pub(super) struct Answer {
+    pub(super) theirs: Affiliation,
+    pub(super) response: Response,
+    pub(super) note: Option<Note>,
 }
 
 #[derive(Default)]
 struct Known {
     /// The latest known affiliations of other nodes.
     peers: BTreeMap<NodeId, Affiliation>,
+    /// Whether the last message of each peer had a note.
+    is_current: BTreeMap<NodeId, bool>,
     /// The last mismatch reported for each peer.
     reported: BTreeMap<NodeId, PeerMismatch>,
     /// The task that waits for nodes without data.
@@ -53,21 +73,50 @@ struct Known {
 /// A client for requests to other nodes. Shared by the processes of one run.
 #[derive(Clone)]
 pub(super) struct PeerClient {
-    node: Node,
+    pub(super) node: Node,
     requester: Requester<AnyRuntime>,
+    /// The port for requests at every node.
+    port: Port,
+    pub(super) election: Duration,
     identity: Identity,
     known: Arc<Mutex<Known>>,
+    pub(super) links: Links,
+    bodies: Arc<Mutex<Bodies>>,
 }
 
 impl PeerClient {
-    pub(super) fn new(node: Node, requester: Requester<AnyRuntime>, identity: Identity) -> Self {
-        let known = Arc::default();
+    pub(super) fn new(
+        node: Node,
+        requester: Requester<AnyRuntime>,
+        identity: Identity,
+        options: &RaftOptions,
+    ) -> Self {
         Self {
             node,
             requester,
+            port: options.port,
+            election: options.election,
             identity,
-            known,
+            known: Arc::default(),
+            links: Links::new(Bounds::new(options.heartbeat, options.election)),
+            bodies: Arc::default(),
         }
+    }
+
+    /// Returns the large messages that this node holds for its peers.
+    pub(super) fn bodies(&self) -> MutexGuard<'_, Bodies> {
+        // Nothing that can panic runs under this lock.
+        self.bodies.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records the note of a peer's message, or its absence.
+    pub(super) fn noted(&self, peer: NodeId, note: Option<Note>) {
+        self.lock().is_current.insert(peer, note.is_some());
+    }
+
+    /// Returns whether a peer uses protocol 2, if a message from it has arrived.
+    pub(super) fn is_current(&self, peer: NodeId) -> Option<bool> {
+        self.lock().is_current.get(&peer).copied()
     }
 
     fn lock(&self) -> MutexGuard<'_, Known> {
@@ -75,12 +124,17 @@ impl PeerClient {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Prepends the header to a message.
-    pub(super) fn wrap(&self, message: &[u8]) -> Vec<u8> {
-        let bytes = postcard::to_extend(&self.identity.get(), vec![MARKER]);
+    /// Adds the header and the note to a message.
+    pub(super) fn wrap(&self, message: &[u8], note: Option<Note>) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(message.len() + 64);
+        bytes.push(MARKER);
+        let bytes = postcard::to_extend(&self.identity.get(), bytes);
         let mut bytes = bytes.expect("encoding an affiliation cannot fail");
         bytes.extend(message);
-        bytes
+        match note {
+            Some(note) => postcard::to_extend(&note, bytes).expect("encoding a note cannot fail"),
+            None => bytes,
+        }
     }
 
     /// Splits a message into the sender's affiliation and the body. Returns `None` if there
@@ -138,7 +192,7 @@ impl PeerClient {
     }
 
     /// Reports a mismatch, unless it repeats the last one for that peer.
-    fn report_once(&self, peer: NodeId, mismatch: PeerMismatch) {
+    pub(super) fn report_once(&self, peer: NodeId, mismatch: PeerMismatch) {
         let known = self.lock().reported.insert(peer, mismatch.clone());
         if known.as_ref() != Some(&mismatch) {
             self.node.failure(mismatch).report(Severity::Error);
@@ -174,33 +228,77 @@ impl PeerClient {
         Poll::Ready((peer, run))
     }
 
-    /// Sends a request. Returns the peer's affiliation and response.
+    /// Sends one encoded request as one message.
+    pub(super) async fn send(
+        &self,
+        peer: NodeId,
+        message: &[u8],
+        note: Note,
+        limit: Duration,
+    ) -> Result<Answer, RequestError> {
+        let bytes = self.wrap(message, Some(note));
+        let answer = self
+            .requester
+            .request(peer, self.port, bytes, limit)
+            .await?;
+        let declined = RequestError::Declined { peer };
+        let (theirs, message) = self.open(peer, &answer).ok_or(declined)?;
+        let decoded = decode_noted(message);
+        self.noted(peer, decoded.as_ref().and_then(|(_, note)| *note));
+        match decoded {
+            // Peers do not serve nodes of other clusters.
+            Some((Response::Declined, _)) | None => Err(declined),
+            Some((response, note)) => Ok(Answer {
+                theirs,
+                response,
+                note,
+            }),
+        }
+    }
+
+    /// Sends a request of any size. `limit` is the time that the peer has to respond. Large
+    /// messages take longer, for as long as their transfer makes progress.
     pub(super) async fn ask(
         &self,
         peer: NodeId,
-        port: Port,
-        message: Vec<u8>,
+        request: &Request,
+        note: Note,
         limit: Duration,
-    ) -> Result<(Affiliation, Vec<u8>), RequestError> {
-        let bytes = self.wrap(&message);
-        drop(message);
-        let answer = self.requester.request(peer, port, bytes, limit).await?;
-        match self.open(peer, &answer) {
-            // Peers do not serve nodes of other clusters.
-            Some((_, [])) | None => Err(RequestError::Declined { peer }),
-            Some((theirs, message)) => Ok((theirs, message.to_vec())),
+    ) -> Result<Answer, RequestError> {
+        let mut message = encode(request);
+        let is_small = message.len() <= self.links.bounds.small();
+        let is_append = matches!(request, Request::Append(_));
+        if !is_small && is_append && self.fits_one_chunk(peer, message.len()) {
+            return self.send_as_chunk(peer, &message, note, limit).await;
         }
+        let is_proposal = is_small && matches!(request, Request::Propose(_));
+        let pass = is_proposal.then(|| self.links.admit_proposal(peer, message.len()));
+        if !is_small || matches!(pass, Some(None)) {
+            if self.is_current(peer).is_none() {
+                let probe = encode(&Request::InitialVoters);
+                self.send(peer, &probe, Note::default(), limit).await?;
+            }
+            if self.is_current(peer) == Some(true) {
+                let body = Box::pin(self.upload(peer, &message)).await?;
+                message = encode(&Request::Large(body));
+            }
+        }
+        let mut answer = self.send(peer, &message, note, limit).await?;
+        if let Response::Large(body) = answer.response {
+            let bytes = Box::pin(self.download(peer, body)).await?;
+            answer.response = decode(&bytes).ok_or(RequestError::Declined { peer })?;
+        }
+        Ok(answer)
     }
 
     /// Like [`ask`](Self::ask), but returns only the response.
     pub(super) async fn request(
         &self,
         peer: NodeId,
-        port: Port,
-        message: Vec<u8>,
+        request: &Request,
         limit: Duration,
-    ) -> Result<Vec<u8>, RequestError> {
-        let answer = self.ask(peer, port, message, limit).await?;
-        Ok(answer.1)
+    ) -> Result<Response, RequestError> {
+        let answer = self.ask(peer, request, Note::default(), limit).await?;
+        Ok(answer.response)
     }
 }

@@ -14,10 +14,11 @@ use std::future::Future;
 use std::task::Poll;
 use std::time::Duration;
 
+use super::ballot::{Grants, is_safe};
 use super::consensus::LogId;
 use super::current_runtime::WithRuntime;
 use super::options::RaftOptions;
-use super::rpc::{Request, Response, decode, encode};
+use super::rpc::{Note, Request, Response};
 use super::running::Running;
 use crate::process::ExitReason;
 use crate::runtime::{Clock, NodeId, Timestamp};
@@ -104,7 +105,7 @@ enum PreVote {
     Won,
     /// A majority responded, but no majority would vote for this node.
     Refused,
-    /// No majority responded in time, or this node is not a voter.
+    /// No majority responded in time, too many voters are suspect, or this node cannot lead.
     NoQuorum,
 }
 
@@ -188,15 +189,16 @@ async fn pre_vote(running: &Running) -> PreVote {
         membership.get_joint_config().clone()
     };
     let others: BTreeSet<u32> = voters.iter().flatten().copied().collect();
-    if !others.contains(&running.id()) {
+    if !others.contains(&running.id()) || running.shared.lock().halted.is_some() {
         return PreVote::NoQuorum;
     }
     poll_voters(running, others, |answered, granted, all| {
-        if is_majority(&voters, granted) {
+        let has_majority = is_majority(&voters, &granted.keys().copied().collect());
+        if is_safe(&voters, granted) {
             Some(PreVote::Won)
         } else if !all {
             None
-        } else if is_majority(&voters, answered) {
+        } else if is_majority(&voters, answered) && !has_majority {
             Some(PreVote::Refused)
         } else {
             Some(PreVote::NoQuorum)
@@ -221,20 +223,21 @@ pub(super) async fn who_answers(
 async fn poll_voters<T>(
     running: &Running,
     nodes: BTreeSet<u32>,
-    conclude: impl Fn(&BTreeSet<u32>, &BTreeSet<u32>, bool) -> Option<T>,
+    conclude: impl Fn(&BTreeSet<u32>, &Grants, bool) -> Option<T>,
 ) -> T {
     let id = running.id();
-    let request = encode(&Request::PreVote(running.last()));
+    let last = running.last();
     let others = nodes.into_iter().filter(|voter| *voter != id);
     let mut pending: Vec<_> = others
-        .map(|voter| Box::pin(ask(running, voter, request.clone())))
+        .map(|voter| Box::pin(ask(running, voter, last)))
         .collect();
-    let (mut answered, mut granted) = (BTreeSet::from([id]), BTreeSet::from([id]));
+    let (mut answered, mut granted) = (BTreeSet::from([id]), Grants::new());
+    granted.insert(id, running.log.is_suspect_for(last));
     std::future::poll_fn(|task| {
         pending.retain_mut(|answer| match answer.as_mut().poll(task) {
             Poll::Ready(answer) => {
                 answered.extend(answer.map(|(voter, _)| voter));
-                granted.extend(answer.filter(|(_, would)| *would).map(|(voter, _)| voter));
+                granted.extend(answer.and_then(|(voter, grant)| Some((voter, grant?))));
                 false
             }
             Poll::Pending => true,
@@ -245,18 +248,21 @@ async fn poll_voters<T>(
     .await
 }
 
-/// Requests a pre-vote from one node. Returns its ID and whether it granted it, or `None`
-/// without a response.
-async fn ask(running: &Running, voter: u32, request: Vec<u8>) -> Option<(u32, bool)> {
-    let limit = running.timeouts.answer;
+/// Requests a pre-vote from one node. Returns its ID and, if it granted the pre-vote, whether it
+/// is suspect. Returns `None` without a response.
+async fn ask(running: &Running, voter: u32, last: Option<LogId>) -> Option<(u32, Option<bool>)> {
+    let (request, limit) = (Request::PreVote(last), running.timeouts.answer);
     let answer = running
         .requester
-        .request(NodeId(voter), running.port, request, limit);
+        .ask(NodeId(voter), &request, Note::default(), limit);
     match answer.await {
-        Ok(answer) => match decode(&answer) {
-            Some(Response::PreVote(would)) => Some((voter, would)),
-            Some(_) | None => None,
-        },
+        Ok(answer) => {
+            let Response::PreVote(would) = answer.response else {
+                return None;
+            };
+            let is_suspect = answer.note.is_some_and(|note| note.is_suspect);
+            Some((voter, would.then_some(is_suspect)))
+        }
         Err(error) => {
             // Pre-votes are retried for as long as there is no leader.
             running.node.failure(error).into_error();

@@ -4,7 +4,7 @@
 //! so concurrently queued proposals share one. A proposal is never delayed to fill a batch:
 //! the first is written immediately, and those that arrive meanwhile share the next entry.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,14 +12,16 @@ use std::task::{Context, Poll, Waker};
 
 use openraft::error::RaftError;
 
-use super::consensus::Batch;
+use super::consensus::{Batch, Step};
 use super::current_runtime::WithRuntime;
-use super::rpc::RpcError;
+use super::rpc::{RpcError, encoded_len};
 use super::running::Running;
+use super::state::Shared;
+use crate::failure::Severity;
 use crate::process::ExitReason;
-use crate::process::reply::{ReplySender, reply};
-use crate::runtime::timeout;
-use crate::store::machine::{self, Proposal, Refusal};
+use crate::process::reply::{ReplyReceiver, ReplySender, reply};
+use crate::store::error::TransactError;
+use crate::store::machine::{self, Refusal, SessionId};
 
 /// The maximum number of queued proposals.
 const WAITING_MAX: usize = 1_024;
@@ -32,22 +34,51 @@ const BATCH_BYTES_MAX: usize = 1 << 17;
 /// The maximum number of entries in flight.
 const ENTRIES_MAX: usize = 3;
 
-/// The timeout for committing an entry, in election timeouts. A leader without a quorum for
-/// that long has probably been replaced.
-const ELECTIONS_MAX: u32 = 5;
+/// The size from which a retried proposal is not written again while it is in flight, in
+/// bytes. On a slow link, the copies would pile up faster than they are replicated.
+const DEDUPLICATED_FROM: usize = 1 << 10;
+
+/// The session and serial number of a proposal.
+type Id = (SessionId, u64);
 
 /// The outcome of a proposal.
 pub(super) type Answer = Result<Result<machine::Response, Refusal>, RpcError>;
 
 struct Waiting {
-    proposal: Proposal,
+    step: Step,
     bytes: usize,
     answer: ReplySender<Answer>,
+}
+
+/// The receiver of a proposal's outcome. Dropping it withdraws the proposal if that is still
+/// queued.
+pub(super) struct Queued(ReplyReceiver<Answer>);
+
+impl Queued {
+    pub(super) async fn outcome(self) -> Answer {
+        self.0.await.unwrap_or(Err(RpcError::Unknown))
+    }
+
+    /// Returns `true` once the proposal is applied or has failed, and discards the outcome.
+    pub(super) fn is_settled(&mut self) -> bool {
+        self.0.try_take().is_some()
+    }
+}
+
+/// The steps of one entry, and the receivers of their outcomes.
+#[derive(Default)]
+struct Taken {
+    steps: Vec<Step>,
+    answers: Vec<(ReplySender<Answer>, Option<Id>)>,
 }
 
 struct Queue {
     open: bool,
     waiting: VecDeque<Waiting>,
+    /// The large proposals in flight, each with the receivers of its retries.
+    in_flight: BTreeMap<Id, Vec<ReplySender<Answer>>>,
+    /// Whether this run has reported that the store is full.
+    is_full_reported: bool,
     writer: Option<Waker>,
 }
 
@@ -61,6 +92,8 @@ impl Proposals {
         Self(Arc::new(Mutex::new(Queue {
             open: true,
             waiting: VecDeque::new(),
+            in_flight: BTreeMap::new(),
+            is_full_reported: false,
             writer: None,
         })))
     }
@@ -70,25 +103,23 @@ impl Proposals {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Queues a proposal, and waits for its outcome.
-    ///
-    /// # Cancel safety
-    ///
-    /// If the future is dropped, the proposal may or may not be applied.
-    pub(super) async fn propose(&self, proposal: Proposal) -> Answer {
-        let bytes = postcard::experimental::serialized_size(&proposal);
-        let bytes = bytes.unwrap_or(BATCH_BYTES_MAX);
+    /// Queues a step. Steps are written in the order in which they are queued.
+    pub(super) fn enqueue(&self, step: Step) -> Result<Queued, RpcError> {
+        let bytes = encoded_len(&step);
         let (answer, answered) = reply();
         let writer = {
             let mut queue = self.lock();
             if !queue.open {
                 return Err(RpcError::NotLeader(None));
             }
+            if bytes >= BATCH_BYTES_MAX || queue.waiting.len() == WAITING_MAX {
+                queue.waiting.retain(|waiting| waiting.answer.is_awaited());
+            }
             if queue.waiting.len() == WAITING_MAX {
                 return Err(RpcError::Busy);
             }
             queue.waiting.push_back(Waiting {
-                proposal,
+                step,
                 bytes,
                 answer,
             });
@@ -97,55 +128,86 @@ impl Proposals {
         if let Some(writer) = writer {
             writer.wake();
         }
-        answered.await.unwrap_or(Err(RpcError::Unknown))
+        Ok(Queued(answered))
     }
 
     /// Waits for proposals, and takes those for the next entry.
-    fn poll_batch(&self, waker: &Waker) -> Poll<(Vec<Proposal>, Vec<ReplySender<Answer>>)> {
-        let mut queue = self.lock();
-        let (mut proposals, mut answers, mut bytes) = (Vec::new(), Vec::new(), 0);
+    fn poll_batch(&self, shared: &Shared, waker: &Waker) -> Poll<Taken> {
+        // In this order, because lease checkpoints are queued under the lock of the state.
+        let (state, mut queue) = (shared.lock(), self.lock());
+        let (mut taken, mut repeated, mut bytes) = (Taken::default(), Vec::new(), 0);
         while let Some(next) = queue.waiting.pop_front() {
-            bytes += next.bytes;
-            let full = proposals.len() == BATCH_LEN_MAX || bytes > BATCH_BYTES_MAX;
-            if full && !proposals.is_empty() {
+            // A proposal whose receiver was dropped has been withdrawn.
+            if !next.answer.is_awaited() {
+                continue;
+            }
+            let full = taken.steps.len() == BATCH_LEN_MAX || bytes + next.bytes > BATCH_BYTES_MAX;
+            if full && !taken.steps.is_empty() {
                 queue.waiting.push_front(next);
                 break;
             }
-            // A proposal whose receiver was dropped has been withdrawn.
-            if next.answer.is_awaited() {
-                proposals.push(next.proposal);
-                answers.push(next.answer);
+            let mut id = None;
+            if let Step::Stamped(stamp, _) = next.step
+                && next.bytes >= DEDUPLICATED_FROM
+            {
+                let key = (stamp.session, stamp.serial);
+                if let Some(retries) = queue.in_flight.get_mut(&key) {
+                    retries.retain(ReplySender::is_awaited);
+                    retries.push(next.answer);
+                    continue;
+                }
+                if let Some(answer) = state.machine.answer(stamp) {
+                    repeated.push((next.answer, Ok(answer)));
+                    continue;
+                }
+                queue.in_flight.insert(key, Vec::new());
+                id = Some(key);
             }
+            bytes += next.bytes;
+            taken.steps.push(next.step);
+            taken.answers.push((next.answer, id));
         }
-        if proposals.is_empty() {
+        if taken.steps.is_empty() {
             queue.writer = Some(waker.clone());
+        }
+        drop((queue, state));
+        for (receiver, answer) in repeated {
+            // The receiver may have been dropped.
+            drop(receiver.send(answer));
+        }
+        if taken.steps.is_empty() {
             return Poll::Pending;
         }
-        Poll::Ready((proposals, answers))
+        Poll::Ready(taken)
+    }
+
+    /// Sends the outcomes of an entry's proposals to their receivers.
+    fn settle(
+        &self,
+        answers: Vec<(ReplySender<Answer>, Option<Id>)>,
+        outcomes: impl Iterator<Item = Answer>,
+    ) {
+        for ((receiver, id), outcome) in answers.into_iter().zip(outcomes) {
+            let retries = id.and_then(|id| self.lock().in_flight.remove(&id));
+            // The receivers may have been dropped.
+            for retry in retries.unwrap_or_default() {
+                drop(retry.send(outcome.clone()));
+            }
+            drop(receiver.send(outcome));
+        }
     }
 
     /// Rejects all queued and future proposals.
     fn close(&self) {
-        let waiting = {
+        let (waiting, in_flight) = {
             let mut queue = self.lock();
             queue.open = false;
-            std::mem::take(&mut queue.waiting)
+            let waiting = std::mem::take(&mut queue.waiting);
+            (waiting, std::mem::take(&mut queue.in_flight))
         };
-        let answers = waiting.into_iter().map(|it| it.answer);
-        let refuse = |()| Err(RpcError::NotLeader(None));
-        answer_all(answers, refuse, std::iter::repeat(()));
-    }
-}
-
-/// Sends a result to each receiver.
-fn answer_all<T>(
-    answers: impl IntoIterator<Item = ReplySender<Answer>>,
-    answer: impl Fn(T) -> Answer,
-    values: impl Iterator<Item = T>,
-) {
-    for (receiver, value) in answers.into_iter().zip(values) {
-        // The receiver may have been dropped.
-        drop(receiver.send(answer(value)));
+        drop(in_flight);
+        let answers = waiting.into_iter().map(|it| (it.answer, None)).collect();
+        self.settle(answers, std::iter::repeat(Err(RpcError::NotLeader(None))));
     }
 }
 
@@ -190,50 +252,45 @@ fn poll_write(
         if entries.len() == ENTRIES_MAX {
             return Poll::Pending;
         }
-        match running.proposals.poll_batch(task.waker()) {
-            Poll::Pending => return Poll::Pending,
-            Poll::Ready((proposals, answers)) => {
-                entries.push(Box::pin(write(running.clone(), proposals, answers)));
-            }
-        }
+        let batch = running.proposals.poll_batch(&running.shared, task.waker());
+        entries.push(Box::pin(write(running.clone(), std::task::ready!(batch))));
     }
 }
 
-async fn write(
-    running: Running,
-    proposals: Vec<Proposal>,
-    answers: Vec<ReplySender<Answer>>,
-) -> bool {
+async fn write(running: Running, Taken { steps, answers }: Taken) -> bool {
     let leader = running.leader();
-    if leader != Some(running.id()) {
-        answer_all(
-            answers,
-            |()| Err(RpcError::NotLeader(leader)),
-            std::iter::repeat(()),
-        );
-        return true;
-    }
-    if running.is_backlogged() {
-        answer_all(answers, |()| Err(RpcError::Busy), std::iter::repeat(()));
-        return true;
-    }
-    // openraft never responds if another leader's snapshot replaced the entry.
-    let limit = running.timeouts.election * ELECTIONS_MAX;
-    let written = running.raft.client_write(Batch(proposals));
-    let Ok(written) = timeout(running.node.runtime(), limit, written).await else {
-        answer_all(answers, |()| Err(RpcError::Unknown), std::iter::repeat(()));
-        return true;
-    };
-    match written {
-        Ok(written) => {
-            answer_all(answers, Ok, written.data.0.into_iter());
-            true
+    let (error, still_runs) = if leader != Some(running.id()) {
+        (RpcError::NotLeader(leader), true)
+    } else if running.is_backlogged() {
+        (RpcError::Busy, true)
+    } else {
+        match running.commit(Batch(steps)).await {
+            Some(Ok(written)) => {
+                report_full(&running, &written.data.0);
+                running
+                    .proposals
+                    .settle(answers, written.data.0.into_iter().map(Ok));
+                return true;
+            }
+            // The entry may have been written before this node lost leadership.
+            Some(Err(error)) => (RpcError::Unknown, !matches!(error, RaftError::Fatal(_))),
+            None => (RpcError::Unknown, true),
         }
-        // The entry may have been written before this node lost leadership.
-        Err(error) => {
-            let still_runs = !matches!(error, RaftError::Fatal(_));
-            answer_all(answers, |()| Err(RpcError::Unknown), std::iter::repeat(()));
-            still_runs
+    };
+    running
+        .proposals
+        .settle(answers, std::iter::repeat(Err(error)));
+    still_runs
+}
+
+/// Reports the first write of this run that is rejected because the store is full.
+fn report_full(running: &Running, answers: &[Result<machine::Response, Refusal>]) {
+    for answer in answers {
+        if let Err(Refusal::Full { bytes, bytes_max }) = *answer
+            && !std::mem::replace(&mut running.proposals.lock().is_full_reported, true)
+        {
+            let full = TransactError::Full { bytes, bytes_max };
+            running.node.failure(full).report(Severity::Warning);
         }
     }
 }

@@ -1,6 +1,6 @@
-//! Recovery of nodes without data from the leader's snapshot.
+//! Recovery of nodes without usable data from the leader's snapshot.
 //!
-//! A node that lost its disk may have voted in a term that it no longer remembers, and may
+//! A node that lost its disk, or part of its synced data, may have voted in a term that it no longer remembers, and may
 //! have acknowledged entries whose commit depended on it. It therefore neither votes nor
 //! acknowledges entries until it has a snapshot that includes a barrier entry: one written
 //! after the node reported that it has no data, and committed without it. A candidate that
@@ -10,24 +10,15 @@
 //! If the others have no quorum without the node, it waits: it may have been the only one
 //! that knew of a committed entry.
 
-use std::time::Duration;
-
-use openraft::raft::InstallSnapshotRequest;
-
 use super::cluster::Affiliation;
-use super::consensus::{Batch, Types, Vote};
+use super::consensus::Batch;
 use super::current_runtime::WithRuntime;
-use super::rpc::{Request, Response, decode, encode};
+use super::rpc::{Received, Request, Response};
 use super::running::Running;
-use super::state_machine::Checkpoint;
+use super::snapshot_receiver;
+use super::snapshot_sender::Transfer;
 use crate::process::ExitReason;
-use crate::runtime::{Clock, NodeId, timeout};
-
-/// The size of a snapshot chunk, in bytes.
-const PART_LEN: usize = 1 << 18;
-
-/// The maximum number of attempts per chunk before the transfer is abandoned.
-const ATTEMPTS_MAX: u32 = 8;
+use crate::runtime::{Clock, NodeId};
 
 /// Sends snapshots to nodes without data, one at a time, while this node is the leader.
 pub(super) async fn run(running: Running) -> ExitReason {
@@ -61,92 +52,68 @@ async fn restore(running: &Running, node: NodeId, run: u64) -> Option<()> {
     if !is_member || running.leader() != Some(running.id()) {
         return None;
     }
-    let runtime = running.node.runtime();
-    let limit = running.timeouts.election * 5;
-    let entry = running.raft.client_write(Batch(Vec::new()));
-    let entry = timeout(runtime, limit, entry).await.ok()?.ok()?.log_id;
+    let entry = running.commit(Batch(Vec::new())).await?.ok()?.log_id;
     let vote = running.raft.server_metrics().borrow().vote;
     if !vote.committed || vote.leader_id != entry.leader_id {
         return None;
     }
-    let saved = Checkpoint::of(&running.shared).encode().await.ok()?;
-    let mut offset = 0;
-    loop {
-        let end = saved.state.len().min(offset + PART_LEN);
-        let part = InstallSnapshotRequest {
-            vote,
-            meta: saved.meta.clone(),
-            offset: offset as u64,
-            data: saved.state[offset..end].to_vec(),
-            done: end == saved.state.len(),
-        };
-        let done = part.done;
-        send(running, node, &Request::Restore(run, part), &vote, limit).await?;
-        if done {
-            return Some(());
-        }
-        offset = end;
-    }
+    let transfer = Transfer {
+        peers: &running.peers,
+        target: node,
+        vote,
+        run: Some(run),
+        resumes_after: None,
+    };
+    // The node's next message shows whether it still needs a snapshot.
+    matches!(Box::pin(transfer.run()).await, Ok(None)).then_some(())
 }
 
-/// Sends a snapshot chunk, retrying until it is accepted.
-async fn send(
-    running: &Running,
-    node: NodeId,
-    part: &Request,
-    vote: &Vote,
-    limit: Duration,
-) -> Option<()> {
-    let request = encode(part);
-    for _ in 0..ATTEMPTS_MAX {
-        let answer = running
-            .requester
-            .request(node, running.port, request.clone(), limit);
-        match answer.await {
-            Ok(answer) => {
-                let Some(Response::Snapshot(Ok(taken))) = decode(&answer) else {
-                    return None;
-                };
-                return (taken.vote <= *vote).then_some(());
-            }
-            // The node's affiliation shows whether it still needs a snapshot.
-            Err(error) => {
-                running.node.failure(error).into_error();
-            }
-        }
-        let theirs = running.requester.affiliation(node);
-        if theirs.is_some_and(|theirs| theirs.cluster().is_some()) {
-            return None;
-        }
-        running
-            .node
-            .runtime()
-            .sleep(running.timeouts.election / 4)
-            .await;
-    }
-    None
-}
-
-/// Accepts a snapshot chunk if this node is still in the run that requested it. After the
-/// last chunk, the node joins the sender's cluster.
+/// Accepts a part of a snapshot if this node is still in the run that requested it. After the
+/// last part, the node joins the sender's cluster.
 pub(super) async fn take_part(
     running: &Running,
     theirs: Affiliation,
     run: u64,
-    part: InstallSnapshotRequest<Types>,
+    part: Request,
 ) -> Option<Response> {
-    let _change = running.identity.begin_change()?;
+    let Some(_change) = running.identity.begin_change() else {
+        return matches!(part, Request::Piece(_)).then_some(Response::Piece(Received::Busy));
+    };
     let Affiliation::New { run: own, .. } = running.identity.get() else {
         return None;
     };
-    if own != run || !theirs.is_established() {
+    // Damaged data is replaced only by that of its own cluster.
+    let former = running.health.damaged_cluster();
+    if own != run
+        || !theirs.is_established()
+        || former.is_some_and(|it| Some(it) != theirs.cluster())
+    {
         return None;
     }
-    // From here on, the node holds data of an existing cluster.
-    running.stored(running.identity.join().await)?;
-    let (vote, last, done) = (part.vote, part.meta.last_log_id, part.done);
-    let taken = running.raft.install_snapshot(part).await.ok()?;
-    if done {
+    let (vote, last, is_first, is_last) = if let Request::Piece(it) = &part {
+        (it.vote, it.meta.last_log_id, it.number == 0, it.is_last)
+    } else if let Request::Restore(_, it) = &part {
+        (it.vote, it.meta.last_log_id, it.offset == 0, it.done)
+    } else {
+        return None;
+    };
+    // From here on, the files are a mixture of old and new data.
+    if is_first {
+        running.identity.abandon(run);
+        running.stored(running.identity.persist().await)?;
+    }
+    let response = if let Request::Piece(piece) = part {
+        let received = snapshot_receiver::receive(running, *piece).await?;
+        if received != Received::Stored {
+            return Some(Response::Piece(received));
+        }
+        Response::Piece(received)
+    } else if let Request::Restore(_, chunk) = part {
+        Response::Snapshot(Ok(running.raft.install_snapshot(chunk).await.ok()?))
+    } else {
+        return None;
+    };
+    if is_last {
         let complete = running.raft.with_raft_state(move |state| {
             *state.vote_ref() == vote && state.committed.as_ref() >= last.as_ref()
         });
@@ -154,6 +121,9 @@ pub(super) async fn take_part(
             return None;
         }
         running.stored(running.identity.set(theirs).await)?;
+        running.health.repaired();
+        running.log.clear_suspicion();
+        running.stored(running.peers.marks.flush().await)?;
     }
-    Some(Response::Snapshot(Ok(taken)))
+    Some(response)
 }

@@ -2,6 +2,9 @@
 //!
 //! They are encoded by postcard, in which variants are numbered by position: never reorder
 //! or remove any.
+//!
+//! A message is followed by a [`Note`]. Nodes of the first protocol ignore it and send none,
+//! and must not be sent the variants that are marked as protocol 2.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,7 +17,8 @@ use openraft::raft::{
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::consensus::{LogId, Types, Vote};
+use super::consensus::{LogId, Meta, Types, Vote};
+use crate::store::bytes::Value;
 use crate::store::lease::{LeaseId, LeaseInfo};
 use crate::store::machine::{self, Proposal, Refusal};
 
@@ -46,6 +50,61 @@ pub(super) enum Request {
     Join(Applicant),
     /// To the leader: remove this node.
     Remove(u32),
+    /// Protocol 2: store these bytes of a large request, at this offset.
+    Chunk(Body, usize, Value),
+    /// Protocol 2: serve the large request whose chunks have been sent.
+    Large(Body),
+    /// Protocol 2: return the bytes of a large response, at this offset and of this length.
+    Fetch(Body, usize, usize),
+    /// Protocol 2: a piece of a snapshot.
+    Piece(Box<Piece>),
+}
+
+/// Identifies a large message by its content, so that a retry resumes its transfer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Body {
+    pub(super) hash: u128,
+    pub(super) len: usize,
+}
+
+/// A piece of a snapshot.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Piece {
+    pub(super) vote: Vote,
+    pub(super) meta: Meta,
+    /// For a node without data, the run in which it reported that.
+    pub(super) run: Option<u64>,
+    /// Identifies the transfer.
+    pub(super) transfer: u64,
+    /// The approximate size of the whole snapshot, in bytes.
+    pub(super) total_len: u64,
+    pub(super) number: u64,
+    pub(super) is_last: bool,
+    pub(super) data: Value,
+}
+
+/// The response to a [`Piece`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Received {
+    /// The piece is stored. If it is the last, the snapshot is installed.
+    Stored,
+    /// The node is still processing an earlier request.
+    Busy,
+    /// The node follows this later vote.
+    HigherVote(Vote),
+}
+
+/// Information that accompanies every message of protocol 2. New fields can be appended.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Note {
+    /// With a granted vote or pre-vote: whether the voter is suspect; see `ballot.rs`.
+    pub(super) is_suspect: bool,
+    /// From a leader: whether a voter is not responding; see `mark.rs`.
+    pub(super) is_degraded: bool,
+    /// From a leader: the last index that the receiver has acknowledged to it.
+    pub(super) acknowledged: Option<u64>,
+    /// From a leader: an index that it has applied, and its state hash there.
+    pub(super) state_hash: Option<(u64, u64)>,
 }
 
 /// A joining node.
@@ -68,11 +127,38 @@ pub(super) enum Admitted {
 }
 
 impl Request {
+    /// Returns the receiver's run if this is part of a snapshot for a node without data.
+    pub(super) fn restored_run(&self) -> Option<u64> {
+        if let Self::Piece(piece) = self {
+            return piece.run;
+        }
+        let Self::Restore(run, _) = self else {
+            return None;
+        };
+        Some(*run)
+    }
+
+    /// Returns the end of the candidate's log if this requests a vote or a pre-vote.
+    pub(super) const fn candidate_log(&self) -> Option<Option<LogId>> {
+        if let Self::Vote(
+            VoteRequest {
+                last_log_id: last, ..
+            },
+            _,
+        )
+        | Self::PreVote(last) = self
+        {
+            return Some(*last);
+        }
+        None
+    }
+
     /// Returns the sender's vote if this is a request that only a leader sends.
-    pub(super) const fn leader_vote(&self) -> Option<&Vote> {
+    pub(super) fn leader_vote(&self) -> Option<&Vote> {
         match self {
             Self::Append(rpc) => Some(&rpc.vote),
             Self::Snapshot(rpc) => Some(&rpc.vote),
+            Self::Piece(piece) => Some(&piece.vote),
             Self::Vote(..)
             | Self::TimeoutNow(_)
             | Self::Propose(_)
@@ -83,7 +169,10 @@ impl Request {
             | Self::InitialVoters
             | Self::Restore(..)
             | Self::Join(_)
-            | Self::Remove(_) => None,
+            | Self::Remove(_)
+            | Self::Chunk(..)
+            | Self::Large(_)
+            | Self::Fetch(..) => None,
         }
     }
 }
@@ -104,6 +193,16 @@ pub(super) enum Response {
     Joined(Result<Admitted, RpcError>),
     /// The inner error is the reason why the node cannot be removed.
     Removed(Result<Result<(), String>, RpcError>),
+    /// Protocol 2: the request cannot be served. The first protocol sends an empty message.
+    Declined,
+    /// Protocol 2: the node has this many bytes from the start of the large request.
+    Chunk(usize),
+    /// Protocol 2: the response is large, and must be fetched.
+    Large(Body),
+    /// Protocol 2: bytes of a large response.
+    Fetched(Value),
+    /// Protocol 2.
+    Piece(Received),
 }
 
 /// The failure of a request to the leader.
@@ -116,8 +215,8 @@ pub(super) enum RpcError {
     Unknown,
     /// The node is overloaded and did nothing.
     Busy,
-    /// The request was applied, but the response exceeds the message size limit. The
-    /// requester can look it up locally after applying the same entry.
+    /// The request was applied, but the response is large. The requester can look it up
+    /// locally after applying the same entry.
     Applied,
 }
 
@@ -131,15 +230,44 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     postcard::from_bytes(bytes).ok()
 }
 
+/// Decodes a message and its note, if it has one.
+pub(super) fn decode_noted<T: DeserializeOwned>(bytes: &[u8]) -> Option<(T, Option<Note>)> {
+    let (message, rest) = postcard::take_from_bytes(bytes).ok()?;
+    Some((message, decode(rest)))
+}
+
+/// Returns the encoded size of a value, in bytes.
+pub(super) fn encoded_len(value: &impl Serialize) -> usize {
+    postcard::experimental::serialized_size(value).expect("encoding a message cannot fail")
+}
+
 #[cfg(test)]
 mod tests {
     use openraft::{CommittedLeaderId, EntryPayload};
 
-    use super::super::consensus::{Batch, Entry};
+    use super::super::consensus::{Batch, Entry, Step};
     use super::*;
     use crate::store::machine::Command;
     use crate::store::{Operation, Transaction};
     use crate::testing::read_damaged;
+
+    #[test]
+    fn steps_and_noted_messages_are_readable_by_the_first_protocol() {
+        let stamp = machine::Stamp {
+            session: machine::SessionId(3),
+            serial: 2,
+            answered: 1,
+        };
+        for stamp in [None, Some(stamp)] {
+            let command = Command::Revoke(LeaseId(7));
+            let proposal = Proposal { stamp, command };
+            assert_eq!(encode(&Step::from(proposal.clone())), encode(&proposal));
+        }
+        let noted = encode(&(Response::PreVote(true), Note::default()));
+        assert!(matches!(decode(&noted), Some(Response::PreVote(true))));
+        let plain = decode_noted(&encode(&Response::PreVote(true)));
+        assert!(matches!(plain, Some((Response::PreVote(true), None))));
+    }
 
     #[test]
     fn damaged_messages_are_refused_or_read_without_a_panic() {
@@ -150,7 +278,7 @@ mod tests {
             prev_log_id: Some(log_id),
             entries: vec![Entry {
                 log_id,
-                payload: EntryPayload::Normal(Batch(vec![put.clone().into()])),
+                payload: EntryPayload::Normal(Batch(vec![Step::Plain(put.clone())])),
             }],
             leader_commit: Some(log_id),
         };

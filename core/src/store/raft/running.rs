@@ -1,41 +1,69 @@
 //! One run of the store on its node, and its request handlers.
 
 use std::collections::BTreeSet;
+use std::ops::Deref;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use openraft::error::{CheckIsLeaderError, RaftError};
-use openraft::{Instant as _, ServerState};
+use openraft::error::{CheckIsLeaderError, ClientWriteError, RaftError};
+use openraft::raft::ClientWriteResponse;
+use openraft::{EmptyNode, Instant as _, ServerState};
 
 use super::admission::Candidates;
 use super::async_runtime::RaftInstant;
 use super::cluster::{Affiliation, Identity, Relation};
-use super::consensus::{Consensus, LogId, Vote};
+use super::consensus::{Batch, Consensus, LogId, Step, Types, Vote};
 use super::current_runtime::{Host, WithRuntime};
+use super::files::Files;
+use super::health::{self, Health};
 use super::join::Joining;
 use super::leadership::Leadership;
+use super::log_events::LogEvents;
 use super::log_reader::LogReader;
+use super::members::latest;
+use super::network::Peers;
 use super::peer_client::PeerClient;
-use super::pre_vote::{Timeouts, Voter, is_majority_without};
+use super::pre_vote::{Timeouts, Voter, is_majority, is_majority_without};
 use super::proposals::{Answer, Proposals};
-use super::rpc::{Request, Response, RpcError};
+use super::rpc::{Note, Request, Response, RpcError};
+use super::snapshot_file::SnapshotFiles;
+use super::snapshot_receiver::{self, Incoming};
 use super::state::Shared;
 use super::{admission, restore, transfer};
 use crate::failure::Severity;
 use crate::process::Node;
-use crate::runtime::{Clock, Identity as _, NodeId, Port, StorageError, timeout};
+use crate::runtime::{Clock, Identity as _, NodeId, StorageError, timeout};
 use crate::store::lease::{LeaseId, LeaseInfo};
-use crate::store::machine::Proposal;
+use crate::store::lease_clock::LeaseClock;
+use crate::store::machine::{Control, Proposal};
+
+/// The interval at which a leader that waits for a commit checks its quorum, in election
+/// timeouts.
+const COMMIT_ELECTIONS: u32 = 5;
+
+/// openraft's result of a write.
+type Written = Result<ClientWriteResponse<Types>, RaftError<u32, ClientWriteError<u32, EmptyNode>>>;
 
 /// The maximum number of uncommitted or unapplied log entries. A leader with a quorum has
 /// only the few that are in flight.
 const BACKLOG_MAX: u64 = 64;
 
-/// The state of one run: the time from a start of the store process to its exit.
+/// A handle to a [`Run`]. Cheap to clone.
 #[derive(Clone)]
-pub(super) struct Running {
+pub(super) struct Running(pub(super) Arc<Run>);
+
+impl Deref for Running {
+    type Target = Run;
+
+    fn deref(&self) -> &Run {
+        &self.0
+    }
+}
+
+/// The state of one run: the time from a start of the store process to its exit.
+pub(super) struct Run {
     pub(super) node: Node,
     pub(super) raft: Consensus,
     pub(super) host: Arc<dyn Host>,
@@ -49,14 +77,14 @@ pub(super) struct Running {
     pub(super) candidates: Candidates,
     pub(super) shared: Shared,
     pub(super) proposals: Proposals,
-    /// The last entry of the log when this run began.
-    pub(super) inherited: Option<LogId>,
-    /// Whether this node's leader RPCs are suppressed.
-    pub(super) silent: Arc<AtomicBool>,
+    pub(super) peers: Peers,
+    pub(super) health: Health,
+    pub(super) files: Files,
+    pub(super) snapshots: SnapshotFiles,
+    pub(super) incoming: Incoming,
+    pub(super) events: LogEvents,
     pub(super) leadership: Leadership,
     pub(super) log: LogReader,
-    /// The port for requests at every node.
-    pub(super) port: Port,
     pub(super) timeouts: Timeouts,
 }
 
@@ -91,7 +119,7 @@ impl Running {
     /// Returns `true` if this node is a leader that has stopped sending for lack of a
     /// quorum.
     fn is_silent(&self) -> bool {
-        self.silent.load(Ordering::Acquire)
+        self.peers.silent.load(Ordering::Acquire)
     }
 
     /// Returns `true` if this node is a leader to which a quorum responds, or follows a leader
@@ -102,8 +130,36 @@ impl Running {
             let (heard, now) = (self.leadership.last_heard(), self.node.runtime().now());
             return heard.is_some_and(|heard| now.since(heard) < limit);
         }
-        let acknowledged = self.raft.data_metrics().borrow().millis_since_quorum_ack;
-        acknowledged.is_some_and(|millis| Duration::from_millis(millis) < limit)
+        let members = latest(self);
+        is_majority(
+            members.membership().get_joint_config(),
+            &self.responding(limit),
+        )
+    }
+
+    /// On the leader, returns this node and those that have responded within `limit`.
+    pub(super) fn responding(&self, limit: Duration) -> BTreeSet<u32> {
+        let since = self.node.runtime().now() - limit;
+        let mut nodes = self.peers.followers.heard_since(since);
+        nodes.insert(self.id());
+        nodes
+    }
+
+    /// Writes an entry, and waits until it is applied for as long as this node leads a quorum.
+    /// Returns `None` if it no longer does: openraft never responds if another leader's snapshot
+    /// has replaced the entry.
+    pub(super) async fn commit(&self, batch: Batch) -> Option<Written> {
+        let limit = self.timeouts.election * COMMIT_ELECTIONS;
+        let vote = self.log.vote();
+        let mut written = pin!(self.raft.client_write(batch));
+        loop {
+            if let Ok(written) = timeout(self.node.runtime(), limit, written.as_mut()).await {
+                return Some(written);
+            }
+            if self.log.vote() != vote || self.leader() != Some(self.id()) || !self.has_quorum() {
+                return None;
+            }
+        }
     }
 
     /// Returns `true` if too many entries are uncommitted to append more. Without this
@@ -118,12 +174,18 @@ impl Running {
 
     /// Handles a request from another node. Returns `None` if the node belongs to a
     /// different cluster or the request cannot be served.
-    pub(super) async fn answer(&self, theirs: Affiliation, request: Request) -> Option<Response> {
+    pub(super) async fn answer(
+        &self,
+        theirs: Affiliation,
+        request: Request,
+        note: Option<Note>,
+    ) -> Option<Response> {
+        self.shared.lock().check_halted().ok()?;
         if matches!(request, Request::InitialVoters) {
             return Some(Response::InitialVoters((*self.initial_voters).clone()));
         }
-        if let Request::Restore(run, part) = request {
-            return restore::take_part(self, theirs, run, part).await;
+        if let Some(run) = request.restored_run() {
+            return Box::pin(restore::take_part(self, theirs, run, request)).await;
         }
         let ours = self.identity.get();
         if let Request::Join(applicant) = request {
@@ -134,15 +196,18 @@ impl Running {
                 Err(RpcError::NotLeader(None))
             }));
         }
-        match ours.relation(theirs) {
+        let relation = ours.relation(theirs);
+        if let Request::Append(rpc) = &request
+            && !matches!(relation, Relation::Unready | Relation::Foreign)
+        {
+            health::check_append(self, rpc, note.unwrap_or_default()).await?;
+        }
+        match relation {
             Relation::Same => self.serve(request).await,
             Relation::Unsettled(theirs) => {
                 // Serialize these requests: this node adopts the ID of the leader it
                 // follows.
-                let votes = matches!(
-                    request,
-                    Request::Append(_) | Request::Snapshot(_) | Request::Vote(..)
-                );
+                let votes = request.leader_vote().is_some() || matches!(request, Request::Vote(..));
                 let _change = if votes {
                     Some(self.identity.begin_change()?)
                 } else {
@@ -239,15 +304,14 @@ impl Running {
                     Err(RaftError::Fatal(_)) => return None,
                 })
             }
+            Request::Piece(piece) => {
+                self.leadership
+                    .observe(piece.vote, self.node.runtime().now());
+                Response::Piece(Box::pin(snapshot_receiver::receive(self, *piece)).await?)
+            }
             Request::Propose(proposal) => Response::Proposed(self.propose(proposal).await),
             Request::ReadIndex => Response::ReadIndex(self.read_index().await),
-            Request::KeepAlive(lease) => Response::KeptAlive(
-                self.with_lease_clock(|state| {
-                    let now = self.node.runtime().now();
-                    state.renew(lease, now)
-                })
-                .await,
-            ),
+            Request::KeepAlive(lease) => Response::KeptAlive(self.renew(lease).await),
             Request::Lease(lease) => Response::Lease(self.lease(lease).await),
             Request::PreVote(last) => {
                 let voter = Voter {
@@ -262,6 +326,8 @@ impl Running {
             }
             // Handled in `answer`, because the sender may not belong to a cluster yet.
             Request::InitialVoters | Request::Restore(..) | Request::Join(_) => return None,
+            // Handled by the server.
+            Request::Chunk(..) | Request::Large(_) | Request::Fetch(..) => return None,
         })
     }
 
@@ -273,19 +339,14 @@ impl Running {
         if self.leadership.transferee().is_some() {
             return Err(RpcError::Busy);
         }
-        self.proposals.propose(proposal).await
+        self.proposals.enqueue(proposal.into())?.outcome().await
     }
 
     /// Returns the index that a linearizable read starting now must wait for.
     pub(super) async fn read_index(&self) -> Result<u64, RpcError> {
         let confirmed = WithRuntime::new(self.host.clone(), self.raft.get_read_log_id());
         let (mut confirmed, runtime) = (pin!(confirmed), self.node.runtime());
-        let alone = || {
-            Some(seen(
-                Some(self.committed_if_indispensable()?),
-                self.inherited,
-            ))
-        };
+        let alone = || Some(self.committed_if_indispensable()?.index);
         let index = loop {
             match timeout(runtime, self.timeouts.answer, confirmed.as_mut()).await {
                 Ok(index) => break index,
@@ -297,7 +358,7 @@ impl Running {
             }
         };
         match index {
-            Ok((read, _)) => Ok(seen(read, self.inherited)),
+            Ok((read, _)) => Ok(read.map_or(0, |read| read.index)),
             Err(RaftError::APIError(CheckIsLeaderError::ForwardToLeader(forward))) => {
                 Err(RpcError::NotLeader(forward.leader_id))
             }
@@ -363,15 +424,42 @@ impl Running {
     /// Calls `look` with the lease deadlines after confirming this node's leadership.
     async fn with_lease_clock<T>(
         &self,
-        look: impl FnOnce(&mut crate::store::lease_clock::LeaseClock) -> T + Send,
+        look: impl FnOnce(&mut LeaseClock) -> T + Send,
     ) -> Result<T, RpcError> {
         let index = self.read_index().await?;
         if !self.shared.applied(index).await {
             return Err(RpcError::NotLeader(None));
         }
+        let term = self.log.vote().map(|vote| vote.leader_id.term);
         let mut state = self.shared.lock();
-        let clock = state.clock.as_mut();
+        // The deadlines of an earlier term lack the renewals and checkpoints since.
+        let is_current = term == Some(state.clock_term);
+        let clock = state.clock.as_mut().filter(|_| is_current);
         clock.map(look).ok_or(RpcError::NotLeader(None))
+    }
+
+    /// Renews a lease. If it has a checkpoint, the next leader must not continue from that, so
+    /// the renewal is written to the log.
+    async fn renew(&self, lease: LeaseId) -> Result<Option<Duration>, RpcError> {
+        let vote = self.log.vote();
+        let renewed = self.with_lease_clock(|clock| {
+            let ttl = clock.renew(lease, self.node.runtime().now());
+            (ttl, clock.is_checkpointed(lease))
+        });
+        let (ttl, is_checkpointed) = renewed.await?;
+        if ttl.is_some() && is_checkpointed {
+            let queued = self
+                .proposals
+                .enqueue(Step::Control(Control::Renewed(lease)))?;
+            drop(queued.outcome().await?);
+            let is_same_term = self.log.vote() == vote;
+            let mut state = self.shared.lock();
+            let clock = state.clock.as_mut().filter(|_| is_same_term);
+            if !clock.is_some_and(|clock| clock.checkpoint_removed(lease)) {
+                return Err(RpcError::NotLeader(None));
+            }
+        }
+        Ok(ttl)
     }
 
     async fn lease(&self, lease: LeaseId) -> Result<Option<LeaseInfo>, RpcError> {
@@ -385,44 +473,5 @@ impl Running {
             remaining: remaining.unwrap_or_default(),
             keys: state.machine.lease_keys(lease).cloned().collect(),
         }))
-    }
-}
-
-/// Returns the index that a read must wait for, given openraft's read index and the last
-/// entry that this run found in its log.
-///
-/// A leader that restarts within its term remains the leader, and openraft then knows of no
-/// commits after the last one that was saved. The rest of the log may have been acknowledged
-/// before the restart, so a read waits for it.
-fn seen(read: Option<LogId>, inherited: Option<LogId>) -> u64 {
-    let Some(read) = read else {
-        return 0;
-    };
-    match inherited {
-        Some(last) if last.leader_id == read.leader_id => read.index.max(last.index),
-        Some(_) | None => read.index,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn entry(term: u64, leader: u32, index: u64) -> Option<LogId> {
-        let leader = openraft::CommittedLeaderId::new(term, leader);
-        Some(LogId::new(leader, index))
-    }
-
-    #[test]
-    fn a_leader_that_goes_on_reads_what_it_may_have_acknowledged() {
-        assert_eq!(seen(entry(3, 1, 10), entry(3, 1, 14)), 14);
-        assert_eq!(seen(entry(3, 1, 20), entry(3, 1, 14)), 20);
-    }
-
-    #[test]
-    fn what_another_lead_left_is_not_waited_for() {
-        assert_eq!(seen(entry(4, 1, 10), entry(3, 1, 14)), 10);
-        assert_eq!(seen(entry(4, 1, 10), None), 10);
-        assert_eq!(seen(None, entry(3, 1, 14)), 0);
     }
 }

@@ -3,10 +3,14 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::rpc::{Response, RpcError, decode, encode};
+use super::cluster::{Affiliation, Relation};
+use super::members::latest;
+use super::rpc::{self, Note, Response, RpcError, decode, decode_noted, encode, encoded_len};
 use super::running::Running;
 use crate::process::ExitReason;
-use crate::runtime::{AnyRuntime, Network, Port, Request, Responder, timeout};
+use crate::runtime::{AnyRuntime, Clock, Network, NodeId, Port, Request, Responder, timeout};
+use crate::store::machine::Command;
+use crate::store::transaction::Operation;
 
 /// The maximum number of requests served concurrently. Further requests are declined.
 const WORK_MAX: usize = 256;
@@ -15,8 +19,12 @@ const WORK_MAX: usize = 256;
 /// stalled disk would block one indefinitely.
 const ELECTIONS_MAX: u32 = 5;
 
+/// The timeout for storing a piece of a snapshot, in election timeouts. The sender retries
+/// meanwhile.
+pub(super) const PIECE_ELECTIONS_MAX: u32 = 150;
+
 /// An upper bound on the total size of a message's headers, in bytes.
-const ENVELOPE_LEN_MAX: usize = 64;
+const ENVELOPE_LEN_MAX: usize = 128;
 
 /// A permit to serve one request.
 struct Permit(Arc<AtomicUsize>);
@@ -64,25 +72,98 @@ async fn answer(running: Running, request: Request<AnyRuntime>, _permit: Permit)
     let Some((theirs, message)) = peers.open(request.from, &request.payload) else {
         return settle(&running, request.decline());
     };
-    let response = match decode(message) {
-        Some(request) => {
-            let limit = running.timeouts.election * ELECTIONS_MAX;
-            let answered = running.answer(theirs, request);
-            let answered = timeout(running.node.runtime(), limit, answered).await;
-            answered.unwrap_or(None)
-        }
-        None => None,
+    let Some((message, note)) = decode_noted(message) else {
+        return settle(&running, request.answer(&peers.wrap(&[], None)));
     };
-    let answer = response.map_or_else(Vec::new, |response| {
-        let answer = encode(&response);
-        let len_max = running.node.runtime().payload_len_max() - ENVELOPE_LEN_MAX;
-        if answer.len() > len_max && matches!(response, Response::Proposed(Ok(_))) {
-            return encode(&Response::Proposed(Err(RpcError::Applied)));
-        }
-        answer
-    });
+    peers.noted(request.from, note);
+    let answered = respond(&running, request.from, theirs, message, note).await;
     // Reply even without a response, so that the peer receives this node's affiliation.
-    settle(&running, request.answer(&peers.wrap(&answer)));
+    let answer = match answered {
+        Some((bytes, own)) => peers.wrap(&bytes, Some(own)),
+        None if note.is_some() => peers.wrap(&encode(&Response::Declined), Some(Note::default())),
+        None => peers.wrap(&[], None),
+    };
+    settle(&running, request.answer(&answer));
+}
+
+/// Returns the encoded response to a request, with its note.
+async fn respond(
+    running: &Running,
+    from: NodeId,
+    theirs: Affiliation,
+    mut request: rpc::Request,
+    note: Option<Note>,
+) -> Option<(Vec<u8>, Note)> {
+    let (peers, runtime) = (&running.requester, running.node.runtime());
+    let is_foreign = || running.identity.get().relation(theirs) == Relation::Foreign;
+    if let rpc::Request::Chunk(body, offset, chunk) = request {
+        if is_foreign() {
+            return None;
+        }
+        let arrived = peers
+            .bodies()
+            .add((from, body), offset, chunk, runtime.now());
+        return Some((encode(&Response::Chunk(arrived)), Note::default()));
+    }
+    if let rpc::Request::Fetch(body, offset, len) = request {
+        let chunk = peers
+            .bodies()
+            .fetch((from, body), offset, len, runtime.now())?;
+        return Some((encode(&Response::Fetched(chunk)), Note::default()));
+    }
+    if let rpc::Request::Large(body) = request {
+        let bytes = peers.bodies().whole((from, body))?;
+        request = decode(&bytes)?;
+    }
+    let own = Note {
+        is_suspect: request
+            .candidate_log()
+            .is_some_and(|last| running.log.is_suspect_for(last)),
+        ..Note::default()
+    };
+    // A candidate of the first protocol would count the vote like any other.
+    if own.is_suspect && note.is_none() {
+        return None;
+    }
+    let elections = if matches!(request, rpc::Request::Piece(_)) {
+        PIECE_ELECTIONS_MAX
+    } else {
+        ELECTIONS_MAX
+    };
+    let is_read = is_read(&request);
+    let answered = running.answer(theirs, request, note);
+    let response = timeout(runtime, running.timeouts.election * elections, answered).await;
+    let response = response.ok()??;
+    let len = encoded_len(&response);
+    let is_large = match note {
+        Some(_) => len > peers.links.bounds.small(),
+        None => len > runtime.payload_len_max() - ENVELOPE_LEN_MAX,
+    };
+    // A member applies the proposal itself, which is faster than a transfer. A read is
+    // proposed only by a node that cannot do that.
+    let has_copy = || !is_read && latest(running).membership().get_node(&from.0).is_some();
+    let is_applied = matches!(response, Response::Proposed(Ok(_)));
+    let bytes = if is_large && is_applied && (note.is_none() || has_copy()) {
+        encode(&Response::Proposed(Err(RpcError::Applied)))
+    } else if is_large && note.is_some() {
+        let body = peers.bodies().offer(from, encode(&response), runtime.now());
+        encode(&Response::Large(body))
+    } else {
+        encode(&response)
+    };
+    Some((bytes, own))
+}
+
+/// Returns `true` if the request proposes a transaction that only reads.
+fn is_read(request: &rpc::Request) -> bool {
+    let rpc::Request::Propose(proposal) = request else {
+        return false;
+    };
+    let Command::Transact(transaction) = &proposal.command else {
+        return false;
+    };
+    let mut operations = transaction.success.iter().chain(&transaction.failure);
+    operations.all(|operation| matches!(operation, Operation::Read(_)))
 }
 
 /// Reports a response that could not be sent. The peer retries its request.

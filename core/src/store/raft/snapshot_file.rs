@@ -1,83 +1,96 @@
-//! Snapshot files: each is written and synced before older ones are removed.
+//! Snapshot files. Each snapshot is durable before older ones are removed.
+//!
+//! In format 2, `snapshot-INDEX` holds a [`Manifest`] in the format of
+//! `runtime/file_format.rs`. It contains the last piece of the state, and names the files
+//! `part-ID-N` with the others. They are written first, so the manifest completes a snapshot.
+//!
+//! In format 1, the file holds a checksum, the metadata and [`Machine::snapshot`].
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::consensus::Meta;
+use super::files::Files;
+use super::gate::Gate;
 use super::snapshot_progress::{SavedSnapshots, SnapshotProgress};
-use crate::runtime::{AnyRuntime, FileName, Storage, StorageError};
+use crate::runtime::file_format::{self, FormatError};
+use crate::runtime::{FileName, Storage, StorageError};
+use crate::store::bytes::Value;
+use crate::store::machine::{Assembler, Machine, Pieces, SnapshotError};
 
-/// A snapshot could not be read or written.
+const VERSION: u32 = 2;
+
+/// A snapshot could not be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum SnapshotFileError {
     #[error(transparent)]
     Storage(#[from] StorageError),
     /// Synced data was lost.
+    #[error("{file} is damaged or missing")]
+    Damaged { file: FileName },
     #[error(
-        "the snapshot {file} is damaged: restore it, or remove all files of the store at this \
-         node, which then gets a snapshot from the others"
+        "{file} has format {found}, but this release reads {VERSION}: use the release that wrote it"
     )]
-    Damaged {
-        /// The file.
-        file: FileName,
-    },
+    Version { file: FileName, found: u32 },
 }
 
-/// A snapshot with openraft's metadata.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Saved {
+#[derive(Serialize, Deserialize)]
+struct Manifest {
+    meta: Meta,
+    id: u64,
+    /// The checksums of the part files.
+    parts: Vec<u64>,
+    last_piece: Value,
+}
+
+/// A snapshot that was read from disk.
+pub(super) struct Loaded {
     pub(super) meta: Meta,
-    #[serde(with = "whole")]
-    pub(super) state: Vec<u8>,
+    pub(super) machine: Machine,
+    /// `None` in format 1.
+    manifest: Option<Manifest>,
 }
 
-/// Serializes a byte vector in bulk, in the same format as a sequence of bytes.
-mod whole {
-    use std::fmt;
-
-    use serde::de::{Error, Visitor};
-    use serde::{Deserializer, Serializer};
-
-    pub(super) fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_bytes(bytes)
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
-        deserializer: D,
-    ) -> Result<Vec<u8>, D::Error> {
-        struct Bytes;
-
-        impl Visitor<'_> for Bytes {
-            type Value = Vec<u8>;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("bytes")
-            }
-
-            fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<Vec<u8>, E> {
-                Ok(bytes.to_vec())
-            }
-        }
-
-        deserializer.deserialize_bytes(Bytes)
-    }
+#[derive(Default)]
+struct State {
+    current: Option<Meta>,
+    /// The highest ID in use, once the part files have been listed.
+    last_id: Option<u64>,
+    /// The IDs of snapshots that are being written.
+    unfinished: BTreeSet<u64>,
+    /// The IDs of snapshots that a restart may find.
+    finished: BTreeSet<u64>,
+    /// Whether part files of other snapshots may exist.
+    has_garbage: bool,
 }
 
 /// The snapshot files of one node.
 #[derive(Clone)]
-pub(super) struct SnapshotFiles<S = AnyRuntime> {
-    storage: S,
-    prefix: String,
+pub(super) struct SnapshotFiles {
+    files: Files,
+    piece_len: usize,
     progress: SnapshotProgress,
+    state: Arc<Mutex<State>>,
+    manifests: Gate,
 }
 
-impl<S: Storage> SnapshotFiles<S> {
-    pub(super) fn new(storage: S, prefix: String) -> Self {
+impl SnapshotFiles {
+    pub(super) fn new(files: Files, piece_len: usize) -> Self {
         Self {
-            storage,
-            prefix,
+            files,
+            piece_len,
             progress: SnapshotProgress::default(),
+            state: Arc::default(),
+            manifests: Gate::default(),
         }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        // Nothing that can panic runs under this lock.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns a handle that tracks the last entry covered by a saved snapshot.
@@ -85,163 +98,211 @@ impl<S: Storage> SnapshotFiles<S> {
         self.progress.subscribe()
     }
 
-    /// Loads the newest snapshot, if any, and saves it again: data that an earlier run
-    /// failed to sync may be readable but not durable.
-    pub(super) async fn open(&self) -> Result<Option<Saved>, SnapshotFileError> {
-        let found = self.load().await?;
-        if let Some(found) = &found {
-            self.save(found).await?;
-        }
-        Ok(found)
+    /// Returns the metadata of the newest snapshot that this run has saved.
+    pub(super) fn current(&self) -> Option<Meta> {
+        self.lock().current.clone()
+    }
+
+    fn part(&self, id: u64, number: usize) -> Result<FileName, StorageError> {
+        self.files.name(&format!("part-{id}-{number}"))
     }
 
     /// Loads the newest snapshot, if any.
-    pub(super) async fn load(&self) -> Result<Option<Saved>, SnapshotFileError> {
-        let Some(file) = self.storage.list(&self.prefix).await?.pop() else {
+    pub(super) async fn load(&self) -> Result<Option<Loaded>, SnapshotFileError> {
+        let Some(file) = self.files.list("snapshot-").await?.pop() else {
             return Ok(None);
         };
-        let bytes = self.storage.read(&file).await?;
-        decode(&bytes)
-            .map(Some)
-            .ok_or(SnapshotFileError::Damaged { file })
+        let bytes = self.files.storage.read(&file).await?;
+        let damaged = |file: &FileName| SnapshotFileError::Damaged { file: file.clone() };
+        let manifest: Manifest = match file_format::decode(VERSION, &bytes) {
+            Ok(manifest) => manifest,
+            Err(FormatError::Damaged) => return Err(damaged(&file)),
+            // Format 1 has no version. Its first byte is the tag of an `Option`.
+            Err(FormatError::Version(0 | 1)) => return load_whole(file, &bytes).map(Some),
+            Err(FormatError::Version(found)) => {
+                return Err(SnapshotFileError::Version { file, found });
+            }
+        };
+        let mut assembler = Assembler::new();
+        for (number, checksum) in manifest.parts.iter().enumerate() {
+            let part = self.part(manifest.id, number)?;
+            let piece = self.files.read(&part).await?;
+            let piece = piece.filter(|piece| xxh3_64(piece) == *checksum);
+            let added = piece.and_then(|piece| assembler.add(&piece, None).ok());
+            added.ok_or_else(|| damaged(&part))?;
+        }
+        let added = assembler.add(&manifest.last_piece, None);
+        let machine = added.and_then(|()| assembler.finish());
+        Ok(Some(Loaded {
+            meta: manifest.meta.clone(),
+            machine: machine.map_err(|_error| damaged(&file))?,
+            manifest: Some(manifest),
+        }))
     }
 
-    /// Makes a snapshot durable, then removes older ones.
-    pub(super) async fn save(&self, saved: &Saved) -> Result<(), SnapshotFileError> {
-        let index = saved.meta.last_log_id.map_or(0, |log_id| log_id.index);
+    /// Makes a loaded snapshot the current one. Its manifest is written again: data that an
+    /// earlier run failed to sync may be readable but not durable.
+    pub(super) async fn adopt(&self, loaded: &Loaded) -> Result<(), StorageError> {
+        match &loaded.manifest {
+            Some(manifest) => self.commit(manifest).await,
+            None => self.save(loaded.meta.clone(), loaded.machine.clone()).await,
+        }
+    }
+
+    /// Saves a state, one piece at a time.
+    pub(super) async fn save(&self, meta: Meta, machine: Machine) -> Result<(), StorageError> {
+        let mut pieces = Pieces::new(machine, self.piece_len);
+        let mut writer = self.writer();
+        loop {
+            match pieces.next_piece() {
+                (piece, false) => writer.add(&piece).await?,
+                (piece, true) => return writer.finish(meta, piece.into()).await,
+            }
+        }
+    }
+
+    /// Starts a snapshot.
+    pub(super) fn writer(&self) -> SnapshotWriter {
+        SnapshotWriter {
+            files: self.clone(),
+            id: None,
+            parts: Vec::new(),
+        }
+    }
+
+    /// Returns an ID that no part file has, and protects its files from removal.
+    async fn allocate_id(&self) -> Result<u64, StorageError> {
+        let mut listed = 0;
+        if self.lock().last_id.is_none() {
+            let parts = self.files.list("part-").await?;
+            let ids = parts.iter().map(|part| self.files.number(part, "part-"));
+            listed = ids.max().unwrap_or(0);
+        }
+        let mut state = self.lock();
+        let id = state.last_id.unwrap_or(listed) + 1;
+        state.last_id = Some(id);
+        state.unfinished.insert(id);
+        Ok(id)
+    }
+
+    /// Makes a manifest durable and removes all others, unless a newer one has been saved.
+    async fn commit(&self, manifest: &Manifest) -> Result<(), StorageError> {
+        let _exclusive = self.manifests.enter().await;
+        let last = manifest.meta.last_log_id;
+        if self.current().is_some_and(|it| it.last_log_id > last) {
+            return Ok(());
+        }
         // Zero-padded, so that the newest file sorts last.
-        let file = FileName::new(format!("{}{index:020}", self.prefix))?;
-        self.storage.replace(&file, &encode(saved)).await?;
-        self.storage.sync(&file).await?;
-        if let Some(last) = saved.meta.last_log_id {
+        let index = last.map_or(0, |log_id| log_id.index);
+        let file = self.files.name(&format!("snapshot-{index:020}"))?;
+        self.lock().finished.insert(manifest.id);
+        let bytes = file_format::encode(VERSION, manifest);
+        self.files.write(&file, &bytes).await?;
+        self.lock().current = Some(manifest.meta.clone());
+        if let Some(last) = last {
             self.progress.advance(last);
         }
-        for older in self.storage.list(&self.prefix).await? {
-            if older < file {
-                self.storage.remove(&older).await?;
+        for other in self.files.list("snapshot-").await? {
+            if other != file {
+                self.files.storage.remove(&other).await?;
+            }
+            // A remnant of abandoned data would hide this snapshot if it reappeared.
+            if other > file {
+                self.files.storage.sync(&other).await?;
+            }
+        }
+        let mut state = self.lock();
+        let is_first = state.last_id.is_none();
+        state.has_garbage |= is_first || state.finished.iter().any(|id| *id != 0);
+        state.finished = BTreeSet::from([manifest.id]);
+        Ok(())
+    }
+
+    /// Removes the part files of replaced and abandoned snapshots.
+    pub(super) async fn remove_garbage(&self) -> Result<(), StorageError> {
+        if !std::mem::take(&mut self.lock().has_garbage) {
+            return Ok(());
+        }
+        let parts = self.files.list("part-").await?;
+        let ids = parts.iter().map(|part| self.files.number(part, "part-"));
+        {
+            // A new snapshot must not reuse the ID of files that are about to be removed.
+            let mut state = self.lock();
+            state.last_id = state.last_id.max(Some(ids.max().unwrap_or(0)));
+        }
+        for part in &parts {
+            let id = self.files.number(part, "part-");
+            let is_needed = {
+                let state = self.lock();
+                state.unfinished.contains(&id) || state.finished.contains(&id)
+            };
+            if !is_needed {
+                self.files.storage.remove(part).await?;
             }
         }
         Ok(())
     }
 }
 
-fn encode(saved: &Saved) -> Vec<u8> {
-    let content = postcard::to_allocvec(saved).expect("encoding a snapshot cannot fail");
-    let mut bytes = xxh3_64(&content).to_le_bytes().to_vec();
-    bytes.extend(content);
-    bytes
+/// Decodes a file of format 1 whose checksum is valid.
+fn load_whole(file: FileName, bytes: &[u8]) -> Result<Loaded, SnapshotFileError> {
+    let Ok((meta, state)) = postcard::from_bytes::<(Meta, &[u8])>(&bytes[8..]) else {
+        return Err(SnapshotFileError::Damaged { file });
+    };
+    match Machine::from_snapshot(state) {
+        Ok(machine) => Ok(Loaded {
+            meta,
+            machine,
+            manifest: None,
+        }),
+        Err(SnapshotError::Version { found }) => Err(SnapshotFileError::Version { file, found }),
+        Err(_) => Err(SnapshotFileError::Damaged { file }),
+    }
 }
 
-fn decode(bytes: &[u8]) -> Option<Saved> {
-    let (checksum, content) = bytes.split_first_chunk::<8>()?;
-    (xxh3_64(content) == u64::from_le_bytes(*checksum))
-        .then(|| postcard::from_bytes(content).ok())
-        .flatten()
+/// A snapshot that is being written. If it is dropped unfinished, its files become garbage.
+pub(super) struct SnapshotWriter {
+    files: SnapshotFiles,
+    /// Allocated for the first part. A snapshot without parts has the ID 0.
+    id: Option<u64>,
+    parts: Vec<u64>,
 }
 
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeMap;
-    use std::sync::Mutex;
-
-    use super::*;
-    use crate::runtime::StorageOperation;
-    use crate::testing::{read_damaged, run};
-
-    /// A disk whose first sync fails. The affected data is lost in the next crash.
-    #[derive(Default)]
-    struct Failing {
-        seen: Mutex<BTreeMap<FileName, Vec<u8>>>,
-        unsynced: Mutex<BTreeMap<FileName, Vec<u8>>>,
-        durable: Mutex<BTreeMap<FileName, Vec<u8>>>,
-        failed: Mutex<bool>,
-    }
-
-    impl Failing {
-        fn crash(&self) {
-            *self.seen.lock().unwrap() = self.durable.lock().unwrap().clone();
-        }
-    }
-
-    impl Storage for &Failing {
-        async fn read(&self, file: &FileName) -> Result<Vec<u8>, StorageError> {
-            let content = self.seen.lock().unwrap().get(file).cloned();
-            content.ok_or_else(|| StorageError::NotFound { file: file.clone() })
-        }
-
-        async fn append(&self, _file: &FileName, _data: &[u8]) -> Result<(), StorageError> {
-            unreachable!("a snapshot is written whole")
-        }
-
-        async fn replace(&self, file: &FileName, data: &[u8]) -> Result<(), StorageError> {
-            for content in [&self.seen, &self.unsynced] {
-                content.lock().unwrap().insert(file.clone(), data.to_vec());
-            }
-            Ok(())
-        }
-
-        async fn sync(&self, file: &FileName) -> Result<(), StorageError> {
-            let unsynced = self.unsynced.lock().unwrap().remove(file);
-            if !std::mem::replace(&mut *self.failed.lock().unwrap(), true) {
-                return Err(StorageError::Io {
-                    operation: StorageOperation::Sync,
-                    file: file.to_string(),
-                    reason: "a bad disk".to_owned(),
-                });
-            }
-            let written = unsynced.map(|data| (file.clone(), data));
-            self.durable.lock().unwrap().extend(written);
-            Ok(())
-        }
-
-        async fn list(&self, _prefix: &str) -> Result<Vec<FileName>, StorageError> {
-            Ok(self.seen.lock().unwrap().keys().cloned().collect())
-        }
-
-        async fn remove(&self, file: &FileName) -> Result<(), StorageError> {
-            self.seen.lock().unwrap().remove(file);
-            Ok(())
-        }
-    }
-
-    #[test]
-    fn the_bytes_of_a_state_are_written_as_a_list_of_them() {
-        let saved = Saved {
-            state: (0..=255).collect(),
-            ..Saved::default()
+impl SnapshotWriter {
+    /// Durably writes a piece other than the last.
+    pub(super) async fn add(&mut self, piece: &[u8]) -> Result<(), StorageError> {
+        let id = match self.id {
+            Some(id) => id,
+            None => *self.id.insert(self.files.allocate_id().await?),
         };
-        let listed = postcard::to_allocvec(&(&saved.meta, &saved.state)).unwrap();
-        assert_eq!(postcard::to_allocvec(&saved).unwrap(), listed);
-        assert_eq!(decode(&encode(&saved)), Some(saved));
+        let part = self.files.part(id, self.parts.len())?;
+        self.files.files.write(&part, piece).await?;
+        self.parts.push(xxh3_64(piece));
+        Ok(())
     }
 
-    #[test]
-    fn a_damaged_snapshot_is_refused_or_read_without_a_panic() {
-        let saved = Saved {
-            state: vec![7; 40],
-            ..Saved::default()
+    /// Completes the snapshot. It is durable when this returns.
+    pub(super) async fn finish(
+        mut self,
+        meta: Meta,
+        last_piece: Value,
+    ) -> Result<(), StorageError> {
+        let manifest = Manifest {
+            meta,
+            id: self.id.unwrap_or(0),
+            parts: std::mem::take(&mut self.parts),
+            last_piece,
         };
-        let valid = encode(&saved);
-        read_damaged(std::slice::from_ref(&valid), |bytes| drop(decode(bytes)));
-        read_damaged(&[valid[8..].to_vec()], |content| {
-            let checksum = xxh3_64(content).to_le_bytes();
-            drop(decode(&[&checksum, content].concat()));
-        });
+        self.files.commit(&manifest).await
     }
+}
 
-    #[test]
-    fn a_snapshot_that_is_started_from_survives_a_crash_though_its_sync_had_failed() {
-        run(0, async |_node| {
-            let disk = Failing::default();
-            let saved = Saved {
-                state: vec![1, 2, 3],
-                ..Saved::default()
-            };
-            let files = || SnapshotFiles::new(&disk, "snapshot-".to_owned());
-            files().save(&saved).await.unwrap_err();
-            assert_eq!(files().open().await.unwrap().as_ref(), Some(&saved));
-            disk.crash();
-            assert_eq!(files().open().await.unwrap(), Some(saved));
-        });
+impl Drop for SnapshotWriter {
+    fn drop(&mut self) {
+        if let Some(id) = self.id {
+            let mut state = self.files.lock();
+            state.unfinished.remove(&id);
+            state.has_garbage = true;
+        }
     }
 }

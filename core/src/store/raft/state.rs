@@ -4,11 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 
-use super::consensus::{Batch, LogId, Membership, Reply};
+use super::consensus::{Batch, LogId, Membership, Meta, Reply};
+use super::current_runtime::{Weight, discard};
+use super::health::Halt;
+use super::state_hashes::StateHashes;
 use crate::runtime::Timestamp;
+use crate::store::entry::Revision;
+use crate::store::error::Unavailable;
 use crate::store::lease_clock::LeaseClock;
 use crate::store::limits::Limits;
-use crate::store::machine::Machine;
+use crate::store::machine::{LeaseChange, Machine};
 use crate::store::watchers::Watchers;
 
 /// The state of one node.
@@ -18,10 +23,15 @@ pub(super) struct State {
     pub(super) membership: Membership,
     /// The deadlines of leases, only at the leader.
     pub(super) clock: Option<LeaseClock>,
+    /// The term in which `clock` was started.
+    pub(super) clock_term: u64,
     pub(super) watchers: Watchers,
     pub(super) open: bool,
     /// Whether this node was removed from the cluster and therefore receives no changes.
     pub(super) removed: bool,
+    pub(super) hashes: StateHashes,
+    /// The reason why this node has stopped serving.
+    pub(super) halted: Option<Halt>,
     /// Tasks waiting for an index to be applied, keyed by waiter number.
     waiting: BTreeMap<u64, (u64, Waker)>,
     waits: u64,
@@ -36,13 +46,67 @@ impl State {
             applied: None,
             membership: Membership::default(),
             clock: None,
+            clock_term: 0,
             watchers: Watchers::default(),
             open: false,
             removed: false,
+            hashes: StateHashes::default(),
+            halted: None,
             waiting: BTreeMap::new(),
             waits: 0,
             expiry: None,
         }
+    }
+
+    /// Returns a copy of the state machine, which is cheap, and its position in the log.
+    pub(super) fn checkpoint(&self) -> (Meta, Machine) {
+        let meta = Meta {
+            last_log_id: self.applied,
+            last_membership: self.membership.clone(),
+            snapshot_id: self.applied.map_or_else(String::new, |at| at.to_string()),
+        };
+        (meta, self.machine.clone())
+    }
+
+    /// Fails if this node has stopped serving because its state is wrong.
+    pub(super) fn check_halted(&self) -> Result<(), Unavailable> {
+        let reason = self.halted.as_ref().map(ToString::to_string);
+        reason.map_or(Ok(()), |reason| Err(Unavailable::Failed { reason }))
+    }
+
+    /// Stops serving. Returns the tasks to wake.
+    fn halt(&mut self, halt: Halt) -> Vec<Waker> {
+        self.halted.get_or_insert(halt);
+        self.watchers.wake_all()
+    }
+
+    /// Records that the entry `at` is applied. Returns the tasks to wake.
+    fn advance(&mut self, at: LogId) -> Vec<Waker> {
+        self.applied = Some(at);
+        let mut woken = self.wake_applied();
+        if !self.hashes.applied(at.index, self.machine.state_hash()) {
+            woken.extend(self.halt(Halt::Diverged { index: at.index }));
+        }
+        woken
+    }
+
+    /// Records the effects of an entry that began at revision `before`. Returns the tasks to
+    /// wake.
+    fn changed(
+        &mut self,
+        at: LogId,
+        before: Revision,
+        leases: &[LeaseChange],
+        now: Timestamp,
+    ) -> Vec<Waker> {
+        let mut woken = Vec::new();
+        if let Some(clock) = self.clock.as_mut().filter(|_| !leases.is_empty()) {
+            clock.follow(leases, now);
+            woken.extend(self.expiry.take());
+        }
+        woken.extend(self.watchers.advance(&self.machine, before));
+        woken.extend(self.advance(at));
+        woken
     }
 
     fn has_applied(&self, index: u64) -> bool {
@@ -80,44 +144,48 @@ impl Shared {
 
     /// Applies the proposals of an entry, and wakes the tasks that wait for it.
     pub(super) fn apply(&self, at: LogId, batch: Batch, now: Timestamp) -> Reply {
-        let mut state = self.lock();
-        let State {
-            machine,
-            clock,
-            watchers,
-            expiry,
-            ..
-        } = &mut *state;
-        let before = machine.revision();
-        let mut woken = Vec::new();
-        let answers = batch.0.into_iter().map(|proposal| {
-            let applied = machine.apply(proposal);
-            if let Some(clock) = clock
-                && !applied.leases.is_empty()
-            {
-                clock.follow(&applied.leases, now);
-                woken.extend(expiry.take());
-            }
-            applied.answer
-        });
-        let reply = Reply(answers.collect());
-        woken.extend(watchers.advance(machine, before));
-        state.applied = Some(at);
-        woken.extend(state.wake_applied());
-        drop(state);
+        let (reply, woken) = {
+            let mut state = self.lock();
+            let before = state.machine.revision();
+            let (reply, leases) = batch.apply(at, &mut state.machine);
+            (reply, state.changed(at, before, &leases, now))
+        };
         woken.into_iter().for_each(Waker::wake);
         reply
+    }
+
+    /// Replaces the state machine with a copy to which the entry `at` has been applied.
+    pub(super) fn apply_copy(
+        &self,
+        at: LogId,
+        machine: Machine,
+        leases: &[LeaseChange],
+        now: Timestamp,
+    ) {
+        let (before, woken) = {
+            let mut state = self.lock();
+            let before = std::mem::replace(&mut state.machine, machine);
+            let woken = state.changed(at, before.revision(), leases, now);
+            (before, woken)
+        };
+        woken.into_iter().for_each(Waker::wake);
+        discard(before, Weight(u64::MAX));
+    }
+
+    /// Stops serving.
+    pub(super) fn halt(&self, halt: Halt) {
+        let woken = self.lock().halt(halt);
+        woken.into_iter().for_each(Waker::wake);
     }
 
     /// Applies an entry without proposals.
     pub(super) fn apply_other(&self, at: LogId, membership: Option<Membership>) -> Reply {
         let woken = {
             let mut state = self.lock();
-            state.applied = Some(at);
             if let Some(membership) = membership {
                 state.membership = membership;
             }
-            state.wake_applied()
+            state.advance(at)
         };
         woken.into_iter().for_each(Waker::wake);
         Reply(Vec::new())
@@ -125,18 +193,21 @@ impl Shared {
 
     /// Replaces the state.
     pub(super) fn install(&self, machine: Machine, applied: Option<LogId>, members: Membership) {
-        let woken = {
+        let (before, woken) = {
             let mut state = self.lock();
-            state.machine = machine;
+            let before = std::mem::replace(&mut state.machine, machine);
             state.applied = applied;
             state.membership = members;
             state.clock = None;
+            state.hashes = StateHashes::default();
             let mut woken = state.watchers.wake_all();
-            woken.extend(state.wake_applied());
+            woken.extend(applied.map(|at| state.advance(at)).unwrap_or_default());
             woken.extend(state.expiry.take());
-            woken
+            (before, woken)
         };
         woken.into_iter().for_each(Waker::wake);
+        let weight = Weight(before.snapshot_len() as u64);
+        discard(before, weight);
     }
 
     /// Starts or stops serving.
@@ -153,16 +224,17 @@ impl Shared {
     }
 
     /// Records whether this node was removed from the cluster, which terminates its
-    /// watches.
-    pub(super) fn set_removed(&self, removed: bool) {
+    /// watches. Returns `true` if that is a change.
+    pub(super) fn set_removed(&self, removed: bool) -> bool {
         let woken = {
             let mut state = self.lock();
             if std::mem::replace(&mut state.removed, removed) == removed {
-                return;
+                return false;
             }
             state.watchers.wake_all()
         };
         woken.into_iter().for_each(Waker::wake);
+        true
     }
 
     /// Waits until the entry at `index` is applied locally. Returns `false` if the store

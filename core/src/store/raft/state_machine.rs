@@ -1,7 +1,6 @@
 //! The openraft state machine: applies entries in order, and builds and installs snapshots.
 
 use std::io::Cursor;
-use std::sync::Arc;
 
 use openraft::storage::RaftStateMachine;
 use openraft::{
@@ -9,59 +8,45 @@ use openraft::{
 };
 
 use super::cluster::Identity;
-use super::consensus::{Entry, LogId, Membership, Meta, RaftStorageError, Reply, Types};
-use super::current_runtime::current;
+use super::consensus::{
+    Batch, Entry, LogId, Membership, Meta, RaftStorageError, Reply, Step, Types,
+};
+use super::current_runtime::offload;
 use super::log_events::LogEvents;
-use super::snapshot_file::{Saved, SnapshotFileError, SnapshotFiles};
-use super::state::{Shared, State};
-use crate::process::reply::reply;
+use super::mark::Marks;
+use super::snapshot_file::SnapshotFiles;
+use super::snapshot_receiver::Incoming;
+use super::state::Shared;
 use crate::runtime::{AnyRuntime, Clock};
-use crate::store::entry::Revision;
-use crate::store::machine::{Machine, SnapshotError};
+use crate::store::machine::Machine;
 
 /// Applies committed entries.
 pub(super) struct StateMachine {
-    runtime: AnyRuntime,
-    shared: Shared,
-    files: SnapshotFiles,
-    identity: Identity,
-    events: LogEvents,
-}
-
-/// The state could not be loaded.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum OpenStateError {
-    #[error(transparent)]
-    File(#[from] SnapshotFileError),
-    #[error(transparent)]
-    Snapshot(#[from] SnapshotError),
+    pub(super) runtime: AnyRuntime,
+    pub(super) shared: Shared,
+    pub(super) files: SnapshotFiles,
+    pub(super) incoming: Incoming,
+    pub(super) marks: Marks,
+    pub(super) identity: Identity,
+    pub(super) events: LogEvents,
 }
 
 impl StateMachine {
-    /// Loads the newest snapshot into the shared state.
-    pub(super) async fn open(
-        runtime: AnyRuntime,
-        shared: Shared,
-        files: SnapshotFiles,
-        identity: Identity,
-        events: LogEvents,
-    ) -> Result<Self, OpenStateError> {
-        let limits = shared.lock().machine.limits().clone();
-        let (machine, applied, members) = match files.open().await? {
-            Some(Saved { meta, state }) => {
-                let machine = Machine::from_snapshot(&state)?;
-                (machine, meta.last_log_id, meta.last_membership)
-            }
-            None => (Machine::new(limits), None, Membership::default()),
+    /// Applies proposals. If they visit many keys, a separate process applies them to a copy.
+    async fn apply_batch(&self, at: LogId, batch: Batch) -> Result<Reply, Interrupted> {
+        let copy = {
+            let machine = &self.shared.lock().machine;
+            let is_slow = machine.is_slow(batch.0.iter().filter_map(Step::command));
+            is_slow.then(|| machine.clone())
         };
-        shared.install(machine, applied, members);
-        Ok(Self {
-            runtime,
-            shared,
-            files,
-            identity,
-            events,
-        })
+        let Some(mut machine) = copy else {
+            return Ok(self.shared.apply(at, batch, self.runtime.now()));
+        };
+        let applied = offload(move || (batch.apply(at, &mut machine), machine)).await;
+        let ((reply, leases), machine) = applied.ok_or(Interrupted)?;
+        self.shared
+            .apply_copy(at, machine, &leases, self.runtime.now());
+        Ok(reply)
     }
 }
 
@@ -95,22 +80,26 @@ impl RaftStateMachine<Types> for StateMachine {
         if let (Some(first), Some(last)) = (entries.first(), entries.last()) {
             self.events.applied(first.log_id, last.log_id);
         }
-        let applied = entries.into_iter().map(|entry| match entry.payload {
-            EntryPayload::Blank => self.shared.apply_other(entry.log_id, None),
-            EntryPayload::Normal(batch) => {
-                self.shared.apply(entry.log_id, batch, self.runtime.now())
-            }
-            EntryPayload::Membership(members) => {
-                let members = Membership::new(Some(entry.log_id), members);
-                self.shared.apply_other(entry.log_id, Some(members))
-            }
-        });
-        Ok(applied.collect())
+        let mut replies = Vec::with_capacity(entries.len());
+        for entry in entries {
+            replies.push(match entry.payload {
+                EntryPayload::Blank => self.shared.apply_other(entry.log_id, None),
+                EntryPayload::Normal(batch) => {
+                    let applied = self.apply_batch(entry.log_id, batch).await;
+                    applied.map_err(|error| fault(&error))?
+                }
+                EntryPayload::Membership(members) => {
+                    let members = Membership::new(Some(entry.log_id), members);
+                    self.shared.apply_other(entry.log_id, Some(members))
+                }
+            });
+        }
+        Ok(replies)
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
         Builder {
-            checkpoint: Checkpoint::of(&self.shared),
+            checkpoint: Some(self.shared.lock().checkpoint()),
             files: self.files.clone(),
         }
     }
@@ -124,115 +113,62 @@ impl RaftStateMachine<Types> for StateMachine {
         meta: &Meta,
         snapshot: Box<Cursor<Vec<u8>>>,
     ) -> Result<(), RaftStorageError> {
-        let state = Arc::new(snapshot.into_inner());
-        let (giver, machine) = reply();
-        let read = state.clone();
-        current().spawn_cpu_bound(Box::pin(async move {
-            let machine = Machine::from_snapshot(&read);
-            drop(read);
-            // The receiver is dropped if the store stops.
-            drop(giver.send(machine));
-        }));
-        let machine = machine.await.ok_or_else(|| fault(&Interrupted))?;
-        let machine = machine.map_err(|error| fault(&error))?;
-        let state = Arc::unwrap_or_clone(state);
-        let meta = meta.clone();
-        let saved = Saved { meta, state };
-        self.files
-            .save(&saved)
-            .await
-            .map_err(|error| fault(&error))?;
-        let Meta {
-            last_log_id,
-            last_membership,
-            ..
-        } = saved.meta;
-        if let Some(last) = last_log_id {
+        let data = snapshot.into_inner();
+        let (saved, machine) = match self.incoming.take(&data) {
+            Some(it) => (
+                it.writer.finish(meta.clone(), it.last_piece).await,
+                it.machine,
+            ),
+            None => {
+                let decoded = offload(move || Machine::from_snapshot(&data)).await;
+                let decoded = decoded.ok_or_else(|| fault(&Interrupted))?;
+                let machine = decoded.map_err(|error| fault(&error))?;
+                (
+                    self.files.save(meta.clone(), machine.clone()).await,
+                    machine,
+                )
+            }
+        };
+        saved.map_err(|error| fault(&error))?;
+        if let Some(last) = meta.last_log_id {
             self.events.installed(last);
+            // The log does not show yet that it depends on this snapshot.
+            let marked = self.marks.snapshot_saved(last.index).await;
+            marked.map_err(|error| fault(&error))?;
         }
-        self.shared.install(machine, last_log_id, last_membership);
+        let members = meta.last_membership.clone();
+        self.shared.install(machine, meta.last_log_id, members);
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<Types>>, RaftStorageError> {
-        let saved = self.files.load().await.map_err(|error| fault(&error))?;
-        Ok(saved.map(snapshot))
+        Ok(self.files.current().map(without_data))
     }
 }
 
-fn snapshot(saved: Saved) -> Snapshot<Types> {
-    Snapshot {
-        meta: saved.meta,
-        snapshot: Box::new(Cursor::new(saved.state)),
-    }
+/// Returns a snapshot for openraft. It needs no data, because a transfer sends the current
+/// state.
+fn without_data(meta: Meta) -> Snapshot<Types> {
+    let snapshot = Box::default();
+    Snapshot { meta, snapshot }
 }
 
-/// The store stopped while a snapshot was being encoded or decoded.
+/// The store stopped while a separate process was working on its state.
 #[derive(Debug, thiserror::Error)]
-#[error("the store stopped while a snapshot was being encoded or decoded")]
-pub(super) struct Interrupted;
-
-/// The state at one position of the log.
-pub(super) struct Checkpoint {
-    machine: Arc<Machine>,
-    applied: Option<LogId>,
-    members: Membership,
-}
-
-impl Checkpoint {
-    pub(super) fn of(shared: &Shared) -> Self {
-        Self::at(&shared.lock())
-    }
-
-    pub(super) fn at(state: &State) -> Self {
-        Self {
-            machine: Arc::new(state.machine.clone()),
-            applied: state.applied,
-            members: state.membership.clone(),
-        }
-    }
-
-    /// Returns the store revision.
-    pub(super) fn revision(&self) -> Revision {
-        self.machine.revision()
-    }
-
-    /// Encodes the state in a separate process.
-    pub(super) async fn encode(&self) -> Result<Saved, Interrupted> {
-        let (giver, state) = reply();
-        let machine = self.machine.clone();
-        current().spawn_cpu_bound(Box::pin(async move {
-            // The receiver is dropped if the store stops.
-            drop(giver.send(machine.snapshot()));
-        }));
-        Ok(Saved {
-            state: state.await.ok_or(Interrupted)?,
-            meta: Meta {
-                last_log_id: self.applied,
-                last_membership: self.members.clone(),
-                snapshot_id: self.applied.map_or_else(String::new, |at| at.to_string()),
-            },
-        })
-    }
-}
+#[error("the store stopped while a snapshot was being decoded or an entry applied")]
+struct Interrupted;
 
 /// Builds a snapshot.
 pub(super) struct Builder {
-    checkpoint: Checkpoint,
+    checkpoint: Option<(Meta, Machine)>,
     files: SnapshotFiles,
 }
 
 impl RaftSnapshotBuilder<Types> for Builder {
     async fn build_snapshot(&mut self) -> Result<Snapshot<Types>, RaftStorageError> {
-        let saved = self
-            .checkpoint
-            .encode()
-            .await
-            .map_err(|error| fault(&error))?;
-        self.files
-            .save(&saved)
-            .await
-            .map_err(|error| fault(&error))?;
-        Ok(snapshot(saved))
+        let (meta, machine) = self.checkpoint.take().ok_or_else(|| fault(&Interrupted))?;
+        let saved = self.files.save(meta.clone(), machine).await;
+        saved.map_err(|error| fault(&error))?;
+        Ok(without_data(meta))
     }
 }

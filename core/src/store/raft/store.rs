@@ -10,7 +10,7 @@ use super::cluster::{Affiliation, ClusterId};
 use super::consensus::Metrics;
 use super::driver;
 use super::engine::{DynRaftEngine, RaftEngine};
-use super::join;
+use super::health;
 use super::members::{self, ChangeMembersError};
 use super::options::RaftOptions;
 use super::transfer::{self, TransferError};
@@ -75,9 +75,6 @@ pub struct RaftStatus {
 }
 
 impl<R: Runtime> RaftStore<R> {
-    /// The start timeout of the supervised child.
-    const START_LIMIT: Duration = Duration::from_secs(10);
-
     /// The restart backoff of the supervised child. A full or failing disk rarely recovers
     /// immediately.
     const BACKOFF: Backoff = Backoff {
@@ -106,6 +103,8 @@ impl<R: Runtime> RaftStore<R> {
     /// many nodes lose their files, the store reports this and waits for the nodes that
     /// have data instead of bootstrapping a new cluster. It bootstraps again only if no
     /// voter has data; the store is then empty, and fencing tokens restart.
+    ///
+    /// A node whose files are damaged is repaired in the same way, and never bootstraps.
     ///
     /// Nodes of different clusters do not exchange data. A node that was started on the
     /// directory of another cluster reports an incident.
@@ -140,7 +139,7 @@ impl<R: Runtime> RaftStore<R> {
             .trap_exit(true)
             .system(true)
             .backoff(Self::BACKOFF)
-            .acknowledged(Self::START_LIMIT);
+            .acknowledged(engine.engine().options.start_limit);
         (spec, Self(engine, PhantomData))
     }
 
@@ -279,7 +278,7 @@ fn status(engine: &RaftEngine) -> Option<RaftStatus> {
     let running = engine.running().ok()?;
     let (term, leader) = running.term_and_leader();
     let has_quorum = running.has_quorum();
-    let problem = join::problem(&running).map(|problem| problem.to_string());
+    let problem = health::problem(&running).map(|problem| problem.to_string());
     let (bytes, bytes_max) = {
         let state = running.shared.lock();
         (state.machine.bytes(), state.machine.limits().bytes_max)

@@ -12,7 +12,7 @@ use openraft::raft::VoteRequest;
 use super::consensus::Vote;
 use super::current_runtime::WithRuntime;
 use super::engine::RaftEngine;
-use super::rpc::{Request, Response, encode};
+use super::rpc::{Request, Response};
 use super::running::Running;
 use crate::process::ends_a_process;
 use crate::runtime::{BoxFuture, Clock, NodeId, Timestamp, timeout};
@@ -110,8 +110,8 @@ pub(super) async fn transfer(
     }
     let vote = running.raft.server_metrics().borrow().vote;
     let rest = deadline.since(running.node.runtime().now());
-    let request = encode(&Request::TimeoutNow(vote));
-    let answer = running.requester.request(to, running.port, request, rest);
+    let request = Request::TimeoutNow(vote);
+    let answer = running.requester.request(to, &request, rest);
     // The target may start an election even if no response arrives.
     if let Err(error) = answer.await {
         running.node.failure(error).into_error();

@@ -1,0 +1,150 @@
+//! The large messages that a node is receiving in chunks, or that wait to be fetched.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::rpc::Body;
+use crate::runtime::{NodeId, Timestamp};
+use crate::store::bytes::Value;
+
+/// The total size above which the least recently used messages are dropped, in bytes. Their
+/// senders start again.
+const BYTES_MAX: usize = 1 << 24;
+
+impl Body {
+    pub(super) fn of(bytes: &[u8]) -> Self {
+        Self {
+            hash: xxh3_128(bytes),
+            len: bytes.len(),
+        }
+    }
+}
+
+/// A message that arrives in chunks, in any order and possibly overlapping.
+#[derive(Default)]
+pub(super) struct Partial {
+    start: Arc<Vec<u8>>,
+    /// Chunks that do not adjoin `start` yet, by offset.
+    ahead: BTreeMap<usize, Value>,
+}
+
+impl Partial {
+    /// Adds a chunk. Returns the number of bytes from the start that have arrived.
+    pub(super) fn add(&mut self, offset: usize, chunk: Value) -> usize {
+        if offset.saturating_add(chunk.len()) > self.start.len()
+            && self
+                .ahead
+                .get(&offset)
+                .is_none_or(|it| it.len() < chunk.len())
+        {
+            self.ahead.insert(offset, chunk);
+        }
+        while let Some(next) = self.ahead.first_entry()
+            && let Some(overlap) = self.start.len().checked_sub(*next.key())
+        {
+            let chunk = next.remove();
+            let rest = chunk.get(overlap..).unwrap_or_default();
+            Arc::make_mut(&mut self.start).extend_from_slice(rest);
+        }
+        self.start.len()
+    }
+
+    /// Returns the message if all of it has arrived.
+    pub(super) fn whole(&self, body: Body) -> Option<Arc<Vec<u8>>> {
+        (Body::of(&self.start) == body).then(|| self.start.clone())
+    }
+}
+
+/// Large messages by peer. A complete one is kept for a while, because requests are retried.
+#[derive(Default)]
+pub(super) struct Bodies(BTreeMap<(NodeId, Body), (Partial, Timestamp)>);
+
+impl Bodies {
+    /// Returns a message, creating it if necessary.
+    fn open(&mut self, key: (NodeId, Body), now: Timestamp) -> &mut Partial {
+        if !self.0.contains_key(&key) {
+            let lens = self.0.keys().map(|(_, body)| body.len);
+            let mut total = lens.fold(key.1.len, usize::saturating_add);
+            while total > BYTES_MAX
+                && let Some((&oldest, _)) = self.0.iter().min_by_key(|(_, (_, used))| *used)
+            {
+                self.0.remove(&oldest);
+                total = total.saturating_sub(oldest.1.len);
+            }
+        }
+        let (partial, used) = self.0.entry(key).or_default();
+        *used = now;
+        partial
+    }
+
+    /// Adds a chunk of a request; see [`Partial::add`].
+    pub(super) fn add(
+        &mut self,
+        key: (NodeId, Body),
+        offset: usize,
+        chunk: Value,
+        now: Timestamp,
+    ) -> usize {
+        self.open(key, now).add(offset, chunk)
+    }
+
+    /// Returns a request if all of it has arrived.
+    pub(super) fn whole(&self, key: (NodeId, Body)) -> Option<Arc<Vec<u8>>> {
+        self.0.get(&key)?.0.whole(key.1)
+    }
+
+    /// Stores a response for `peer` to fetch.
+    pub(super) fn offer(&mut self, peer: NodeId, bytes: Vec<u8>, now: Timestamp) -> Body {
+        let body = Body::of(&bytes);
+        self.open((peer, body), now).start = Arc::new(bytes);
+        body
+    }
+
+    /// Returns a chunk of a response.
+    pub(super) fn fetch(
+        &mut self,
+        key: (NodeId, Body),
+        offset: usize,
+        len: usize,
+        now: Timestamp,
+    ) -> Option<Value> {
+        let (partial, used) = self.0.get_mut(&key)?;
+        *used = now;
+        Some(partial.start.get(offset..)?.get(..len)?.into())
+    }
+
+    /// Drops the messages that were last used before `since`.
+    pub(super) fn expire(&mut self, since: Timestamp) {
+        self.0.retain(|_, (_, used)| *used >= since);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn message_is_reassembled_from_reordered_and_overlapping_chunks() {
+        let message: Vec<u8> = (0..100).collect();
+        let (body, mut partial) = (Body::of(&message), Partial::default());
+        for (chunk, expected) in [(60..100, 0), (0..20, 20), (30..70, 20), (0..10, 20)] {
+            assert_eq!(partial.add(chunk.start, message[chunk].into()), expected);
+            assert_eq!(partial.whole(body), None);
+        }
+        assert_eq!(partial.add(10, message[10..40].into()), 100);
+        assert_eq!(partial.whole(body).as_deref(), Some(&message));
+    }
+
+    #[test]
+    fn least_recently_used_messages_are_dropped_at_the_limit() {
+        let mut bodies = Bodies::default();
+        let len = BYTES_MAX / 2;
+        let key = |hash| (NodeId(1), Body { hash, len });
+        for (time, hash) in [(1, 1), (2, 2), (3, 1), (4, 3)] {
+            bodies.add(key(hash), 0, "a".into(), Timestamp(time));
+        }
+        assert!(bodies.0.keys().eq(&[key(1), key(3)]));
+    }
+}

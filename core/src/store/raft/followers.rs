@@ -1,0 +1,83 @@
+//! What a leader knows about its followers beyond openraft's replication progress.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use super::consensus::Vote;
+use crate::runtime::Timestamp;
+
+#[derive(Debug, Default)]
+struct Follower {
+    /// The time at which the latest request that it has responded to was sent.
+    heard: Option<Timestamp>,
+    /// The last index that it has acknowledged.
+    acknowledged: Option<u64>,
+    /// If it has been sent a snapshot: the index after which it needs the log, and the time of
+    /// its last progress.
+    needs: Option<(u64, Timestamp)>,
+}
+
+#[derive(Default)]
+struct Known {
+    vote: Option<Vote>,
+    followers: BTreeMap<u32, Follower>,
+}
+
+/// The followers in this node's latest term as leader. Shared by the processes of one run.
+#[derive(Clone, Default)]
+pub(super) struct Followers(Arc<Mutex<Known>>);
+
+impl Followers {
+    fn lock(&self) -> MutexGuard<'_, Known> {
+        // Nothing that can panic runs under this lock.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Accesses a follower, unless this node has led with a later vote.
+    fn with<T>(&self, vote: Vote, node: u32, act: impl FnOnce(&mut Follower) -> T) -> Option<T> {
+        let mut known = self.lock();
+        if known.vote < Some(vote) {
+            (known.vote, known.followers) = (Some(vote), BTreeMap::new());
+        }
+        (known.vote == Some(vote)).then(|| act(known.followers.entry(node).or_default()))
+    }
+
+    pub(super) fn acknowledged(&self, vote: Vote, node: u32) -> Option<u64> {
+        self.with(vote, node, |follower| follower.acknowledged)?
+    }
+
+    /// Records that a node has responded to a request sent at `sent`, and has the entries up to
+    /// `index`.
+    pub(super) fn responded(&self, vote: Vote, node: u32, sent: Timestamp, index: Option<u64>) {
+        self.with(vote, node, |follower| {
+            follower.heard = follower.heard.max(Some(sent));
+            if let Some(index) = index.filter(|_| index > follower.acknowledged) {
+                follower.acknowledged = Some(index);
+                follower.needs = follower.needs.map(|(needs, _)| (needs.max(index), sent));
+            }
+        });
+    }
+
+    /// Records the progress of a snapshot transfer, after which the node needs the entries that
+    /// follow `index`.
+    pub(super) fn hold(&self, vote: Vote, node: u32, index: u64, now: Timestamp) {
+        self.with(vote, node, |follower| follower.needs = Some((index, now)));
+    }
+
+    /// Returns the highest index up to which the log can be purged without stranding a node that
+    /// has made progress since `since`.
+    pub(super) fn purge_limit(&self, since: Timestamp) -> u64 {
+        let known = self.lock();
+        let needs = known.followers.values().filter_map(|it| it.needs);
+        let needs = needs.filter(|(_, progressed)| *progressed >= since);
+        needs.map(|(index, _)| index).min().unwrap_or(u64::MAX)
+    }
+
+    /// Returns the nodes that have responded to a request sent since `since`.
+    pub(super) fn heard_since(&self, since: Timestamp) -> BTreeSet<u32> {
+        let known = self.lock();
+        let heard = known.followers.iter();
+        let heard = heard.filter(|(_, follower)| follower.heard >= Some(since));
+        heard.map(|(node, _)| *node).collect()
+    }
+}

@@ -1,0 +1,158 @@
+//! An asynchronous semaphore whose capacity can change, and two future combinators.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Poll, Waker};
+
+#[derive(Default)]
+struct State {
+    capacity: usize,
+    used: usize,
+    tickets: u64,
+    waiting: BTreeMap<u64, Waker>,
+}
+
+/// A semaphore that admits the waiter with the oldest ticket first. A request that exceeds the
+/// capacity is admitted alone, so the default gate is a mutex.
+#[derive(Clone, Default)]
+pub(super) struct Gate(Arc<Mutex<State>>);
+
+/// Capacity that is in use until this is dropped.
+pub(super) struct Pass {
+    gate: Gate,
+    amount: usize,
+}
+
+/// A place in the queue, which is given up when this is dropped.
+struct Queued<'a>(&'a Gate, u64);
+
+impl Gate {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        // Nothing that can panic runs under this lock.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Changes the state, and wakes the first waiter.
+    fn change(&self, change: impl FnOnce(&mut State)) {
+        let first = {
+            let mut state = self.lock();
+            change(&mut state);
+            state.waiting.values().next().cloned()
+        };
+        if let Some(first) = first {
+            first.wake();
+        }
+    }
+
+    pub(super) fn set_capacity(&self, capacity: usize) {
+        self.change(|state| state.capacity = capacity);
+    }
+
+    pub(super) fn is_in_use(&self) -> bool {
+        self.lock().used > 0
+    }
+
+    /// Returns a ticket that is younger than all earlier ones.
+    pub(super) fn ticket(&self) -> u64 {
+        let mut state = self.lock();
+        state.tickets += 1;
+        state.tickets
+    }
+
+    /// Waits for `amount` of the capacity. A ticket can be used repeatedly, by one waiter at a
+    /// time. Cancel safe.
+    pub(super) async fn enter_with(&self, ticket: u64, amount: usize) -> Pass {
+        let _queued = Queued(self, ticket);
+        std::future::poll_fn(|task| {
+            let mut state = self.lock();
+            let is_first = state.waiting.keys().next().is_none_or(|it| *it >= ticket);
+            if is_first && (state.used == 0 || state.used + amount <= state.capacity) {
+                state.used += amount;
+                let gate = self.clone();
+                return Poll::Ready(Pass { gate, amount });
+            }
+            state.waiting.insert(ticket, task.waker().clone());
+            Poll::Pending
+        })
+        .await
+    }
+
+    /// Waits for one unit of the capacity. Cancel safe.
+    pub(super) async fn enter(&self) -> Pass {
+        self.enter_with(self.ticket(), 1).await
+    }
+
+    /// Takes `amount` of the capacity if it is available now.
+    pub(super) fn try_enter(&self, amount: usize) -> Option<Pass> {
+        let mut state = self.lock();
+        if state.used > 0 && state.used + amount > state.capacity {
+            return None;
+        }
+        state.used += amount;
+        let gate = self.clone();
+        Some(Pass { gate, amount })
+    }
+}
+
+impl Drop for Pass {
+    fn drop(&mut self) {
+        self.gate.change(|state| state.used -= self.amount);
+    }
+}
+
+impl Drop for Queued<'_> {
+    fn drop(&mut self) {
+        self.0.change(|state| drop(state.waiting.remove(&self.1)));
+    }
+}
+
+/// Returns the output of the future that completes first, preferring `one`.
+pub(super) async fn first<T>(one: impl Future<Output = T>, other: impl Future<Output = T>) -> T {
+    let (mut one, mut other) = (pin!(one), pin!(other));
+    std::future::poll_fn(|task| match one.as_mut().poll(task) {
+        Poll::Ready(output) => Poll::Ready(output),
+        Poll::Pending => other.as_mut().poll(task),
+    })
+    .await
+}
+
+/// Runs two futures concurrently, and returns both outputs.
+pub(super) async fn both<T>(
+    one: impl Future<Output = T>,
+    other: impl Future<Output = T>,
+) -> [T; 2] {
+    let (mut one, mut other) = (pin!(one), pin!(other));
+    let one_first = async { Ok(one.as_mut().await) };
+    let other_first = async { Err(other.as_mut().await) };
+    match first(one_first, other_first).await {
+        Ok(output) => [output, other.await],
+        Err(output) => [one.await, output],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::Context;
+
+    use super::*;
+
+    #[test]
+    fn oldest_ticket_is_admitted_first_and_cancelled_waiters_do_not_block() {
+        let mut task = Context::from_waker(Waker::noop());
+        let gate = Gate::default();
+        gate.set_capacity(10);
+        let (old, young) = (gate.ticket(), gate.ticket());
+        let held = gate.try_enter(8).unwrap();
+        assert!(gate.try_enter(3).is_none());
+        let mut large = Box::pin(gate.enter_with(old, 50));
+        let mut small = Box::pin(gate.enter_with(young, 1));
+        assert!(large.as_mut().poll(&mut task).is_pending());
+        assert!(small.as_mut().poll(&mut task).is_pending());
+        drop(large);
+        assert!(small.as_mut().poll(&mut task).is_ready());
+        drop(held);
+        assert!(pin!(gate.enter_with(old, 50)).poll(&mut task).is_ready());
+        assert!(!gate.is_in_use());
+    }
+}

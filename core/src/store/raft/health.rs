@@ -1,0 +1,201 @@
+//! The conditions under which a node does not take full part in its cluster.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use openraft::raft::AppendEntriesRequest;
+use serde::{Deserialize, Serialize};
+
+use super::cluster::{Affiliation, ClusterId};
+use super::consensus::Types;
+use super::files::Files;
+use super::join::{self, JoinProblem};
+use super::recovery::Loss;
+use super::rpc::Note;
+use super::running::Running;
+use crate::failure::Severity;
+use crate::runtime::{NodeId, StorageError, file_format};
+
+/// The version of the `halted` file, which holds a [`Halt`].
+const VERSION: u32 = 1;
+
+/// The reason why a node has stopped serving. It does not repair itself, because its data may
+/// be the only copy of acknowledged writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub(super) enum Halt {
+    #[error(
+        "this node has stopped serving: its state differs from the leader's at entry {index}. {REMEDY}"
+    )]
+    Diverged { index: u64 },
+    #[error(
+        "this node has stopped serving: the leader would replace entry {index}, which is committed. {REMEDY}"
+    )]
+    Overwritten { index: u64 },
+    #[error(
+        "this node has stopped serving, and its file `halted` with the reason is damaged. {REMEDY}"
+    )]
+    Unreadable,
+}
+
+const REMEDY: &str = "Keep its data directory, which may hold writes that the other nodes lack, \
+                      and start it on an empty one";
+
+impl Halt {
+    /// Reads the reason why an earlier run has stopped serving.
+    pub(super) async fn read(files: &Files) -> Result<Option<Self>, StorageError> {
+        let bytes = files.read(&files.name("halted")?).await?;
+        Ok(bytes.map(|bytes| file_format::decode(VERSION, &bytes).unwrap_or(Self::Unreadable)))
+    }
+
+    pub(super) async fn write(self, files: &Files) -> Result<(), StorageError> {
+        let bytes = file_format::encode(VERSION, &self);
+        files.write(&files.name("halted")?, &bytes).await
+    }
+}
+
+/// The reason why a node does not take full part in its cluster.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Problem {
+    #[error(transparent)]
+    Halted(Halt),
+    #[error(transparent)]
+    Join(JoinProblem),
+    #[error("{node} is receiving a snapshot: {received} of about {total} bytes")]
+    Receiving {
+        node: NodeId,
+        received: u64,
+        total: u64,
+    },
+    #[error(
+        "{node} has lost synced data: {loss}. It does not vote until a leader that has a quorum \
+         without it has sent it a snapshot. If the other voters cannot form one, restore a backup \
+         or the data directory of an intact node"
+    )]
+    Damaged { node: NodeId, loss: Loss },
+    #[error(
+        "{node} has lost synced data: {loss}. It has no other member to get a snapshot from: \
+         restore a backup"
+    )]
+    Unrepairable { node: NodeId, loss: Loss },
+    #[error("{node} has no data of the store, and is waiting for a snapshot from the leader")]
+    Empty { node: NodeId },
+    #[error(
+        "the log of {node} ends in an incomplete write, which it may have acknowledged. Until it \
+         has caught up with a leader, an election with its vote needs one vote more than a majority"
+    )]
+    Suspect { node: NodeId },
+    #[error("the file `cluster` of {node} was damaged or missing, and has been written again")]
+    Rewritten { node: NodeId },
+}
+
+/// Damage that has not been repaired yet. Shared by the processes of one run.
+#[derive(Clone, Default)]
+pub(super) struct Health(Arc<Mutex<Option<Damage>>>);
+
+struct Damage {
+    loss: Loss,
+    /// The cluster that the damaged data belongs to, if known.
+    cluster: Option<ClusterId>,
+}
+
+impl Health {
+    fn lock(&self) -> MutexGuard<'_, Option<Damage>> {
+        // Nothing that can panic runs under this lock.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn damaged(&self, loss: Loss, cluster: Option<ClusterId>) {
+        *self.lock() = Some(Damage { loss, cluster });
+    }
+
+    pub(super) fn repaired(&self) {
+        *self.lock() = None;
+    }
+
+    pub(super) fn loss(&self) -> Option<Loss> {
+        self.lock().as_ref().map(|damage| damage.loss.clone())
+    }
+
+    pub(super) fn damaged_cluster(&self) -> Option<ClusterId> {
+        self.lock().as_ref()?.cluster
+    }
+}
+
+/// Returns the most serious problem of this node, if any.
+pub(super) fn problem(running: &Running) -> Option<Problem> {
+    let node = NodeId(running.id());
+    let (halted, removed) = {
+        let state = running.shared.lock();
+        (state.halted, state.removed)
+    };
+    let affiliation = running.identity.get();
+    if let Some(halt) = halted {
+        Some(Problem::Halted(halt))
+    } else if let Some(cluster) = affiliation.cluster().filter(|_| removed) {
+        Some(Problem::Join(JoinProblem::Removed { node, cluster }))
+    } else if let Some(progress) = running.incoming.progress() {
+        Some(Problem::Receiving {
+            node,
+            received: progress.received,
+            total: progress.total,
+        })
+    } else if let Some(loss) = running.health.loss() {
+        Some(Problem::Damaged { node, loss })
+    } else if let Some(problem) = join::problem(running) {
+        Some(Problem::Join(problem))
+    } else if let Affiliation::New { must_join, .. } = affiliation {
+        must_join.then_some(Problem::Empty { node })
+    } else {
+        let is_suspect = running.log.is_suspect_for(running.log.last());
+        is_suspect.then_some(Problem::Suspect { node })
+    }
+}
+
+/// Compares an append and its note with this node's data. Returns `None` if the node must not
+/// serve it, because its data is incomplete or differs from the leader's.
+pub(super) async fn check_append(
+    running: &Running,
+    rpc: &AppendEntriesRequest<Types>,
+    note: Note,
+) -> Option<()> {
+    if running.log.vote() > Some(rpc.vote) {
+        // openraft rejects the request of a former leader.
+        return Some(());
+    }
+    running.peers.marks.set_degraded(note.is_degraded);
+    let last = running.log.last().map(|log_id| log_id.index);
+    if let Some(acknowledged) = note.acknowledged.filter(|_| note.acknowledged > last) {
+        abandon_data(running, Loss::Acknowledged(acknowledged)).await;
+        return None;
+    }
+    // openraft assumes that entries up to the commit index match.
+    let entries = rpc.entries.iter().map(|entry| entry.log_id);
+    let mut log_ids = rpc.prev_log_id.into_iter().chain(entries);
+    if let Some(own) = log_ids.find_map(|log_id| running.log.committed_conflict(log_id)) {
+        running.shared.halt(Halt::Overwritten { index: own.index });
+        return None;
+    }
+    if let Some((index, hash)) = note.state_hash {
+        let matches = running.shared.lock().hashes.compare(index, hash);
+        if !matches {
+            running.shared.halt(Halt::Diverged { index });
+            return None;
+        }
+    }
+    Some(())
+}
+
+/// Makes this node stop voting and request a snapshot.
+async fn abandon_data(running: &Running, loss: Loss) {
+    let Some(_change) = running.identity.begin_change() else {
+        return;
+    };
+    let Some(cluster) = running.identity.get().cluster() else {
+        return;
+    };
+    running.identity.abandon(running.host.random());
+    running.health.damaged(loss.clone(), Some(cluster));
+    let node = NodeId(running.id());
+    let problem = Problem::Damaged { node, loss };
+    running.node.failure(problem).report(Severity::Error);
+    running.stored(running.identity.persist().await);
+}

@@ -1,0 +1,189 @@
+//! Receiving a snapshot. Each piece is decoded and written to disk as it arrives.
+
+use std::collections::BTreeMap;
+use std::io::Cursor;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use openraft::Snapshot;
+
+use super::current_runtime::{Weight, discard};
+use super::gate::Gate;
+use super::rpc::{Piece, Received};
+use super::running::Running;
+use super::snapshot_file::SnapshotWriter;
+use crate::failure::Severity;
+use crate::runtime::{Clock, Timestamp};
+use crate::store::bytes::Value;
+use crate::store::machine::{Assembler, Machine, SnapshotError};
+
+/// The interval at which progress is logged, in bytes.
+const LOGGED_EVERY: u64 = 1 << 26;
+
+/// A snapshot of which some pieces have arrived.
+struct Unfinished {
+    transfer: u64,
+    pieces: u64,
+    assembler: Assembler,
+    writer: SnapshotWriter,
+}
+
+/// A snapshot that openraft is about to install.
+pub(super) struct Complete {
+    pub(super) machine: Machine,
+    pub(super) writer: SnapshotWriter,
+    pub(super) last_piece: Value,
+}
+
+/// The progress of a transfer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Progress {
+    pub(super) received: u64,
+    /// An estimate.
+    pub(super) total: u64,
+    updated: Timestamp,
+}
+
+#[derive(Default)]
+struct State {
+    unfinished: Option<Unfinished>,
+    progress: Option<Progress>,
+    /// By transfer. The snapshot data that passes through openraft is only that number.
+    complete: BTreeMap<u64, Complete>,
+}
+
+/// The snapshot that this node is receiving. Shared by the processes of one run.
+#[derive(Clone, Default)]
+pub(super) struct Incoming {
+    state: Arc<Mutex<State>>,
+    receiver: Gate,
+}
+
+impl Incoming {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        // Nothing that can panic runs under this lock.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn progress(&self) -> Option<Progress> {
+        self.lock().progress
+    }
+
+    /// Takes the snapshot that the data from openraft refers to. Returns `None` if the data is
+    /// itself a snapshot, from a leader of the first protocol.
+    pub(super) fn take(&self, data: &[u8]) -> Option<Complete> {
+        let transfer = u64::from_le_bytes(data.try_into().ok()?);
+        self.lock().complete.remove(&transfer)
+    }
+
+    /// Drops a transfer that has made no progress since `since`.
+    pub(super) fn expire(&self, since: Timestamp) {
+        if !self.receiver.is_in_use() && self.progress().is_some_and(|it| it.updated < since) {
+            self.reset();
+        }
+    }
+
+    fn reset(&self) {
+        let (unfinished, progress) = {
+            let mut state = self.lock();
+            (state.unfinished.take(), state.progress.take())
+        };
+        discard(unfinished, Weight(progress.map_or(0, |it| it.received)));
+    }
+}
+
+/// Stores a piece, and installs the snapshot after the last one. Returns `None` if the sender
+/// must start again.
+pub(super) async fn receive(running: &Running, piece: Piece) -> Option<Received> {
+    if let Some(own) = running.log.vote().filter(|own| *own > piece.vote) {
+        return Some(Received::HigherVote(own));
+    }
+    let incoming = &running.incoming;
+    let Some(_exclusive) = incoming.receiver.try_enter(1) else {
+        return Some(Received::Busy);
+    };
+    let expected = {
+        let state = incoming.lock();
+        let unfinished = state.unfinished.as_ref();
+        unfinished
+            .filter(|it| it.transfer == piece.transfer)
+            .map(|it| it.pieces)
+    };
+    // Taking the transfer out abandons it if this future is dropped or fails.
+    let mut unfinished = match expected {
+        Some(expected) if piece.number < expected => return Some(Received::Stored),
+        Some(expected) if piece.number == expected => incoming.lock().unfinished.take()?,
+        None if piece.number == 0 => {
+            incoming.reset();
+            Unfinished {
+                transfer: piece.transfer,
+                pieces: 0,
+                assembler: Assembler::new(),
+                writer: running.snapshots.writer(),
+            }
+        }
+        Some(_) | None => return None,
+    };
+    let added = {
+        let state = running.shared.lock();
+        unfinished.assembler.add(&piece.data, Some(&state.machine))
+    };
+    decoded(running, added)?;
+    if piece.is_last {
+        let installed = install(running, unfinished, piece).await;
+        incoming.reset();
+        return installed;
+    }
+    running.stored(unfinished.writer.add(&piece.data).await)?;
+    unfinished.pieces += 1;
+    let before = incoming.progress().map_or(0, |progress| progress.received);
+    let received = before + piece.data.len() as u64;
+    let total = piece.total_len.max(received);
+    if before == 0 || before / LOGGED_EVERY < received / LOGGED_EVERY {
+        running.events.receiving(received, total);
+    }
+    let updated = running.node.runtime().now();
+    let mut state = incoming.lock();
+    state.unfinished = Some(unfinished);
+    state.progress = Some(Progress {
+        received,
+        total,
+        updated,
+    });
+    Some(Received::Stored)
+}
+
+/// Reports a snapshot that cannot be decoded.
+fn decoded<T>(running: &Running, outcome: Result<T, SnapshotError>) -> Option<T> {
+    let report = |error| running.node.failure(error).report(Severity::Error);
+    outcome.map_err(report).ok()
+}
+
+async fn install(running: &Running, unfinished: Unfinished, piece: Piece) -> Option<Received> {
+    let complete = Complete {
+        machine: decoded(running, unfinished.assembler.finish())?,
+        writer: unfinished.writer,
+        last_piece: piece.data,
+    };
+    let data = piece.transfer.to_le_bytes();
+    running
+        .incoming
+        .lock()
+        .complete
+        .insert(piece.transfer, complete);
+    let snapshot = Snapshot {
+        meta: piece.meta,
+        snapshot: Box::new(Cursor::new(data.to_vec())),
+    };
+    let installed = running
+        .raft
+        .install_full_snapshot(piece.vote, snapshot)
+        .await;
+    // openraft ignores a snapshot that is not newer than its state.
+    discard(running.incoming.take(&data), Weight(piece.total_len));
+    let own = installed.ok()?.vote;
+    Some(if own > piece.vote {
+        Received::HigherVote(own)
+    } else {
+        Received::Stored
+    })
+}

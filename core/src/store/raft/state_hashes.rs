@@ -1,0 +1,58 @@
+//! Comparing the state hash of a follower with that of its leader.
+
+use std::collections::VecDeque;
+
+/// The number of recent hashes that are kept, for a leader's hash that arrives late.
+const KEPT: usize = 256;
+
+/// The state hashes of a node, each with the index of the last applied entry.
+#[derive(Debug, Default)]
+pub(super) struct StateHashes {
+    recent: VecDeque<(u64, u64)>,
+    /// A hash of the leader at an index that this node has not applied yet.
+    expected: Option<(u64, u64)>,
+}
+
+impl StateHashes {
+    pub(super) fn latest(&self) -> Option<(u64, u64)> {
+        self.recent.back().copied()
+    }
+
+    /// Records this node's hash. Returns `false` if the leader's differs.
+    pub(super) fn applied(&mut self, index: u64, hash: u64) -> bool {
+        if self.recent.len() == KEPT {
+            self.recent.pop_front();
+        }
+        self.recent.push_back((index, hash));
+        let expected = self.expected.take_if(|(at, _)| *at <= index);
+        expected.is_none_or(|(at, expected)| at != index || expected == hash)
+    }
+
+    /// Records the leader's hash. Returns `false` if this node's differs.
+    pub(super) fn compare(&mut self, index: u64, hash: u64) -> bool {
+        if self.latest().is_none_or(|(latest, _)| latest < index) {
+            // Replacing it would keep a lagging follower from ever reaching it.
+            self.expected.get_or_insert((index, hash));
+            return true;
+        }
+        let own = self.recent.binary_search_by_key(&index, |(at, _)| *at);
+        own.ok().is_none_or(|own| self.recent[own].1 == hash)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mismatch_is_found_whether_the_follower_is_ahead_or_behind() {
+        let mut hashes = StateHashes::default();
+        assert!(hashes.applied(1, 10) && hashes.applied(2, 20));
+        assert!(hashes.compare(1, 10) && !hashes.compare(1, 11));
+        assert!(hashes.compare(4, 41) && hashes.compare(5, 50));
+        assert!(hashes.applied(3, 30));
+        assert!(!hashes.applied(4, 40));
+        // A snapshot skips the expected index.
+        assert!(hashes.compare(6, 60) && hashes.applied(9, 90));
+    }
+}

@@ -1,0 +1,93 @@
+//! The periodic work of a node: marks, expiry of abandoned transfers, and settings.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use super::consensus::Step;
+use super::current_runtime::WithRuntime;
+use super::engine::RaftEngine;
+use super::members::latest;
+use super::proposals::Queued;
+use super::running::Running;
+use crate::failure::Severity;
+use crate::process::ExitReason;
+use crate::runtime::{Clock, NodeId, StorageError};
+use crate::store::machine::Control;
+
+/// The time after which the data of an abandoned transfer is dropped, in election timeouts.
+const ABANDONED_AFTER: u32 = 50;
+
+/// The timeout for one attempt to catch up with the leader, in election timeouts.
+const CATCH_UP_ELECTIONS: u32 = 25;
+
+/// Runs the periodic work until the disk fails. `quota` is the configured one.
+pub(super) async fn run(running: Running, quota: Option<usize>) -> ExitReason {
+    let host = running.host.clone();
+    let work = async move {
+        let Err(error) = keep_up(&running, quota).await;
+        running.node.failure(error).escalate()
+    };
+    WithRuntime::new(host, work).await
+}
+
+async fn keep_up(running: &Running, quota: Option<usize>) -> Result<Infallible, StorageError> {
+    let (runtime, election) = (running.node.runtime(), running.timeouts.election);
+    let (mut is_halt_saved, mut proposed) = (false, None);
+    loop {
+        runtime.sleep(election / 2).await;
+        running.peers.marks.catch_up().await?;
+        let since = runtime.now() - election * ABANDONED_AFTER;
+        running.requester.bodies().expire(since);
+        running.incoming.expire(since);
+        let halted = running.shared.lock().halted;
+        if let Some(halt) = halted.filter(|_| !std::mem::replace(&mut is_halt_saved, true)) {
+            running.node.failure(halt).report(Severity::Error);
+            halt.write(&running.files).await?;
+        }
+        // One proposal at a time; a failed one is repeated in the next round.
+        proposed.take_if(Queued::is_settled);
+        if proposed.is_none()
+            && let Some(control) = next_setting(running, quota)
+        {
+            proposed = running.proposals.enqueue(Step::Control(control)).ok();
+        }
+    }
+}
+
+/// On the leader, returns the command that brings the replicated settings up to date.
+fn next_setting(running: &Running, quota: Option<usize>) -> Option<Control> {
+    if running.leader() != Some(running.id()) {
+        return None;
+    }
+    let (is_upgraded, bytes_max) = {
+        let machine = &running.shared.lock().machine;
+        (machine.is_upgraded(), machine.limits().bytes_max)
+    };
+    if is_upgraded {
+        return quota
+            .filter(|quota| *quota != bytes_max)
+            .map(Control::Quota);
+    }
+    let is_current = |node: u32| {
+        node == running.id() || running.requester.is_current(NodeId(node)) == Some(true)
+    };
+    let members = latest(running);
+    let all = members.nodes().all(|(node, _)| is_current(*node));
+    all.then_some(Control::Upgrade)
+}
+
+/// Ends the suspicion of a node by applying an entry that was proposed after its start. Every
+/// entry that it may have acknowledged and lost precedes that one, or can no longer be
+/// committed.
+pub(super) async fn clear_suspicion(running: Running, engine: Arc<RaftEngine>) -> ExitReason {
+    let (runtime, election) = (running.node.runtime(), running.timeouts.election);
+    let limit = election * CATCH_UP_ELECTIONS;
+    // The second entry makes the log record the outcome.
+    for _ in 0..2 {
+        while !engine.barrier(limit).await {
+            runtime.sleep(election).await;
+        }
+        running.log.clear_suspicion();
+    }
+    ExitReason::Normal
+}
