@@ -59,6 +59,16 @@ pub struct SystemConfig {
     pub registry: Option<RegistryConfig>,
     /// The store for locks, elections and other coordination. Disabled by default.
     pub store: Option<StoreSettings>,
+    /// The quota: the maximum total size of the live keys and values in a `memory` or `raft`
+    /// store, in bytes. The setting of the leader applies to all nodes. If it is not set, the
+    /// store keeps its quota, which is initially 1 GiB.
+    pub quota_bytes: Option<usize>,
+    /// The number of log entries after which a replicated store takes a snapshot. Defaults to
+    /// 5,000.
+    pub snapshot_entries: Option<u64>,
+    /// The growth of the log, in bytes, after which a replicated store takes a snapshot.
+    /// Defaults to 32 MiB.
+    pub snapshot_bytes: Option<u64>,
     /// The address of the HTTP status server: `host:port`, or a port on the loopback
     /// interface. Disabled by default. Requires the `http` feature.
     pub http: Option<String>,
@@ -66,7 +76,8 @@ pub struct SystemConfig {
     /// released. Defaults to 10 seconds.
     #[serde(rename = "session_ttl_ms", with = "crate::milliseconds")]
     pub session_ttl: Duration,
-    /// Timeout for the store to become available at startup. Defaults to 60 seconds.
+    /// Timeout for the store to read its files at startup, and then to become available. It
+    /// does not run while the node receives a snapshot. Defaults to 60 seconds.
     #[serde(rename = "start_limit_ms", with = "crate::milliseconds")]
     pub start_limit: Duration,
     /// Timeout for each component to stop before it is killed. Defaults to 10 seconds.
@@ -87,6 +98,9 @@ impl Default for SystemConfig {
             scopes: BTreeMap::new(),
             registry: None,
             store: None,
+            quota_bytes: None,
+            snapshot_entries: None,
+            snapshot_bytes: None,
             http: None,
             session_ttl: Duration::from_secs(10),
             start_limit: Duration::from_secs(60),
@@ -184,6 +198,8 @@ impl SystemConfig {
             )
         } else if self.session_ttl.is_zero() {
             ("session_ttl_ms", "must not be zero".to_owned())
+        } else if let Some(invalid) = self.shared_address().or_else(|| self.store_problem()) {
+            invalid
         } else {
             return Ok(());
         };
@@ -191,6 +207,59 @@ impl SystemConfig {
             field,
             problem: problem.into(),
         })
+    }
+
+    /// Returns the problem if two peers have the same address.
+    fn shared_address(&self) -> Option<(&'static str, String)> {
+        let mut nodes = BTreeMap::new();
+        // With port 0, each node gets a port of its own.
+        let mut fixed = self.peers.iter().filter(|(_, it)| !it.ends_with(":0"));
+        fixed.find_map(|(node, address)| {
+            let other = nodes.insert(address.trim().to_ascii_lowercase(), node.0)?;
+            let problem = format!(
+                "has the address {address:?} for both {other} and {}",
+                node.0
+            );
+            Some(("peers", problem))
+        })
+    }
+
+    /// Returns the first setting of the store that is invalid or contradicts another.
+    fn store_problem(&self) -> Option<(&'static str, String)> {
+        let sizes = [
+            ("quota_bytes", self.quota_bytes.map(|bytes| bytes as u64)),
+            ("snapshot_entries", self.snapshot_entries),
+            ("snapshot_bytes", self.snapshot_bytes),
+        ];
+        if let Some((field, _)) = sizes.into_iter().find(|(_, size)| *size == Some(0)) {
+            return Some((field, "must not be zero".to_owned()));
+        }
+        let Some(StoreSettings::Raft { voters, election }) = &self.store else {
+            return None;
+        };
+        let millis = election.as_millis();
+        let is_static = self.start == StartMode::Found && !self.peers.is_empty();
+        let unknown = voters
+            .iter()
+            .find(|it| is_static && !self.peers.contains_key(it));
+        if let Some(voter) = unknown {
+            let problem = format!("has the voter {}, which is not in `peers`", voter.0);
+            Some(("store", problem))
+        } else if self.session_ttl < election.saturating_mul(3) {
+            let problem = format!(
+                "must be at least three times `election_ms` ({millis}), or every change of leader \
+                 would end the sessions; ten times is recommended"
+            );
+            Some(("session_ttl_ms", problem))
+        } else if self.start_limit < election.saturating_mul(2) {
+            let problem = format!(
+                "must be at least twice `election_ms` ({millis}), or the start would time out \
+                 before the first election"
+            );
+            Some(("start_limit_ms", problem))
+        } else {
+            None
+        }
     }
 }
 

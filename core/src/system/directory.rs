@@ -1,7 +1,7 @@
 //! The `identity` file, which records the owner of a data directory.
 //!
 //! It contains the node ID and the cluster name, in the format of `runtime/file_format.rs`.
-//! It is created if missing.
+//! It is written again if it is missing or damaged.
 
 use super::config::SystemConfig;
 use crate::label::Label;
@@ -26,8 +26,6 @@ pub(super) enum DirectoryError {
         theirs: (NodeId, Label),
         ours: (NodeId, Label),
     },
-    #[error("the file `identity` in the data directory is damaged: remove it")]
-    Damaged,
     #[error(
         "the file `identity` in the data directory has format {found}, but this release reads \
          {VERSION}: use the release that wrote it"
@@ -35,38 +33,33 @@ pub(super) enum DirectoryError {
     Version { found: u32 },
 }
 
-/// Checks that the directory belongs to this node, and claims it if it has no owner.
+/// The file was damaged, so the owner of the directory could not be checked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the file `identity` in the data directory was damaged, and has been written again")]
+pub(super) struct Repaired;
+
+/// Checks that the directory belongs to this node, and claims it if it has no readable owner.
 pub(super) async fn claim(
     storage: &AnyRuntime,
     config: &SystemConfig,
-) -> Result<(), DirectoryError> {
+) -> Result<Option<Repaired>, DirectoryError> {
     let file = FileName::new("identity")?;
     let ours = (storage.node(), config.cluster.clone());
-    match storage.read(&file).await {
-        Ok(bytes) => {
-            let theirs = file_format::decode(VERSION, &bytes)?;
-            if theirs == ours {
-                return Ok(());
-            }
-            Err(DirectoryError::OtherNode { theirs, ours })
-        }
-        Err(StorageError::NotFound { .. }) => {
-            storage
-                .replace(&file, &file_format::encode(VERSION, &ours))
-                .await?;
-            Ok(storage.sync(&file).await?)
-        }
-        Err(error) => Err(error.into()),
-    }
-}
-
-impl From<FormatError> for DirectoryError {
-    fn from(error: FormatError) -> Self {
-        match error {
-            FormatError::Damaged => Self::Damaged,
-            FormatError::Version(found) => Self::Version { found },
-        }
-    }
+    let repaired = match storage.read(&file).await {
+        Ok(bytes) => match file_format::decode(VERSION, &bytes) {
+            Ok(theirs) if theirs == ours => return Ok(None),
+            Ok(theirs) => return Err(DirectoryError::OtherNode { theirs, ours }),
+            Err(FormatError::Version(found)) => return Err(DirectoryError::Version { found }),
+            Err(FormatError::Damaged) => Some(Repaired),
+        },
+        Err(StorageError::NotFound { .. }) => None,
+        Err(error) => return Err(error.into()),
+    };
+    storage
+        .replace(&file, &file_format::encode(VERSION, &ours))
+        .await?;
+    storage.sync(&file).await?;
+    Ok(repaired)
 }
 
 #[cfg(test)]
@@ -103,7 +96,8 @@ mod tests {
             let mut damaged = file_format::encode(VERSION, &theirs);
             damaged[9] ^= 1;
             storage.replace(&file, &damaged).await.unwrap();
-            assert_eq!(claim(storage, &shop).await, Err(DirectoryError::Damaged));
+            assert_eq!(claim(storage, &shop).await, Ok(Some(Repaired)));
+            assert_eq!(claim(storage, &shop).await, Ok(None));
         });
     }
 }

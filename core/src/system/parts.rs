@@ -148,7 +148,13 @@ impl Parts {
 
     /// Waits until the store is available. The error names the obstacle if it is known.
     async fn ready(&self, node: &Node, store: &Store, limit: Duration) -> Result<(), SystemError> {
-        let deadline = node.runtime().now() + limit;
+        #[cfg_attr(
+            not(feature = "raft"),
+            expect(unused_mut, reason = "only that store extends it")
+        )]
+        let mut deadline = node.runtime().now() + limit;
+        #[cfg(feature = "raft")]
+        let mut received = None;
         loop {
             let turn = deadline.since(node.runtime().now()).min(LOOK);
             let end = node.runtime().now() + turn;
@@ -157,6 +163,14 @@ impl Parts {
                 return Ok(());
             };
             let now = node.runtime().now();
+            // A snapshot may take any time, as long as its transfer makes progress.
+            #[cfg(feature = "raft")]
+            {
+                let progress = self.raft.as_ref().and_then(RaftStore::snapshot_received);
+                if std::mem::replace(&mut received, progress) != progress {
+                    deadline = now + limit;
+                }
+            }
             // An error before the timeout is a real failure.
             let is_last = now >= deadline || now < end;
             #[cfg(feature = "raft")]
@@ -186,7 +200,8 @@ impl Parts {
     ) -> Result<Store, SystemError> {
         match settings {
             StoreSettings::Memory {} => {
-                let options = LocalOptions::default();
+                let mut options = LocalOptions::default();
+                options.limits.bytes_max = config.quota_bytes.unwrap_or(options.limits.bytes_max);
                 let (child, store) = LocalStore::child_spec(node.runtime(), "store", options);
                 self.start_child("store", child).await?;
                 Ok(store)
@@ -194,7 +209,12 @@ impl Parts {
             #[cfg(feature = "raft")]
             StoreSettings::Raft { voters, election } => {
                 let claimed = directory::claim(node.runtime(), config).await;
-                claimed.map_err(|error| SystemError::start("store", error))?;
+                if let Some(repaired) =
+                    claimed.map_err(|error| SystemError::start("store", error))?
+                {
+                    node.failure(repaired)
+                        .report(crate::failure::Severity::Warning);
+                }
                 let mut options = match config.start {
                     StartMode::Found if voters.is_empty() => {
                         RaftOptions::new(cluster.iter().copied())
@@ -207,6 +227,10 @@ impl Parts {
                 }
                 options.election = *election;
                 options.heartbeat = *election / 4;
+                options.start_limit = config.start_limit;
+                options.quota = config.quota_bytes;
+                options.snapshot_after = config.snapshot_entries.unwrap_or(options.snapshot_after);
+                options.snapshot_bytes = config.snapshot_bytes.unwrap_or(options.snapshot_bytes);
                 let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
                 self.start_child("store", child).await?;
                 let store = raft.store();

@@ -148,7 +148,7 @@ async fn a_cluster_is_founded_joined_reduced_and_restored() {
     third.store().unwrap().put("shop", "tea").await.unwrap();
     second.backup(&file).await.unwrap();
     let held = first.lock("archive", LIMIT).await.unwrap();
-    let given = held.token();
+    let mut given = held.token();
     held.release().await.unwrap();
     second.remove_node(3).await.unwrap();
     until_vote(&first, &[1, 2]).await;
@@ -162,7 +162,16 @@ async fn a_cluster_is_founded_joined_reduced_and_restored() {
         "{refused:?}"
     );
     // From the backup, and from what a stopped node has.
-    for (source, directory) in [("backup", "restored"), ("2", "salvaged")] {
+    #[cfg(unix)]
+    {
+        let backup = std::fs::metadata(files.path().join("backup")).unwrap();
+        assert_eq!(std::os::unix::fs::MetadataExt::mode(&backup) & 0o077, 0);
+    }
+    for (source, directory) in [
+        ("backup", "restored"),
+        ("backup", "again"),
+        ("2", "salvaged"),
+    ] {
         let source = files.path().join(source);
         let restored = node(2, directory).restore(source).await.unwrap();
         assert_ne!(restored, cluster);
@@ -171,6 +180,7 @@ async fn a_cluster_is_founded_joined_reduced_and_restored() {
         assert_eq!(found.unwrap().value, "tea".into());
         let held = system.lock("archive", LIMIT).await.unwrap();
         assert!(held.token() > given, "{} after {given}", held.token());
+        given = held.token();
         held.release().await.unwrap();
         assert!(system.stop().await);
     }
@@ -273,6 +283,23 @@ fn settings_that_do_not_go_together_are_refused_by_name() {
         ),
         ("session_ttl_ms = 0", "`session_ttl_ms` must not be zero"),
         ("peers = { n1 = \"a:1\" }", "\"n1\" is not a valid node id"),
+        (
+            "peers = { 1 = \"a:1\", 2 = \"b:1\", 3 = \"B:1\" }",
+            "`peers` has the address \"B:1\" for both 2 and 3",
+        ),
+        (
+            "data = \"d\"\nsession_ttl_ms = 10\nstore = { engine = \"raft\" }",
+            "`session_ttl_ms` must be at least three times `election_ms` (200)",
+        ),
+        (
+            "data = \"d\"\nstart_limit_ms = 300\nstore = { engine = \"raft\" }",
+            "`start_limit_ms` must be at least twice `election_ms` (200)",
+        ),
+        (
+            "data = \"d\"\npeers = { 1 = \"a:1\" }\nstore = { engine = \"raft\", voters = [1, 9] }",
+            "`store` has the voter 9, which is not in `peers`",
+        ),
+        ("quota_bytes = 0", "`quota_bytes` must not be zero"),
         ("identity = 3", "unknown field `identity`"),
     ];
     for (text, expected) in cases {
