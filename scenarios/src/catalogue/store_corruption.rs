@@ -96,7 +96,7 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
         let rounds = (1..=ROUNDS).map(|number| Round::new(plan, number));
         plan.episodes = rounds.flat_map(|round| round.episodes).collect();
     })
-    .boot(|node, _plan| boot_replica(node, frequent_snapshots(), LOAD))
+    .boot(|node, _plan| boot_replica(node, frequent_snapshots().snapshot_bytes(64 << 10), LOAD))
     .drive(drive)
     .build()
 }

@@ -103,7 +103,9 @@ fn options(node: &Node<SimRuntime>, plan: &Plan) -> RaftOptions {
     match Case::of(plan) {
         Case::Join if joins => RaftOptions::join(VOTERS),
         Case::Join | Case::Open => RaftOptions::new(VOTERS),
-        Case::Overwrite => RaftOptions::new(VOTERS).limits(Limits::default().history_len_max(4)),
+        Case::Overwrite => RaftOptions::new(VOTERS)
+            .limits(Limits::default().history_len_max(4))
+            .snapshot_bytes(512 << 10),
         Case::Snapshot => frequent_snapshots(),
     }
 }

@@ -32,7 +32,7 @@ pub(super) fn scenario() -> Arc<dyn Scenario> {
         "all nodes crash at once with torn appends; they recover alone and no write is lost",
     )
     .plan(plan)
-    .boot(|node, _plan| boot_replica(node, frequent_snapshots(), LOAD))
+    .boot(|node, _plan| boot_replica(node, frequent_snapshots().snapshot_bytes(64 << 10), LOAD))
     .drive(drive)
     .build()
 }

@@ -260,7 +260,8 @@ async fn stop(world: &World, [leader, second, third]: &[Member; 3]) -> Checked {
     Ok(third.top.restart_child(STORE).await.map(drop)?)
 }
 
-/// Checks that a lease gets its full TTL after a renewal and after a leader change.
+/// Checks that a lease gets its full TTL after a renewal and after one leader change, and
+/// continues from its checkpoint after another.
 async fn lease(
     model: &mut Model<'_>,
     [leader, second, third]: &[Member; 3],
@@ -275,6 +276,7 @@ async fn lease(
         .await?;
     let mut watch = store.watch(KeyRange::key("leased")).await?;
     world.sleep(ms(1_000)).await;
+    let mut ttl = 2_000_u128;
     if draw.chance(0.3) {
         store.keep_alive(lease).await?;
     } else {
@@ -282,18 +284,24 @@ async fn lease(
         if draw.chance(0.5) {
             world.sleep(ms(1_500)).await;
             second.handle.transfer_lead(leader.id, LIMIT).await?;
+            // The last checkpoint was written after four election timeouts.
+            ttl -= 800;
         }
     }
     let begun = world.time();
     expect_matches!(
-        "ms that remain",
-        store.lease(lease).await?.remaining.as_millis(),
-        1_850..=2_000
+        "ms that have passed",
+        ttl.checked_sub(store.lease(lease).await?.remaining.as_millis()),
+        Some(..=150)
     )?;
     model.revision = promptly(world, "a lease", ms(2_200), watch.next())
         .await??
         .revision;
-    expect_matches!("ms of a lease", (world.time() - begun).as_millis(), 1_950..)?;
+    expect_matches!(
+        "ms that a lease ends early",
+        ttl.saturating_sub((world.time() - begun).as_millis()),
+        ..=50
+    )?;
     expect_eq!(
         "a late renewal",
         store.keep_alive(lease).await,

@@ -155,7 +155,9 @@ impl Replicas<'_> {
         for node in VOTERS {
             self.eventually(|| async {
                 let status = self.status(node)?;
-                let has_data = status.cluster.is_some() && status.applied_index >= applied;
+                let has_data = status.cluster.is_some()
+                    && status.problem.is_none()
+                    && status.applied_index >= applied;
                 let is_current = has_data && status.voters.contains(&node);
                 let caught_up = is_current.then_some(());
                 caught_up.ok_or_else(|| format!("{node} has not caught up with the leader"))
