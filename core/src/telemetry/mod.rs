@@ -107,6 +107,7 @@
 //! | `store.stored` | trace | `store entries index` |
 //! | `store.truncated` | warn | `store since` |
 //! | `store.installed` | info | `store term leader index` |
+//! | `store.receiving` | info | `store bytes total_bytes` |
 //! | `store.applied` | trace | `store since term leader index` |
 //! | `system.started` | info | `cluster address data parts version took_ms` |
 //! | `system.stopping` | info | |
