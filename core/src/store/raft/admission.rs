@@ -12,6 +12,7 @@ use openraft::{ChangeMembers, EmptyNode};
 
 use super::current_runtime::WithRuntime;
 use super::engine::{Failed, RaftEngine};
+use super::gate::Gate;
 use super::members::{ChangeMembersError, change, changing_to, latest, outcome};
 use super::options::RaftOptions;
 use super::rpc::{Admitted, Applicant, Request, Response, RpcError};
@@ -34,6 +35,9 @@ pub(super) struct Candidates {
     voters_max: usize,
     /// The time of each learner's last request.
     asked: Arc<Mutex<BTreeMap<u32, Timestamp>>>,
+    /// Held during a promotion. A second one that was chosen meanwhile would remove the voters
+    /// that the first has added.
+    promotion: Gate,
 }
 
 impl Candidates {
@@ -41,6 +45,7 @@ impl Candidates {
         Self {
             voters_max: options.voters.len().max(RaftOptions::VOTERS_MAX),
             asked: Arc::default(),
+            promotion: Gate::default(),
         }
     }
 
@@ -113,7 +118,9 @@ pub(super) async fn admit(running: &Running, applicant: Applicant) -> Result<Adm
     }
     let now = runtime.now();
     running.candidates.with(|asked| asked.insert(node, now));
-    if changing_to(latest(running).membership()).is_none() {
+    if let Some(_exclusive) = running.candidates.promotion.try_enter(1)
+        && changing_to(latest(running).membership()).is_none()
+    {
         let voters = latest(running).membership().voter_ids().collect();
         let wanted = choose_voters(&voters, &candidates(running), running.candidates.voters_max);
         if wanted != voters {

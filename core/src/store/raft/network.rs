@@ -362,7 +362,16 @@ impl RaftNetwork<Types> for Peer {
         } else {
             self.peers.append(self.target, rpc, option.hard_ttl()).await
         };
-        self.settle(appended).map_err(|error| fault(error, entries))
+        self.settle(appended).map_err(|error| {
+            // A bootstrapping node declines only while it adopts the cluster ID.
+            let theirs = self.peers.requester.affiliation(self.target);
+            if matches!(error, PeerError::Request(RequestError::Declined { .. }))
+                && matches!(theirs, Some(Affiliation::Bootstrapping(_)))
+            {
+                return NetworkError::new(&error).into();
+            }
+            fault(error, entries)
+        })
     }
 
     /// Never called: only the default implementation of `full_snapshot` uses it.
