@@ -13,7 +13,9 @@ use steadfast::event::{Event, FailureEvent};
 use steadfast::process::Node;
 use steadfast::runtime::tokio::{LocalNetwork, TokioRuntime};
 use steadfast::runtime::{Clock as _, NodeId, timeout};
-use steadfast::store::{ClusterId, KeyRange, RaftOptions, RaftStore, Read, ReadError, Unavailable};
+use steadfast::store::{
+    Backup, ClusterId, Consistency, KeyRange, RaftOptions, RaftStore, Read, ReadError, Unavailable,
+};
 use tempfile::TempDir;
 
 use crate::fixture::NODES;
@@ -209,9 +211,9 @@ fn a_node_on_the_directory_of_another_cluster_is_refused_and_disturbs_nobody() {
 const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/released/raft");
 
 /// A copy of the released files, which are only read.
-fn released() -> Result<TempDir, Failure> {
+fn released(directory: impl AsRef<Path>) -> Result<TempDir, Failure> {
     let copy = TempDir::new()?;
-    for file in fs::read_dir(RELEASED)? {
+    for file in fs::read_dir(directory)? {
         let file = file?;
         fs::write(copy.path().join(file.file_name()), fs::read(file.path())?)?;
     }
@@ -221,7 +223,7 @@ fn released() -> Result<TempDir, Failure> {
 #[test]
 fn data_of_the_first_release_are_all_there_and_get_an_identity_that_stays() {
     block_on(async {
-        let directory = released()?;
+        let directory = released(RELEASED)?;
         let (mut identities, mut tokens) = (Vec::new(), vec![30_011]);
         for start in 1..=2 {
             let network = LocalNetwork::default();
@@ -256,6 +258,36 @@ fn data_of_the_first_release_are_all_there_and_get_an_identity_that_stays() {
 }
 
 #[test]
+fn directory_and_backup_of_format_1_are_read_completely() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/fa4f1cb");
+    block_on(async {
+        let backup = Backup::from_bytes(&fs::read(root.join("backup"))?)?;
+        let (member, restored) = (released(root.join("n1"))?, TempDir::new()?);
+        let runtime = TokioRuntime::builder(NodeId(1))
+            .storage(restored.path())
+            .build()?;
+        RaftStore::restore(&runtime, &RaftOptions::new(NODES), &backup).await?;
+        runtime.close().await;
+        // The first start converts the files.
+        for directory in [&member, &member, &restored] {
+            let network = LocalNetwork::default();
+            let started = Started::new((NodeId(1), directory.path()), &NODES, &network)?;
+            let store = started.raft.store().within(LIMIT);
+            for (prefix, count) in [("a/", 5_200), ("b/", 40)] {
+                let read = Read::new(KeyRange::prefix(prefix)).consistency(Consistency::Local);
+                assert_eq!(store.read(read).await?.count, count, "{prefix}");
+            }
+            assert_eq!(
+                started.raft.status().and_then(|status| status.problem),
+                None
+            );
+            started.stop().await;
+        }
+        Ok(())
+    });
+}
+
+#[test]
 fn all_members_of_a_cluster_without_an_identity_get_the_same_one_also_who_comes_late() {
     block_on(async {
         let root = TempDir::new()?;
@@ -266,8 +298,9 @@ fn all_members_of_a_cluster_without_an_identity_get_the_same_one_also_who_comes_
             node.until(|node| node.cluster().is_some()).await?;
         }
         stop(nodes).await;
-        // The first release wrote the same files except this one.
+        // The first release did not write these files.
         for name in names {
+            fs::remove_file(root.path().join(name).join("store+mark"))?;
             fs::remove_file(root.path().join(name).join("store+cluster"))?;
         }
 

@@ -220,3 +220,30 @@ pub(crate) async fn put(world: &World, node: NodeId, key: &str) -> Result<Revisi
         .ok_or("it is down")?;
     Ok(part.raft.store().put(key, "1").await?)
 }
+
+/// Returns the replicas of the three nodes.
+pub(crate) fn parts(world: &World) -> Result<[Part<SimRuntime>; 3], TestError> {
+    let parts = world.shared_state::<SimParts>();
+    let [first, second, third] = NODES.map(|node| parts.of(node).ok_or("a node is down"));
+    Ok([first?, second?, third?])
+}
+
+/// Waits until a node's status satisfies a condition.
+pub(crate) async fn until_status(
+    world: &World,
+    node: NodeId,
+    what: &str,
+    holds: impl Fn(&RaftStatus) -> bool,
+) -> Result<(), TestError> {
+    let parts = world.shared_state::<SimParts>();
+    let is_met = || {
+        parts
+            .of(node)
+            .and_then(|it| it.raft.status())
+            .is_some_and(|it| holds(&it))
+    };
+    if world.until(Duration::from_secs(5), is_met).await {
+        return Ok(());
+    }
+    Err(format!("{node} never had {what}: {:?}", parts.statuses()).into())
+}

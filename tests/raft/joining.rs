@@ -15,7 +15,7 @@ use steadfast::store::{
 use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
 use steadfast_sim::{SimRuntime, TestError, World, test};
 
-use crate::fixture::{Part, SimParts, WATCHDOG, leader, put};
+use crate::fixture::{Part, SimParts, WATCHDOG, leader, put, until_status};
 
 const LIMIT: Duration = Duration::from_secs(5);
 
@@ -36,9 +36,13 @@ struct Outside {
 /// Bootstraps a cluster on the first node if there is none or a backup is to be restored.
 /// Every node then joins.
 async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
+    boot_among(node, 5).await
+}
+
+async fn boot_among(node: Node<SimRuntime>, seeds: u32) -> Result<(), TestError> {
     let (runtime, parts) = (node.runtime(), node.runtime().shared_state::<SimParts>());
     let outside = runtime.shared_state::<Outside>();
-    let mut options = RaftOptions::join((1..=5).map(NodeId))
+    let mut options = RaftOptions::join((1..=seeds).map(NodeId))
         .limits(Limits::default().history_len_max(150))
         .snapshot_after(60, 20);
     if let Some(files) = &*lock(&outside.files) {
@@ -87,13 +91,7 @@ async fn until(
     what: &str,
     holds: impl Fn(&RaftStatus) -> bool,
 ) -> Result<(), TestError> {
-    let parts = world.shared_state::<SimParts>();
-    let status = || parts.of(NodeId(node))?.raft.status();
-    let found = world.until(LIMIT, || status().is_some_and(|status| holds(&status)));
-    let found = found.await;
-    expect(found, || {
-        format!("n{node} never had {what}: {:?}", parts.statuses())
-    })
+    until_status(world, NodeId(node), what, holds).await
 }
 
 fn votes(voters: &BTreeSet<NodeId>) -> impl Fn(&RaftStatus) -> bool {
@@ -240,6 +238,35 @@ fn a_backup_makes_a_new_cluster_whose_tokens_go_on_above_the_old_ones() {
         .faults(|_| vec![replaced(Target::All, "lose all")])
         .plan(|plan| plan.limits.safety = Duration::from_secs(60))
         .run(lose_everything);
+}
+
+#[test]
+fn node_of_the_old_cluster_does_not_block_a_join_after_a_restore() {
+    test("raft_stale_peer")
+        .seeds(0..3)
+        .watchdog(WATCHDOG)
+        .boot(|node| boot_among(node, 3))
+        .faults(|_| {
+            [1, 2]
+                .map(|it| replaced(Target::Node(NodeId(it)), "lose two"))
+                .into()
+        })
+        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
+        .run(|world| async move {
+            until(&world, 1, "three voters", votes(&nodes(1..=3))).await?;
+            let first = leader(&world).await?.raft;
+            // The third node will keep naming the joining one as its leader.
+            first.transfer_lead(NodeId(2), LIMIT).await?;
+            let backup = first.backup(LIMIT).await?;
+            let outside = world.shared_state::<Outside>();
+            *lock(&outside.backup) = Some(backup.to_bytes());
+            *lock(&outside.files) = Some("restored".into());
+            world.note("lose two");
+            until(&world, 2, "data of the new cluster", |status| {
+                status.cluster.is_some() && status.cluster != backup.cluster()
+            })
+            .await
+        });
 }
 
 async fn remove_the_last(world: World) -> Result<(), TestError> {

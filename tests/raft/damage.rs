@@ -1,0 +1,211 @@
+//! Damage that a node cannot detect by itself. The scenario `store_corruption` covers the rest.
+
+use std::time::Duration;
+
+use steadfast::process::Node;
+use steadfast::runtime::{FileName, Identity as _, NodeId, Storage as _};
+use steadfast::store::{RaftStatus, ReadError, Unavailable};
+use steadfast_sim::check::standard;
+use steadfast_sim::fault::{Delay, Episode, Fault, Target};
+use steadfast_sim::{SimRuntime, TestError, World, test};
+
+use crate::fixture::{NODES, Part, SimParts, WATCHDOG, leader, options, parts, put, until_status};
+
+const LIMIT: Duration = Duration::from_secs(5);
+
+type Replica = Part<SimRuntime>;
+type Files = Vec<(FileName, Vec<u8>)>;
+
+/// Runs a test that edits the files of stopped stores, which the Raft checkers do not expect.
+/// The third node has a quota of `bytes_max`.
+fn tampering<F>(name: &'static str, bytes_max: usize, story: fn(World) -> F)
+where
+    F: Future<Output = Result<(), TestError>> + Send + 'static,
+{
+    let boot = move |node: Node<SimRuntime>| async move {
+        let mut options = options().snapshot_after(5_000, 0);
+        if node.runtime().node() == NODES[2] {
+            options.limits.bytes_max = bytes_max;
+        }
+        let parts = node.runtime().shared_state::<SimParts>();
+        parts.add(Part::start(node, options).await?);
+        Ok::<(), TestError>(())
+    };
+    test(name)
+        .seeds(0..3)
+        .watchdog(WATCHDOG)
+        .boot(boot)
+        .faults(|_| {
+            // With these disks, one client keeps the logs busy.
+            let (min, max) = (Duration::from_millis(2), Duration::from_millis(3));
+            let slow = Fault::Delay(Delay::Uniform { min, max });
+            let on = |node| {
+                Episode::during(slow.clone(), Target::disk(node), Duration::ZERO..LIMIT * 12)
+            };
+            NODES.map(on).into()
+        })
+        .plan(|plan| plan.limits.safety = LIMIT * 12)
+        .checkers(|| {
+            let mut checkers = standard();
+            checkers.retain(|checker| !checker.name().starts_with("raft_"));
+            checkers
+        })
+        .run(story);
+}
+
+/// Returns the three replicas, of which the first is the leader.
+async fn led_by_first(world: &World) -> Result<[Replica; 3], TestError> {
+    leader(world).await?;
+    put(world, NODES[0], "first").await?;
+    leader(world)
+        .await?
+        .raft
+        .transfer_lead(NODES[0], LIMIT)
+        .await?;
+    put(world, NODES[0], "first").await?;
+    parts(world)
+}
+
+async fn stop(replica: &Replica) -> Result<(), TestError> {
+    Ok(replica.supervisor.terminate_child("store").await?)
+}
+
+async fn start(replica: &Replica) -> Result<(), TestError> {
+    replica.supervisor.restart_child("store").await?;
+    Ok(())
+}
+
+async fn copy(replica: &Replica, prefix: &str) -> Result<Files, TestError> {
+    let (storage, mut files) = (replica.node.runtime(), Files::new());
+    for file in storage.list(prefix).await? {
+        let bytes = storage.read(&file).await?;
+        files.push((file, bytes));
+    }
+    Ok(files)
+}
+
+async fn overwrite(replica: &Replica, files: &Files) -> Result<(), TestError> {
+    for (file, bytes) in files {
+        replica.node.runtime().replace(file, bytes).await?;
+    }
+    Ok(())
+}
+
+/// Returns a consistent copy of a replica's files.
+async fn backup_files(replica: &Replica) -> Result<Files, TestError> {
+    stop(replica).await?;
+    let files = copy(replica, "store/").await?;
+    start(replica).await?;
+    Ok(files)
+}
+
+async fn until_problem(world: &World, node: NodeId, words: &str) -> Result<(), TestError> {
+    until_status(world, node, words, |status| {
+        status.problem.as_ref().is_some_and(|it| it.contains(words))
+    })
+    .await
+}
+
+async fn expect_paid_everywhere(world: &World) -> Result<(), TestError> {
+    for replica in parts(world)? {
+        let found = replica.raft.store().get("paid").await?;
+        found.ok_or_else(|| format!("{} lacks the write", replica.node()))?;
+        let healthy = |status: &RaftStatus| status.problem.is_none();
+        until_status(world, replica.node(), "no problem", healthy).await?;
+    }
+    Ok(())
+}
+
+#[test]
+fn node_that_may_have_lost_the_last_write_elects_no_leader_that_lacks_it() {
+    tampering("raft_suspect", 1 << 30, |world| async move {
+        let [first, second, third] = led_by_first(&world).await?;
+        for _ in 0..100 {
+            put(&world, NODES[0], "busy").await?;
+        }
+        let lagging_mark = copy(&second, "store/mark").await?;
+        stop(&third).await?;
+        put(&world, NODES[0], "paid").await?;
+        stop(&second).await?;
+        stop(&first).await?;
+        let mut log = copy(&second, "store/log").await?;
+        let (_, bytes) = log.last_mut().ok_or("there is no log")?;
+        let paid = bytes.windows(4).rposition(|it| it == b"paid");
+        bytes[paid.ok_or("the write is not in the log")?] ^= 4;
+        overwrite(&second, &[log, lagging_mark].concat()).await?;
+        start(&second).await?;
+        start(&third).await?;
+        until_problem(&world, NODES[1], "incomplete write").await?;
+        if let Ok(revision) = put(&world, NODES[2], "other").await {
+            return Err(format!("{revision} was committed without the first node").into());
+        }
+        start(&first).await?;
+        expect_paid_everywhere(&world).await
+    });
+}
+
+#[test]
+fn follower_on_an_older_copy_of_its_files_is_repaired() {
+    tampering("raft_older_copy", 1 << 30, |world| async move {
+        let [_, second, _] = led_by_first(&world).await?;
+        let older = backup_files(&second).await?;
+        put(&world, NODES[0], "paid").await?;
+        second.raft.store().get("paid").await?;
+        world.sleep(LIMIT / 10).await;
+        stop(&second).await?;
+        overwrite(&second, &older).await?;
+        start(&second).await?;
+        until_status(&world, NODES[1], "a snapshot", |it| {
+            it.snapshot_index.is_some()
+        })
+        .await?;
+        expect_paid_everywhere(&world).await
+    });
+}
+
+/// Checks that a node has stopped serving, also after a restart, and that the others have not.
+async fn expect_halted(world: &World, replica: &Replica, words: &str) -> Result<(), TestError> {
+    until_problem(world, replica.node(), words).await?;
+    world.sleep(LIMIT / 10).await;
+    if copy(replica, "store/halted").await?.is_empty() {
+        return Err("the reason is not on disk".into());
+    }
+    stop(replica).await?;
+    start(replica).await?;
+    match replica.raft.store().get("paid").await {
+        Err(ReadError::Unavailable(Unavailable::Failed { reason })) if reason.contains(words) => {}
+        other => return Err(format!("a read returns {other:?}").into()),
+    }
+    put(world, NODES[1], "other").await.map(drop)
+}
+
+#[test]
+fn node_whose_state_differs_from_the_leaders_stops_serving() {
+    tampering("raft_diverged", 8, |world| async move {
+        let [_, _, third] = led_by_first(&world).await?;
+        // Only the third node rejects this write.
+        put(&world, NODES[0], "paid").await?;
+        expect_halted(&world, &third, "its state differs").await
+    });
+}
+
+#[test]
+fn node_whose_committed_entries_would_be_replaced_stops_serving() {
+    tampering("raft_overwritten", 1 << 30, |world| async move {
+        let [first, second, third] = led_by_first(&world).await?;
+        let older = [backup_files(&second).await?, backup_files(&third).await?];
+        for _ in 0..10 {
+            put(&world, NODES[0], "paid").await?;
+        }
+        stop(&first).await?;
+        for (replica, older) in [&second, &third].into_iter().zip(&older) {
+            stop(replica).await?;
+            overwrite(replica, older).await?;
+        }
+        start(&second).await?;
+        start(&third).await?;
+        put(&world, NODES[1], "other").await?;
+        start(&first).await?;
+        expect_halted(&world, &first, "would replace entry").await
+    });
+}
