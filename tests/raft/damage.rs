@@ -63,6 +63,10 @@ async fn led_by_first(world: &World) -> Result<[Replica; 3], TestError> {
         .transfer_lead(NODES[0], LIMIT)
         .await?;
     put(world, NODES[0], "first").await?;
+    for replica in parts(world)? {
+        replica.raft.store().get("first").await?;
+        until_status(world, replica.node(), "data", |it| it.cluster.is_some()).await?;
+    }
     parts(world)
 }
 
