@@ -146,7 +146,7 @@ impl Client {
             }
             4..7 => {
                 to.send(LIMIT, Request::Note(self.stamp(), String::new()))
-                    .await?
+                    .await?;
             }
             7..13 => {
                 let stamp = self.stamp();

@@ -193,7 +193,7 @@ pub(super) fn follow(table: &mut Vec<Entry>, notices: Vec<Notice>) {
     for notice in notices {
         match notice {
             Notice::Snapshot(snapshot) | Notice::Resync { snapshot, .. } => {
-                *table = snapshot.entries
+                *table = snapshot.entries;
             }
             Notice::Changes(changes) => {
                 for change in changes {
@@ -204,7 +204,7 @@ pub(super) fn follow(table: &mut Vec<Entry>, notices: Vec<Notice>) {
                         (Change::Registered(entry), None) => table.push(entry),
                         (Change::Updated { entry, .. }, Some(at)) => table[at] = entry,
                         (Change::Unregistered { entry, .. }, Some(at)) => {
-                            assert_eq!(table.remove(at), entry)
+                            assert_eq!(table.remove(at), entry);
                         }
                         (change, known) => panic!("{change:?} does not apply to {known:?}"),
                     }

@@ -346,7 +346,8 @@ fn io_error(operation: StorageOperation, file: &str, error: &io::Error) -> Stora
     }
 }
 
-#[cfg(all(test, unix))]
+#[cfg(test)]
+#[cfg(unix)]
 mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 

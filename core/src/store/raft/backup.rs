@@ -303,7 +303,7 @@ mod tests {
         let content = [encode(&backup.header), backup.machine.snapshot()].concat();
         assert_eq!(Backup::from_bytes(&file(&content)), Ok(backup));
         read_damaged(&[content], |content| {
-            drop(Backup::from_bytes(&file(content)))
+            drop(Backup::from_bytes(&file(content)));
         });
     }
 
