@@ -9,6 +9,7 @@ use super::evaluate;
 use super::key_space::KeySpace;
 use super::leases::Leases;
 use super::sessions::{Known, Sessions};
+use super::snapshot::{self, SnapshotError};
 use crate::store::bytes::Key;
 use crate::store::entry::Revision;
 use crate::store::error::ReadError;
@@ -42,6 +43,22 @@ impl Machine {
             sessions: Sessions::new(),
             upgraded: false,
         }
+    }
+
+    /// Decodes a snapshot.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`SnapshotError`] if the bytes are not a valid snapshot of a supported
+    /// version.
+    pub fn from_snapshot(bytes: &[u8]) -> Result<Self, SnapshotError> {
+        snapshot::decode(bytes)
+    }
+
+    /// Encodes the state as a snapshot. The encoding is deterministic.
+    #[must_use]
+    pub fn snapshot(&self) -> Vec<u8> {
+        snapshot::encode(self)
     }
 
     /// Returns the limits of the store.

@@ -54,58 +54,44 @@ pub enum SnapshotError {
     },
 }
 
-impl Machine {
-    /// Encodes the state as a snapshot. The encoding is deterministic.
-    ///
-    /// # Panics
-    ///
-    /// Does not panic in practice: every state can be encoded.
-    #[must_use]
-    pub fn snapshot(&self) -> Vec<u8> {
-        let state = postcard::to_allocvec(self).expect("encoding the state cannot fail");
-        let mut bytes = Vec::with_capacity(HEADER_LEN + state.len());
-        bytes.extend(MAGIC);
-        bytes.extend(VERSION.to_le_bytes());
-        bytes.extend((state.len() as u64).to_le_bytes());
-        bytes.extend(xxh3_64(&state).to_le_bytes());
-        bytes.extend(state);
-        bytes
-    }
+pub(super) fn encode(machine: &Machine) -> Vec<u8> {
+    let state = postcard::to_allocvec(machine).expect("encoding the state cannot fail");
+    let mut bytes = Vec::with_capacity(HEADER_LEN + state.len());
+    bytes.extend(MAGIC);
+    bytes.extend(VERSION.to_le_bytes());
+    bytes.extend((state.len() as u64).to_le_bytes());
+    bytes.extend(xxh3_64(&state).to_le_bytes());
+    bytes.extend(state);
+    bytes
+}
 
-    /// Decodes a snapshot.
-    ///
-    /// # Errors
-    ///
-    /// Returns [`SnapshotError`] if the bytes are not a valid snapshot of a supported
-    /// version.
-    pub fn from_snapshot(bytes: &[u8]) -> Result<Self, SnapshotError> {
-        let (header, state) = bytes
-            .split_first_chunk::<HEADER_LEN>()
-            .ok_or(SnapshotError::Foreign)?;
-        let (magic, rest) = header.split_at(8);
-        if magic != MAGIC {
-            return Err(SnapshotError::Foreign);
-        }
-        let [v0, v1, v2, v3, numbers @ ..] = rest else {
-            return Err(SnapshotError::Foreign);
-        };
-        let found = u32::from_le_bytes([*v0, *v1, *v2, *v3]);
-        if found != VERSION {
-            return Err(SnapshotError::Version { found });
-        }
-        let (expected, checksum) = numbers.split_at(8);
-        let (expected, checksum) = (number(expected), number(checksum));
-        let len = state.len();
-        if len as u64 != expected {
-            return Err(SnapshotError::Length { len, expected });
-        }
-        if xxh3_64(state) != checksum {
-            return Err(SnapshotError::Checksum);
-        }
-        postcard::from_bytes(state).map_err(|error| SnapshotError::Malformed {
-            reason: error.to_string(),
-        })
+pub(super) fn decode(bytes: &[u8]) -> Result<Machine, SnapshotError> {
+    let (header, state) = bytes
+        .split_first_chunk::<HEADER_LEN>()
+        .ok_or(SnapshotError::Foreign)?;
+    let (magic, rest) = header.split_at(8);
+    if magic != MAGIC {
+        return Err(SnapshotError::Foreign);
     }
+    let [v0, v1, v2, v3, numbers @ ..] = rest else {
+        return Err(SnapshotError::Foreign);
+    };
+    let found = u32::from_le_bytes([*v0, *v1, *v2, *v3]);
+    if found != VERSION {
+        return Err(SnapshotError::Version { found });
+    }
+    let (expected, checksum) = numbers.split_at(8);
+    let (expected, checksum) = (number(expected), number(checksum));
+    let len = state.len();
+    if len as u64 != expected {
+        return Err(SnapshotError::Length { len, expected });
+    }
+    if xxh3_64(state) != checksum {
+        return Err(SnapshotError::Checksum);
+    }
+    postcard::from_bytes(state).map_err(|error| SnapshotError::Malformed {
+        reason: error.to_string(),
+    })
 }
 
 fn number(bytes: &[u8]) -> u64 {
