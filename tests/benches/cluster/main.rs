@@ -198,7 +198,7 @@ fn main() {
     let data = || tempfile::tempdir().unwrap();
     let runtime = report::runtime();
     match arguments[..] {
-        ["loopback"] => runtime.block_on(loopback()),
+        ["loopback"] => runtime.block_on(report::in_task(loopback())),
         ["local"] => runtime.block_on(local()),
         ["children", count] => {
             runtime.block_on(children::run(data().path(), count.parse().unwrap()))

@@ -89,7 +89,7 @@ async fn client() {
 fn main() {
     report::runtime().block_on(async {
         let Some(port) = std::env::args().nth(1) else {
-            return client().await;
+            return report::in_task(client()).await;
         };
         let _counter = Actor::spawn(None, Counter, ()).await.unwrap();
         let _node = node("server", port.parse().unwrap()).await;

@@ -45,8 +45,18 @@ pub(crate) fn runtime() -> tokio::runtime::Runtime {
     builder.worker_threads(2).enable_all().build().unwrap()
 }
 
+/// Runs the caller as a task. On the main thread, each call would cost two thread wake-ups
+/// that a library on the same executor does not otherwise need.
+pub(crate) async fn in_task(caller: impl Future<Output = ()> + Send + 'static) {
+    tokio::spawn(caller).await.unwrap();
+}
+
 /// Measures a receiver that counts the messages of `cast` and returns its count to `call`.
-pub(crate) async fn measure(library: &str, cast: impl AsyncFn(u64), call: impl AsyncFn() -> u64) {
+pub(crate) async fn measure<A, B>(library: &str, cast: impl Fn(u64) -> A, call: impl Fn() -> B)
+where
+    A: Future<Output = ()>,
+    B: Future<Output = u64>,
+{
     let mut rates = Vec::new();
     for _ in 0..ROUNDS {
         let (before, start) = (call().await, Instant::now());
