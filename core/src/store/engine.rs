@@ -30,8 +30,8 @@ pub type Pending<'a, T, E> = Pin<Box<dyn Future<Output = Result<T, E>> + Send + 
 ///   will not be applied, or [`Unknown`](super::Unknown). An engine may retry a call only
 ///   if it is applied at most once.
 /// - **Leases** do not expire before their TTL has elapsed since the last acknowledged
-///   renewal. Their keys are deleted in one revision. A leader change resets every lease to
-///   its full TTL, as in etcd.
+///   renewal. Their keys are deleted in one revision. A leader change resets a lease to its
+///   full TTL. If the old leader had not renewed it, it may continue from its remaining TTL.
 /// - **Validation.** Requests are checked against the [`Limits`] before they reach the
 ///   engine.
 ///

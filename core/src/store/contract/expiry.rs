@@ -22,7 +22,8 @@ promises! {
     "expiry.e20_granted" "The granted TTL is at least the requested one." e20_granted;
     "expiry.e21_gone" "Renewal stops and reports it when the lease is revoked." e21_gone;
     "expiry.e22_slow_holder" "Renewal continues while the holder is idle." e22_slow_holder;
-    "expiry.e24_deposed" "A leader change resets a lease to its full TTL." e24_deposed;
+    "expiry.e24_deposed" "A leader change resets a lease to its full TTL, if the old leader \
+        has renewed it." e24_deposed;
     "expiry.e26_race" "A race between renewal and expiry has a consistent outcome." e26_race;
     "expiry.e30_closed" "A closed lease is revoked immediately." e30_closed;
     "expiry.e30_orphaned" "An orphaned lease is no longer renewed and expires." e30_orphaned;
@@ -172,6 +173,8 @@ async fn e24_deposed<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let granted = store.grant(harness.ttl()).await?;
     put_leased(&store, "a", granted.lease).await?;
+    // A leader may record the remaining TTL of a lease that it has not renewed.
+    store.keep_alive(granted.lease).await?;
     harness.pass(granted.ttl / 2).await;
     let deposed = harness.clock().now();
     harness.depose().await;
