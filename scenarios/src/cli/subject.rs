@@ -11,6 +11,9 @@ use crate::specimens::{CaughtBy, Specimen};
 /// Minimum similarity for a name to be suggested.
 const SIMILARITY_MIN: f64 = 0.75;
 
+/// How much less similar than the best match another suggested name may be.
+const SIMILARITY_GAP_MAX: f64 = 0.1;
+
 /// Maximum number of suggested names.
 const PROPOSALS_MAX: usize = 3;
 
@@ -88,8 +91,10 @@ fn proposals<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> Vec<&'a st
         .filter(|(score, _)| *score >= SIMILARITY_MIN)
         .collect();
     scored.sort_by(|(left, _), (right, _)| right.total_cmp(left));
+    let best = scored.first().map_or(0.0, |(score, _)| *score);
     scored
         .into_iter()
+        .take_while(|(score, _)| best - score <= SIMILARITY_GAP_MAX)
         .take(PROPOSALS_MAX)
         .map(|(_, known)| known)
         .collect()
