@@ -157,7 +157,13 @@ fn the_documented_table_names_every_event_and_no_other() {
     ];
     let emitted = levels.map(|level| names(&sources, level, '"'));
     assert!(documented.len() > 20, "{documented:?}");
-    assert_eq!(documented, emitted.into_iter().flatten().collect());
+    let progress = names(
+        include_str!("../store/raft/log_events.rs"),
+        "event = \"",
+        '"',
+    );
+    let emitted = emitted.into_iter().flatten().chain(progress);
+    assert_eq!(documented, emitted.collect());
 }
 
 #[test]

@@ -294,10 +294,12 @@ mod tests {
         let logged: BTreeSet<_> = rows
             .filter_map(|row| row.split('`').next())
             .filter(|name| {
-                !matches!(*name, "event" | "peer.back" | "store.follows")
-                    && !["system.", "http."]
-                        .iter()
-                        .any(|domain| name.starts_with(domain))
+                !matches!(
+                    *name,
+                    "event" | "peer.back" | "store.follows" | "store.receiving"
+                ) && !["system.", "http."]
+                    .iter()
+                    .any(|domain| name.starts_with(domain))
             })
             .collect();
         let domains: BTreeSet<_> = logged
