@@ -39,9 +39,7 @@ where
             // With these disks, one client keeps the logs busy.
             let (min, max) = (Duration::from_millis(2), Duration::from_millis(3));
             let slow = Fault::Delay(Delay::Uniform { min, max });
-            let on = |node| {
-                Episode::during(slow.clone(), Target::disk(node), Duration::ZERO..LIMIT * 12)
-            };
+            let on = |node| Episode::during(slow, Target::disk(node), Duration::ZERO..LIMIT * 12);
             NODES.map(on).into()
         })
         .plan(|plan| plan.limits.safety = LIMIT * 12)
