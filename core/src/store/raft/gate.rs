@@ -117,20 +117,6 @@ pub(super) async fn first<T>(one: impl Future<Output = T>, other: impl Future<Ou
     .await
 }
 
-/// Runs two futures concurrently, and returns both outputs.
-pub(super) async fn both<T>(
-    one: impl Future<Output = T>,
-    other: impl Future<Output = T>,
-) -> [T; 2] {
-    let (mut one, mut other) = (pin!(one), pin!(other));
-    let one_first = async { Ok(one.as_mut().await) };
-    let other_first = async { Err(other.as_mut().await) };
-    match first(one_first, other_first).await {
-        Ok(output) => [output, other.await],
-        Err(output) => [one.await, output],
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::task::Context;

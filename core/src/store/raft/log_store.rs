@@ -11,7 +11,6 @@ use openraft::{LogState, OptionalSend, RaftLogReader, StorageIOError};
 
 use super::consensus::{Entry, LogId, RaftStorageError, Types, Vote};
 use super::current_runtime::{Weight, discard};
-use super::gate::both;
 use super::log_events::{LogEvents, log_entry};
 use super::log_file::{FoundLog, Obsolete, Segments};
 use super::log_reader::LogReader;
@@ -201,13 +200,14 @@ impl LogStore {
         self.settle(marked).map(|()| writes)
     }
 
-    /// Writes a vote to the log and the mark. Either copy suffices, so the writes overlap.
+    /// Writes a vote to the log, and then to the mark. If the writes overlapped, a crash or a
+    /// full disk could tear both, which recovery cannot tell from damage.
     pub(super) async fn vote(&mut self, vote: Vote) -> Result<(), StorageError> {
         self.note(Record::Vote(vote));
-        let marks = self.context.marks.clone();
-        let written = async { self.write_unmarked().await.map(|writes| marks.note(writes)) };
-        let [written, marked] = both(written, marks.voted(vote)).await;
-        self.settle(written.and(marked))
+        let writes = self.write_unmarked().await?;
+        self.context.marks.note(writes);
+        let marked = self.context.marks.voted(vote).await;
+        self.settle(marked)
     }
 
     /// Adds a record that need not be durable before the next write.
