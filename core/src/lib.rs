@@ -121,6 +121,7 @@ pub mod runtime;
 pub mod status;
 pub mod store;
 pub mod supervision;
+mod sync;
 mod system;
 pub mod telemetry;
 #[cfg(test)]

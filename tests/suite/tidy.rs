@@ -175,6 +175,7 @@ fn methods_of_a_type_are_in_at_most_two_files() {
 const LAYERS: &[&str] = &[
     "label",
     "milliseconds",
+    "sync",
     "types",
     "event",
     "runtime",

@@ -1,0 +1,30 @@
+//! Locks, notifications and future combinators that work on any executor.
+//!
+//! Waiters are woken in the order in which they began to wait, and combinators poll their
+//! futures in argument order, so a simulated run stays deterministic.
+
+mod lock;
+mod notify;
+
+use std::pin::pin;
+
+pub(crate) use futures_util::future::{Either, join};
+pub(crate) use futures_util::task::AtomicWaker;
+pub(crate) use lock::{Mutex, RwLock};
+pub(crate) use notify::{Latch, Notify};
+
+/// Returns the output of the future that completes first, preferring `left`.
+pub(crate) async fn either<L: Future, R: Future>(
+    left: L,
+    right: R,
+) -> Either<L::Output, R::Output> {
+    match futures_util::future::select(pin!(left), pin!(right)).await {
+        Either::Left((output, _)) => Either::Left(output),
+        Either::Right((output, _)) => Either::Right(output),
+    }
+}
+
+/// Like [`either`], for futures with the same output.
+pub(crate) async fn first<T>(left: impl Future<Output = T>, right: impl Future<Output = T>) -> T {
+    either(left, right).await.into_inner()
+}
