@@ -3,8 +3,8 @@
 use std::io::{self, Write};
 use std::time::Duration;
 
-use super::command::{Names, plain};
-use super::failure_folder::FailureFolder;
+use super::failure_directory::FailureFolder;
+use super::test_id::{Names, plain};
 use crate::build::Build;
 use crate::capsule::{Capsule, CapsuleOrigin};
 use crate::isolation::Separation;

@@ -1,20 +1,11 @@
 //! Simulated runs inside `cargo test` and `cargo nextest`.
 
 mod clients;
-mod command;
 mod determinism;
-#[cfg(test)]
-mod determinism_tests;
 mod failure;
-mod failure_folder;
-#[cfg(test)]
-mod failure_tests;
+mod failure_directory;
 mod kept;
-#[cfg(test)]
-mod kept_tests;
 mod programs;
-#[cfg(test)]
-mod recovery_tests;
 mod replay;
 mod runs;
 mod services;
@@ -23,6 +14,7 @@ mod stored_plan;
 mod summary;
 mod systems;
 mod test;
+mod test_id;
 #[cfg(test)]
 mod tests;
 

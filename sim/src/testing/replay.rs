@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::command::Names;
 use super::failure::failure_text;
 use super::kept::{Kept, run_kept};
 use super::stored_plan::{self, StoredPlan};
 use super::summary::warn;
+use super::test_id::Names;
 use crate::isolation::{Separation, relay_asked};
 use crate::plan::Plan;
 use crate::scenario::Scenario;

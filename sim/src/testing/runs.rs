@@ -32,7 +32,7 @@ pub(super) struct Runs {
     pub(super) shrink: Duration,
     pub(super) tally: Option<Arc<Tally>>,
     pub(super) monitor: Arc<Monitor>,
-    pub(super) names: super::command::Names,
+    pub(super) names: super::test_id::Names,
     /// A report line that maps node names to programs.
     pub(super) machines: Option<String>,
 }

@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::command::variable;
 use super::test::CAPSULE_VARIABLE;
+use super::test_id::variable;
 use crate::capsule::{Capsule, CapsuleFile, CapsuleOrigin};
 use crate::outcome::Outcome;
 use crate::plan::{Plan, SimulationModel};

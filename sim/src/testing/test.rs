@@ -11,7 +11,6 @@ use steadfast::SystemBuilder;
 use steadfast::process::Node;
 
 use super::clients::{Clients, Declared, Mix, Tally, both};
-use super::command::{Names, variable};
 use super::determinism::first_difference;
 use super::failure::failure_text;
 use super::programs::Programs;
@@ -20,6 +19,7 @@ use super::services::{Boot, Services};
 use super::snapshot::exact_snapshot_model;
 use super::stored_plan::{self, StoredPlan};
 use super::systems::{Service, start};
+use super::test_id::{Names, variable};
 use crate::check::Checker;
 use crate::fault::{Episode, Swarm};
 use crate::isolation::{Monitor, RealIo, relay_asked};

@@ -1,18 +1,18 @@
 //! Clients that perform random operations on the system under test and record a history.
 
+mod builder;
 mod call;
-mod declare;
-mod draw;
-mod perform;
+mod driver;
+mod generate;
 mod tally;
 #[cfg(test)]
 mod tests;
 
+pub use builder::Clients;
+pub(super) use builder::Declared;
 pub use call::{Client, ClientCall, NotDone};
-pub use declare::Clients;
-pub(super) use declare::Declared;
-pub(super) use draw::Mix;
-pub(super) use perform::both;
+pub(super) use driver::both;
+pub(super) use generate::Mix;
 pub(super) use tally::{Answered, Tally};
 
 /// The name of the clients' history and of its checker.

@@ -8,9 +8,9 @@ use steadfast::runtime::{Clock as _, Identity as _, NodeId};
 use steadfast::supervision::ChildSpec;
 use steadfast::{SystemBuilder, SystemError};
 
-use super::tests::failure;
-use super::{Test, test};
+use super::failure;
 use crate::fault::{Episode, Fault, Target};
+use crate::testing::{Test, test};
 
 const SECOND: Duration = Duration::from_secs(1);
 

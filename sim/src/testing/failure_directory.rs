@@ -6,7 +6,7 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::process;
 
-use super::command::Names;
+use super::test_id::Names;
 
 /// The name of the directory inside the target directory.
 const FOLDER: &str = "steadfast-failures";

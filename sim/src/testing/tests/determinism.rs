@@ -14,8 +14,8 @@ use std::{env, fs, process, thread};
 
 use steadfast::process::Node;
 
-use super::test;
 use crate::runtime::SimRuntime;
+use crate::testing::test;
 
 /// The name of a source of nondeterminism, and a function that samples it.
 type Kind = (&'static str, fn() -> String);

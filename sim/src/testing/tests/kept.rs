@@ -7,15 +7,15 @@ use std::time::Duration;
 use serde_json::Value;
 use steadfast::runtime::NodeId;
 
-use super::kept::{Kept, run_kept};
-use super::tests::failure;
-use super::{replay, stored_plan, test};
+use super::failure;
 use crate::capsule::Capsule;
 use crate::fault::{Episode, Fault, Target};
 use crate::isolation::Separation;
 use crate::plan::SimulationModel;
 use crate::scenario::{Scenario, ScenarioBuilder, TestError};
 use crate::sweep::Watchdog;
+use crate::testing::kept::{Kept, run_kept};
+use crate::testing::{replay, stored_plan, test};
 use crate::world::World;
 
 const fn millis(count: u64) -> Duration {

@@ -10,9 +10,9 @@ use steadfast::Label;
 use steadfast::runtime::{Incarnation, NodeId};
 
 use super::HISTORY;
+use super::builder::{Connect, Means, Perform, argument};
 use super::call::{Client, ClientCall, NotDone, number_of};
-use super::declare::{Connect, Means, Perform, argument};
-use super::draw::client_of;
+use super::generate::client_of;
 use super::tally::{Answered, Tally};
 use crate::history::{HistoryRecorder, RecordedCall, Value};
 use crate::plan::{Operation, SimulationModel};

@@ -1,5 +1,10 @@
 //! A simulated test passes, or fails with its seed and reproduction instructions.
 
+mod determinism;
+mod failure;
+mod kept;
+mod recovery;
+
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process;
 use std::sync::Mutex;
@@ -356,7 +361,7 @@ fn a_panic_that_nobody_learns_of_fails_the_test_with_its_place() {
             text.starts_with("beside seed 0: panicked\n  on purpose\n  in "),
             "{how:?}: {text}"
         );
-        for part in [whose, "\n  at sim/src/testing/tests.rs:"] {
+        for part in [whose, "\n  at sim/src/testing/tests/mod.rs:"] {
             assert!(text.contains(part), "{how:?}: {part}: {text}");
         }
     }

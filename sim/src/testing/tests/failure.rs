@@ -8,17 +8,17 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use super::clients::Answered;
-use super::failure_folder::{FailureFolder, target_directory};
-use super::stored_plan;
-use super::summary::Summary;
-use super::{Test, test};
 use crate::fault::{Episode, Fault, FaultKind, Swarm, Target};
 use crate::isolation::Separation;
 use crate::outcome::Outcome;
 use crate::plan::Plan;
 use crate::report::LINES_MAX;
 use crate::run_report::{EpisodeReport, RunReport};
+use crate::testing::clients::Answered;
+use crate::testing::failure_directory::{FailureFolder, target_directory};
+use crate::testing::stored_plan;
+use crate::testing::summary::Summary;
+use crate::testing::{Test, test};
 
 /// Returns a test that fails if n2 crashes, with much unrelated activity.
 fn fragile(jobs: usize) -> Test {
@@ -96,7 +96,7 @@ fn a_failure_is_made_smaller_and_comes_again_from_its_capsule() {
     );
     let kept = after(&text, "to keep it as a test: ");
     assert!(
-        kept.contains("sim/src/testing/ and `.replay(include_str!("),
+        kept.contains("sim/src/testing/tests/ and `.replay(include_str!("),
         "{text}"
     );
 }

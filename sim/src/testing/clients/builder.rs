@@ -8,8 +8,8 @@ use std::time::Duration;
 use steadfast::Label;
 
 use super::call::{Client, ClientCall};
-use super::draw::Mix;
-use super::perform::{Driver, perform};
+use super::driver::{Driver, perform};
+use super::generate::Mix;
 use super::tally::Tally;
 use super::{HISTORY, call};
 use crate::check::linearizability::{Linearizable, Model};
