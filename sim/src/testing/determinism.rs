@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
 use super::runs::Runs;
 use crate::isolation::{OTHER_ENVIRONMENT, Separation, relay_asked, with_environment};
 use crate::outcome::Outcome;
@@ -18,23 +16,18 @@ const ATTEMPTS_MAX: usize = 3;
 /// The number of common lines shown before the first difference.
 const COMMON_LINES: usize = 5;
 
-/// The runs of one process, in seed order.
-#[derive(Serialize, Deserialize)]
-struct Pass(Vec<PlannedRun>);
-
 /// Runs every seed in two processes and returns a report of the first divergence, if any.
-pub(super) fn first_difference(runs: &Runs, asked: u128) -> Result<Option<String>, String> {
-    let pass = || -> Result<Pass, String> {
-        let pass = relay_asked(asked, |separation| {
-            in_detail(separation, || runs.each(separation).map(Pass))
+pub(super) fn first_difference(runs: &Runs, digest: u128) -> Result<Option<String>, String> {
+    let repeat = || -> Result<Vec<PlannedRun>, String> {
+        let relayed = relay_asked(digest, |separation| {
+            with_payloads(separation, || runs.run_all(separation))
         });
-        pass.map_err(|error| error.to_string())?
+        relayed.map_err(|error| error.to_string())?
     };
-    let (first, second) = (pass()?, with_environment(OTHER_ENVIRONMENT, pass)?);
-    for (left, right) in first.0.iter().zip(&second.0) {
+    let (first, second) = (repeat()?, with_environment(OTHER_ENVIRONMENT, repeat)?);
+    for (left, right) in first.iter().zip(&second) {
         if let Some(difference) = compare(left, right) {
-            let place = (runs, asked, left.plan.seed);
-            return Ok(Some(describe(place, difference)?));
+            return describe(runs, digest, left.plan.seed, difference).map(Some);
         }
     }
     Ok(None)
@@ -42,7 +35,7 @@ pub(super) fn first_difference(runs: &Runs, asked: u128) -> Result<Option<String
 
 /// Runs `work` with traces that also cover the packets of clients and those within a host.
 /// The setting is process-wide, so it is left off if other tests may share the process.
-fn in_detail<T>(separation: Separation, work: impl FnOnce() -> T) -> T {
+fn with_payloads<T>(separation: Separation, work: impl FnOnce() -> T) -> T {
     match separation {
         Separation::Process => noting_payloads(work),
         Separation::Thread => work(),
@@ -51,13 +44,15 @@ fn in_detail<T>(separation: Separation, work: impl FnOnce() -> T) -> T {
 
 /// Describes the first event that differs. A rerun may diverge elsewhere or not at all.
 fn describe(
-    (runs, asked, seed): (&Runs, u128, u64),
+    runs: &Runs,
+    digest: u128,
+    seed: u64,
     mut difference: Outcome,
 ) -> Result<String, String> {
     let mut common = Vec::new();
     for _ in 0..ATTEMPTS_MAX {
-        let first = traced(runs, asked, seed)?;
-        let second = with_environment(OTHER_ENVIRONMENT, || traced(runs, asked, seed))?;
+        let first = traced(runs, digest, seed)?;
+        let second = with_environment(OTHER_ENVIRONMENT, || traced(runs, digest, seed))?;
         let Some(found) = compare(&first, &second) else {
             continue;
         };
@@ -91,17 +86,17 @@ fn describe(
             .to_owned(),
     );
     lines.push("reproduce with:".to_owned());
-    lines.push(runs.names.command(Some(seed)));
+    lines.push(runs.id.command(Some(seed)));
     Ok(lines.join("\n"))
 }
 
 /// Runs one seed in its own process and captures its trace.
-fn traced(runs: &Runs, asked: u128, seed: u64) -> Result<PlannedRun, String> {
+fn traced(runs: &Runs, digest: u128, seed: u64) -> Result<PlannedRun, String> {
     let scenario: Arc<dyn Scenario> = runs.scenario.clone();
     let limit = runs.limit;
-    let run = relay_asked(asked, |separation: Separation| {
+    let run = relay_asked(digest, |separation: Separation| {
         let watchdog = Watchdog::new(limit).with(separation);
-        in_detail(separation, || {
+        with_payloads(separation, || {
             run_isolated(&*scenario, Source::Seed(seed), Keep::Trace, watchdog)
         })
         .map_err(|error| error.to_string())

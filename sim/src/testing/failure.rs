@@ -3,8 +3,8 @@
 use std::io::{self, Write};
 use std::time::Duration;
 
-use super::failure_directory::FailureFolder;
-use super::test_id::{Names, plain};
+use super::failure_directory::FailureDirectory;
+use super::test_id::{TestId, sanitize};
 use crate::build::Build;
 use crate::capsule::{Capsule, CapsuleOrigin};
 use crate::isolation::Separation;
@@ -23,7 +23,7 @@ pub(super) struct Failure<'a> {
     /// The original plan of a kept failure.
     pub(super) original: Option<&'a Plan>,
     pub(super) command: String,
-    pub(super) names: &'a Names,
+    pub(super) id: &'a TestId,
     /// Additional lines for the report.
     pub(super) remarks: Vec<String>,
     pub(super) shrink: Duration,
@@ -34,7 +34,7 @@ pub(super) struct Failure<'a> {
 /// command that reproduces the failure.
 pub(super) fn describe(failure: &Failure<'_>) -> String {
     let mut planned = failure.planned.clone();
-    let mut more = failure.remarks.clone();
+    let mut remarks = failure.remarks.clone();
     // A property test does its own shrinking and fails many times in the process.
     if failure.watchdog.separation == Separation::Process {
         if !failure.shrink.is_zero() {
@@ -43,36 +43,36 @@ pub(super) fn describe(failure: &Failure<'_>) -> String {
                 Ok(shrunk) => {
                     let before = shrunk.before;
                     if before != shrunk.after && before.episodes + before.operations > 0 {
-                        more.push(format!("shrunk: {shrunk}"));
+                        remarks.push(format!("shrunk: {shrunk}"));
                     } else if planned.plan.episodes != shrunk.planned.plan.episodes {
                         let text = "shrunk: the faults are earlier, shorter or simpler";
-                        more.push(text.to_owned());
+                        remarks.push(text.to_owned());
                     }
                     planned = shrunk.planned;
                 }
-                Err(error) => more.push(format!("shrinking failed: {error}")),
+                Err(error) => remarks.push(format!("shrinking failed: {error}")),
             }
         }
-        more.extend(write_files(failure, &planned));
+        remarks.extend(write_files(failure, &planned));
     }
-    failure_text(&planned, &more, &failure.command)
+    failure_text(&planned, &remarks, &failure.command)
 }
 
-/// Returns the failure report with `more` inserted before the command.
-pub(super) fn failure_text(planned: &PlannedRun, more: &[String], command: &str) -> String {
+/// Returns the failure report with `remarks` inserted before the command.
+pub(super) fn failure_text(planned: &PlannedRun, remarks: &[String], command: &str) -> String {
     let report = FailureReport {
         planned,
         capsule: None,
         trace: None,
         command,
     };
-    report.text_with(more)
+    report.text_with(remarks)
 }
 
 /// Writes the capsule, trace and HTML page of a run, and returns report lines with their
 /// paths.
 fn write_files(failure: &Failure<'_>, planned: &PlannedRun) -> Vec<String> {
-    let written = FailureFolder::open(failure.names).and_then(|folder| {
+    let written = FailureDirectory::open(failure.id).and_then(|directory| {
         let build = Build::current()?;
         let capsule = Capsule::new(build, planned.plan.clone(), &planned.run)
             .with_model(failure.watchdog.model);
@@ -84,8 +84,8 @@ fn write_files(failure: &Failure<'_>, planned: &PlannedRun) -> Vec<String> {
         let run = traced.as_ref().and_then(|traced| traced.as_ref().ok());
         let original = failure.original.unwrap_or(&failure.planned.plan);
         let origin = CapsuleOrigin::of_run(original.clone(), &run.unwrap_or(planned).run);
-        let stem = format!("{}-{}", plain(&planned.plan.scenario), planned.plan.seed);
-        let files = folder.files(&stem, &capsule.to_text_with(Some(&origin)))?;
+        let stem = format!("{}-{}", sanitize(&planned.plan.scenario), planned.plan.seed);
+        let files = directory.files(&stem, &capsule.to_text_with(Some(&origin)))?;
         let mut lines = vec![format!("capsule: {}", files.capsule().display())];
         if let Some(Err(error)) = &traced {
             lines.push(format!("cannot capture the full trace: {error}"));
@@ -105,7 +105,7 @@ fn write_files(failure: &Failure<'_>, planned: &PlannedRun) -> Vec<String> {
         lines.push(format!(
             "to keep it as a test: cp {} {}/ and `.replay(include_str!(\"{}\"))`",
             files.capsule().display(),
-            failure.names.source_folder(),
+            failure.id.source_directory(),
             files.capsule_name()
         ));
         Ok(lines)

@@ -6,14 +6,14 @@ use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::process;
 
-use super::test_id::Names;
+use super::test_id::TestId;
 
 /// The name of the directory inside the target directory.
-const FOLDER: &str = "steadfast-failures";
+const DIRECTORY: &str = "steadfast-failures";
 
 /// The marker file that identifies the directory as the simulator's.
-const MARK: &str = "README.txt";
-const MARK_TEXT: &str = "Simulated tests that failed have written these files: capsules, traces \
+const MARKER: &str = "README.txt";
+const MARKER_TEXT: &str = "Simulated tests that failed have written these files: capsules, traces \
                          and pages. The newest of each test are kept. All may be deleted.\n";
 
 /// The maximum number of tests with files, and of files per test.
@@ -21,17 +21,17 @@ const TESTS_MAX: usize = 100;
 const FILES_MAX: usize = 30;
 
 /// The number of files per failure.
-const FILES_OF_ONE: usize = 3;
+const FILES_PER_FAILURE: usize = 3;
 
 /// The maximum file size, in bytes.
 const BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// The failure directory of one test.
-pub(super) struct FailureFolder(PathBuf);
+pub(super) struct FailureDirectory(PathBuf);
 
-impl FailureFolder {
+impl FailureDirectory {
     /// Creates the test's directory and deletes the oldest files if there are too many.
-    pub(super) fn open(names: &Names) -> io::Result<Self> {
+    pub(super) fn open(id: &TestId) -> io::Result<Self> {
         let executable = env::current_exe()?;
         let target = target_directory(&executable)
             .ok_or_else(|| io::Error::other("this program is not in a target directory"))?;
@@ -40,43 +40,43 @@ impl FailureFolder {
         let program = executable
             .rsplit_once('-')
             .map_or(&*executable, |(name, _)| name);
-        Self::below(&target, &format!("{program}-{}", names.file_stem()))
+        Self::open_in(&target, &format!("{program}-{}", id.file_stem()))
     }
 
-    pub(super) fn below(target: &Path, test: &str) -> io::Result<Self> {
-        let root = target.join(FOLDER);
+    pub(super) fn open_in(target: &Path, test: &str) -> io::Result<Self> {
+        let root = target.join(DIRECTORY);
         if !root.exists() {
             // Create it atomically, because other tests may fail concurrently.
-            let new = target.join(format!("{FOLDER}-{}", process::id()));
+            let new = target.join(format!("{DIRECTORY}-{}", process::id()));
             fs::create_dir_all(&new)?;
-            fs::write(new.join(MARK), MARK_TEXT)?;
+            fs::write(new.join(MARKER), MARKER_TEXT)?;
             if fs::rename(&new, &root).is_err() {
                 fs::remove_dir_all(&new)?;
             }
         }
-        let mark = root.join(MARK);
-        if fs::read(&mark).ok().as_deref() != Some(MARK_TEXT.as_bytes()) {
+        let marker = root.join(MARKER);
+        if fs::read(&marker).ok().as_deref() != Some(MARKER_TEXT.as_bytes()) {
             let reason = format!(
                 "{} exists and was not created by the simulator",
                 root.display()
             );
             return Err(io::Error::other(reason));
         }
-        let folder = root.join(test);
-        fs::create_dir_all(&folder)?;
+        let directory = root.join(test);
+        fs::create_dir_all(&directory)?;
         // Ignore entries that another test has already removed or that are not our files.
         for old in oldest(&root, TESTS_MAX)?
             .iter()
-            .filter(|old| **old != folder)
+            .filter(|old| **old != directory)
         {
             oldest(old, 0)?
                 .iter()
                 .for_each(|file| drop(fs::remove_file(file)));
             drop(fs::remove_dir(old));
         }
-        let files = oldest(&folder, FILES_MAX - FILES_OF_ONE)?;
+        let files = oldest(&directory, FILES_MAX - FILES_PER_FAILURE)?;
         files.iter().for_each(|file| drop(fs::remove_file(file)));
-        Ok(Self(folder))
+        Ok(Self(directory))
     }
 
     /// Writes the capsule and returns the file set of the failure. An existing capsule with
@@ -102,9 +102,9 @@ impl FailureFolder {
                 Err(error) => return Err(error),
             }
         }
-        let folder = self.0.display();
+        let directory = self.0.display();
         Err(io::Error::other(format!(
-            "{folder} is full: delete unneeded files"
+            "{directory} is full: delete unneeded files"
         )))
     }
 }
@@ -128,13 +128,13 @@ impl FailureFiles {
     /// Writes another file of the same failure.
     pub(super) fn write(
         &self,
-        ending: &str,
+        extension: &str,
         write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> io::Result<PathBuf> {
-        let path = self.0.with_extension(ending);
-        let mut out = Limited {
+        let path = self.0.with_extension(extension);
+        let mut out = LimitedWriter {
             file: BufWriter::new(File::create(&path)?),
-            left: BYTES_MAX,
+            remaining: BYTES_MAX,
         };
         let written = write(&mut out).and_then(|()| out.file.flush());
         if let Err(error) = written {
@@ -146,17 +146,20 @@ impl FailureFiles {
 }
 
 /// A file writer with a size limit.
-struct Limited {
+struct LimitedWriter {
     file: BufWriter<File>,
-    left: u64,
+    remaining: u64,
 }
 
-impl Write for Limited {
+impl Write for LimitedWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.left = self.left.checked_sub(bytes.len() as u64).ok_or_else(|| {
-            let reason = format!("file would exceed {BYTES_MAX} bytes");
-            io::Error::other(reason)
-        })?;
+        self.remaining = self
+            .remaining
+            .checked_sub(bytes.len() as u64)
+            .ok_or_else(|| {
+                let reason = format!("file would exceed {BYTES_MAX} bytes");
+                io::Error::other(reason)
+            })?;
         self.file.write_all(bytes)?;
         Ok(bytes.len())
     }
@@ -171,17 +174,21 @@ impl Write for Limited {
 /// second marker.
 pub(super) fn target_directory(executable: &Path) -> Option<PathBuf> {
     let mut folders = executable.ancestors().skip(1);
-    let marks = ["CACHEDIR.TAG", ".rustc_info.json"];
-    let marked = folders.find(|folder| marks.iter().any(|mark| folder.join(mark).is_file()));
+    let markers = ["CACHEDIR.TAG", ".rustc_info.json"];
+    let marked = folders.find(|directory| {
+        markers
+            .iter()
+            .any(|marker| directory.join(marker).is_file())
+    });
     marked.map(Path::to_owned)
 }
 
 /// Returns the entries of a directory, excluding the newest `kept` and the marker file.
-fn oldest(folder: &Path, kept: usize) -> io::Result<Vec<PathBuf>> {
+fn oldest(directory: &Path, kept: usize) -> io::Result<Vec<PathBuf>> {
     let mut entries = Vec::new();
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(directory)? {
         let entry = entry?;
-        if entry.file_name() != MARK {
+        if entry.file_name() != MARKER {
             entries.push((entry.metadata()?.modified()?, entry.path()));
         }
     }

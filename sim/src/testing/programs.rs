@@ -134,7 +134,7 @@ fn run_client(client: Program) -> BoxFuture<'static, Result<(), TestError>> {
         let start = |set: &tokio::task::LocalSet, main| set.spawn_local(main);
         let handle = spawn(&runtime, &interest, main(), start, JoinHandle::id);
         name_main_task(&runtime, name.into());
-        let _running = Running(handle.abort_handle());
+        let _guard = AbortOnDrop(handle.abort_handle());
         match handle.await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(error)) => Err(format!("{name}: {error}").into()),
@@ -150,9 +150,9 @@ fn run_client(client: Program) -> BoxFuture<'static, Result<(), TestError>> {
 }
 
 /// A guard that aborts the client task on drop.
-struct Running(AbortHandle);
+struct AbortOnDrop(AbortHandle);
 
-impl Drop for Running {
+impl Drop for AbortOnDrop {
     fn drop(&mut self) {
         self.0.abort();
     }

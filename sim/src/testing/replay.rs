@@ -9,7 +9,7 @@ use super::failure::failure_text;
 use super::kept::{Kept, run_kept};
 use super::stored_plan::{self, StoredPlan};
 use super::summary::warn;
-use super::test_id::Names;
+use super::test_id::TestId;
 use crate::isolation::{Separation, relay_asked};
 use crate::plan::Plan;
 use crate::scenario::Scenario;
@@ -68,9 +68,9 @@ pub fn assert_passes(scenario: &dyn Scenario, plan: &Plan) {
 
 #[track_caller]
 fn assert_run_passes(scenario: &dyn Scenario, stored: &StoredPlan) {
-    let names = Names::of(Location::caller());
-    let asked = postcard::to_stdvec(&stored.plan).map_or(0, |bytes| xxh3_128(&bytes));
-    let ran = relay_asked(asked, |separation| {
+    let id = TestId::of(Location::caller());
+    let digest = postcard::to_stdvec(&stored.plan).map_or(0, |bytes| xxh3_128(&bytes));
+    let ran = relay_asked(digest, |separation| {
         let kept = run_kept(scenario, stored, Watchdog::new(LIMIT).with(separation));
         kept.map(|kept| (kept, separation == Separation::Thread))
     });
@@ -82,7 +82,7 @@ fn assert_run_passes(scenario: &dyn Scenario, stored: &StoredPlan) {
     let text = match kept {
         Kept::Passed { warning, .. } => return warning.iter().for_each(|text| warn(text)),
         Kept::Failed { planned, remark } => {
-            failure_text(&planned, remark.as_slice(), &names.command(None))
+            failure_text(&planned, remark.as_slice(), &id.command(None))
         }
     };
     if is_property {

@@ -12,6 +12,7 @@ use super::failure::{Failure, describe};
 use super::kept::{Kept, run_kept};
 use super::stored_plan::StoredPlan;
 use super::summary::Summary;
+use super::test_id::TestId;
 use crate::isolation::{Monitor, Separation};
 use crate::outcome::Outcome;
 use crate::run::{Quiet, catch};
@@ -32,14 +33,14 @@ pub(super) struct Runs {
     pub(super) shrink: Duration,
     pub(super) tally: Option<Arc<Tally>>,
     pub(super) monitor: Arc<Monitor>,
-    pub(super) names: super::test_id::Names,
+    pub(super) id: TestId,
     /// A report line that maps node names to programs.
     pub(super) machines: Option<String>,
 }
 
 /// The result of a test's runs.
 #[derive(Serialize, Deserialize)]
-pub(super) enum Ended {
+pub(super) enum TestResult {
     /// All runs passed.
     Passed(Summary),
     /// A run failed. Holds the failure report.
@@ -50,10 +51,10 @@ impl Runs {
     /// Returns a digest of the first seed's plan.
     pub(super) fn digest(&self) -> u128 {
         let first = self.seeds.map_or(0, |seeds| seeds.range().start);
-        digest(&*self.scenario, first)
+        plan_digest(&*self.scenario, first)
     }
 
-    pub(super) fn perform(&self, separation: Separation) -> Result<Ended, String> {
+    pub(super) fn run(&self, separation: Separation) -> Result<TestResult, String> {
         let seeds = self.seeds.iter().flat_map(Seeds::range);
         crate::runtime::check_std_clocks(seeds.map(|seed| self.scenario.plan(seed)))?;
         let watchdog = Watchdog::new(self.limit).with(separation);
@@ -69,7 +70,7 @@ impl Runs {
                         self.failure(*planned, None, watchdog.with_model(stored.model));
                     failure.original = stored.origin.as_ref().map(|origin| &origin.plan);
                     failure.remarks.extend(remark);
-                    return Ok(Ended::Failed(describe(&failure)));
+                    return Ok(TestResult::Failed(describe(&failure)));
                 }
             }
         }
@@ -78,17 +79,17 @@ impl Runs {
         {
             let seed = planned.plan.seed;
             let failure = self.failure(planned, Some(seed), watchdog);
-            return Ok(Ended::Failed(describe(&failure)));
+            return Ok(TestResult::Failed(describe(&failure)));
         }
         if let Some(tally) = &self.tally {
-            summary.answered = tally.sums();
+            summary.counts = tally.totals();
         }
         summary.run_warnings = self.monitor.warnings();
-        Ok(Ended::Passed(summary))
+        Ok(TestResult::Passed(summary))
     }
 
     /// Runs every seed, continuing after failures.
-    pub(super) fn each(&self, separation: Separation) -> Result<Vec<PlannedRun>, String> {
+    pub(super) fn run_all(&self, separation: Separation) -> Result<Vec<PlannedRun>, String> {
         let watchdog = Watchdog::new(self.limit).with(separation);
         let mut all = Vec::new();
         if let Some(seeds) = self.seeds {
@@ -119,23 +120,23 @@ impl Runs {
         Ok(failed)
     }
 
-    /// Runs the seeds and passes each run to `take` in seed order.
+    /// Runs the seeds and passes each run to `on_run` in seed order.
     fn run_seeds(
         &self,
         seeds: Seeds,
         watchdog: Watchdog,
-        mut take: impl FnMut(PlannedRun) -> ControlFlow<()>,
+        mut on_run: impl FnMut(PlannedRun) -> ControlFlow<()>,
     ) -> Result<(), String> {
         let count = usize::try_from(seeds.count()).unwrap_or(usize::MAX);
         // Parallel runs need separate processes: threads would share process-wide state.
         if self.jobs.min(count) > 1 && watchdog.separation == Separation::Process {
             return Sweep::new(vec![self.scenario.clone()], self.jobs.min(count), watchdog)
-                .run(seeds, |_| (), |result| take(result.planned))
+                .run(seeds, |_| (), |result| on_run(result.planned))
                 .map_err(|error| error.to_string());
         }
         for seed in seeds.range() {
             let planned = run_seed(&*self.scenario, seed, watchdog);
-            if take(planned.map_err(|error| error.to_string())?).is_break() {
+            if on_run(planned.map_err(|error| error.to_string())?).is_break() {
                 break;
             }
         }
@@ -151,8 +152,8 @@ impl Runs {
             scenario: &*self.scenario,
             planned,
             original: None,
-            command: self.names.command(seed),
-            names: &self.names,
+            command: self.id.command(seed),
+            id: &self.id,
             remarks: remarks.collect(),
             shrink: self.shrink,
             watchdog,
@@ -161,7 +162,7 @@ impl Runs {
 }
 
 /// Returns a digest of the seed's plan.
-pub(super) fn digest(scenario: &dyn Scenario, seed: u64) -> u128 {
+pub(super) fn plan_digest(scenario: &dyn Scenario, seed: u64) -> u128 {
     let _quiet = Quiet::new();
     // A panic during plan generation is reported by the run itself.
     let plan = catch(|| scenario.plan(seed)).ok();

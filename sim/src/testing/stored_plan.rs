@@ -81,8 +81,8 @@ pub(super) fn named(test: &str) -> Option<StoredPlan> {
     let name = variable(CAPSULE_VARIABLE)?;
     // Cargo runs tests in the package directory, but the path may be relative to the user's
     // shell.
-    let typed = variable("PWD").map(|folder| PathBuf::from(folder).join(&name));
-    let path = typed
+    let relative = variable("PWD").map(|directory| PathBuf::from(directory).join(&name));
+    let path = relative
         .filter(|path| path.is_file())
         .unwrap_or_else(|| PathBuf::from(&name));
     let stored = fs::read_to_string(&path)

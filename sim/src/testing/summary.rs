@@ -6,7 +6,7 @@ use std::io::{self, Write as _};
 
 use serde::{Deserialize, Serialize};
 
-use super::clients::Answered;
+use super::clients::OperationCounts;
 use crate::isolation::Separation;
 use crate::run_report::RunReport;
 
@@ -21,8 +21,8 @@ pub(super) struct Summary {
     /// The number of effective episodes, by fault name.
     effective: BTreeMap<String, u64>,
     /// Whether these are all of the test's runs, so that warnings are meaningful.
-    whole: bool,
-    pub(super) answered: Answered,
+    is_whole_test: bool,
+    pub(super) counts: OperationCounts,
     /// Warnings about kept failures that may no longer test their bugs.
     pub(super) warnings: Vec<String>,
     /// Warnings from inside the runs, which hold even for a single run.
@@ -34,7 +34,7 @@ impl Summary {
         Self {
             name: name.to_owned(),
             // A property test has further cases.
-            whole: separation == Separation::Process,
+            is_whole_test: separation == Separation::Process,
             ..Self::default()
         }
     }
@@ -48,19 +48,19 @@ impl Summary {
         }
     }
 
-    /// Prints the summary to stdout, which the harness captures. If `judged` is set, also
+    /// Prints the summary to stdout, which the harness captures. If `with_warnings` is set, also
     /// prints warnings directly to stderr.
     #[expect(
         clippy::print_stdout,
         reason = "the output of a test belongs to its harness"
     )]
-    pub(super) fn tell(&self, judged: bool) {
+    pub(super) fn print(&self, with_warnings: bool) {
         // A property test would print it once per case.
-        if self.whole {
+        if self.is_whole_test {
             println!("{self}");
         }
-        for doubt in self.doubts().iter().filter(|_| judged) {
-            warn(doubt);
+        for warning in self.coverage_warnings().iter().filter(|_| with_warnings) {
+            warn(warning);
         }
         for warning in &self.run_warnings {
             warn(&format!("{}: {warning}", self.name));
@@ -68,27 +68,27 @@ impl Summary {
     }
 
     /// Returns warnings that suggest the test exercised nothing.
-    pub(super) fn doubts(&self) -> Vec<String> {
+    pub(super) fn coverage_warnings(&self) -> Vec<String> {
         let (name, planned) = (&self.name, self.planned);
-        let mut doubts = self.warnings.clone();
-        if !self.whole {
-            return doubts;
+        let mut warnings = self.warnings.clone();
+        if !self.is_whole_test {
+            return warnings;
         }
         if planned > 0 && self.effective.is_empty() {
-            doubts.push(format!(
+            warnings.push(format!(
                 "{name} passed, but none of its {planned} planned faults had any effect: check \
                  that they overlap with the workload"
             ));
         }
-        if self.answered.asked > 0 && self.answered.ok == 0 {
-            let error = self.answered.error.as_deref().unwrap_or("none");
-            doubts.push(format!(
+        if self.counts.invoked > 0 && self.counts.ok == 0 {
+            let error = self.counts.error.as_deref().unwrap_or("none");
+            warnings.push(format!(
                 "{name} passed, but none of the {} operations of its clients ever succeeded; the \
                  last error: {error}",
-                self.answered.asked
+                self.counts.invoked
             ));
         }
-        doubts
+        warnings
     }
 }
 
@@ -117,9 +117,9 @@ impl fmt::Display for Summary {
                 f.write_str(")")?;
             }
         }
-        if self.answered.asked > 0 {
-            let Answered { asked, ok, .. } = self.answered;
-            write!(f, ", {ok} of {asked} client operations ok")?;
+        if self.counts.invoked > 0 {
+            let OperationCounts { invoked, ok, .. } = self.counts;
+            write!(f, ", {ok} of {invoked} client operations ok")?;
         }
         Ok(())
     }

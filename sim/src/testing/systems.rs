@@ -18,7 +18,7 @@ use crate::world::World;
 /// The delay before a failed start is retried.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 
-pub(super) type Service = dyn Fn(SystemBuilder) -> SystemBuilder + Send + Sync;
+pub(super) type Configure = dyn Fn(SystemBuilder) -> SystemBuilder + Send + Sync;
 
 /// The most recently started system of each node in a run.
 #[derive(Default)]
@@ -40,7 +40,7 @@ impl Systems {
 pub(super) async fn start(
     node: Node<SimRuntime>,
     plan: Arc<Plan>,
-    service: Arc<Service>,
+    service: Arc<Configure>,
 ) -> Result<(), TestError> {
     let runtime = node.runtime();
     let nodes = plan.topology.nodes;
@@ -54,7 +54,7 @@ pub(super) async fn start(
                 let systems = runtime.shared_state::<Systems>();
                 systems.insert(runtime, system);
                 if !plan.episodes.is_empty() {
-                    watch(runtime, &systems);
+                    install_probe(runtime, &systems);
                 }
                 return Ok(());
             }
@@ -77,7 +77,7 @@ pub(super) async fn start(
 }
 
 /// Lets the recovery check detect that the node's system has given up.
-fn watch(runtime: &SimRuntime, systems: &Arc<Systems>) {
+fn install_probe(runtime: &SimRuntime, systems: &Arc<Systems>) {
     let (node, systems) = (runtime.node(), Arc::downgrade(systems));
     let probe = move || {
         let (_, system) = systems.upgrade()?.get(node)?;

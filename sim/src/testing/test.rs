@@ -10,16 +10,16 @@ use std::time::Duration;
 use steadfast::SystemBuilder;
 use steadfast::process::Node;
 
-use super::clients::{Clients, Declared, Mix, Tally, both};
+use super::clients::{ClientWorkload, Clients, OperationMix, Tally, both};
 use super::determinism::first_difference;
 use super::failure::failure_text;
 use super::programs::Programs;
-use super::runs::{Ended, Runs, digest};
+use super::runs::{Runs, TestResult, plan_digest};
 use super::services::{Boot, Services};
 use super::snapshot::exact_snapshot_model;
 use super::stored_plan::{self, StoredPlan};
-use super::systems::{Service, start};
-use super::test_id::{Names, variable};
+use super::systems::{Configure, start};
+use super::test_id::{TestId, variable};
 use crate::check::Checker;
 use crate::fault::{Episode, Swarm};
 use crate::isolation::{Monitor, RealIo, relay_asked};
@@ -47,7 +47,7 @@ const WATCHDOG: Duration = Duration::from_secs(60);
 
 type FaultsFn = dyn Fn(u64) -> Vec<Episode> + Send + Sync;
 
-type ClientsFn = dyn FnOnce(u32) -> Declared;
+type ClientsFn = dyn FnOnce(u32) -> ClientWorkload;
 
 type ChangeFn = Box<dyn Fn(&mut Plan) + Send + Sync>;
 
@@ -60,7 +60,7 @@ const SHRINK: Duration = Duration::from_secs(5);
 pub struct Test {
     name: &'static str,
     /// The source location of the test.
-    place: &'static Location<'static>,
+    location: &'static Location<'static>,
     scenario: ScenarioBuilder,
     /// `None` means three nodes, or one per host if there are hosts.
     nodes: Option<u32>,
@@ -70,16 +70,16 @@ pub struct Test {
     faults: Option<Box<FaultsFn>>,
     swarm: Option<Swarm>,
     clients: Option<Box<ClientsFn>>,
-    operations: Option<Mix>,
+    operations: Option<OperationMix>,
     tally: Option<Arc<Tally>>,
     change: Option<ChangeFn>,
     stored: Vec<StoredPlan>,
     seeds: Range<u64>,
     jobs: usize,
     shrink: Duration,
-    twice: bool,
+    check_determinism: bool,
     limit: Duration,
-    shown: Options,
+    render_options: Options,
     stable: Option<StableTrace>,
     real_io: RealIo,
 }
@@ -123,7 +123,7 @@ pub struct Test {
 pub fn test(name: &'static str) -> Test {
     Test {
         name,
-        place: Location::caller(),
+        location: Location::caller(),
         scenario: ScenarioBuilder::new(name, "a test").drive_must_end(true),
         nodes: None,
         programs: Programs::default(),
@@ -139,9 +139,9 @@ pub fn test(name: &'static str) -> Test {
         seeds: 0..100,
         jobs: jobs_default(),
         shrink: SHRINK,
-        twice: false,
+        check_determinism: false,
         limit: WATCHDOG,
-        shown: Options::STORY,
+        render_options: Options::STORY,
         stable: None,
         real_io: RealIo::default(),
     }
@@ -206,7 +206,7 @@ impl Test {
     /// Adds clients that perform random operations during the test, and checks their
     /// history. See [`Clients`].
     pub fn clients<S: Send + Sync + 'static>(mut self, clients: Clients<S>) -> Self {
-        self.clients = Some(Box::new(|nodes| clients.declared(nodes)));
+        self.clients = Some(Box::new(|nodes| clients.build(nodes)));
         self
     }
 
@@ -322,7 +322,7 @@ impl Test {
         mut self,
         service: impl Fn(SystemBuilder) -> SystemBuilder + Send + Sync + 'static,
     ) -> Self {
-        let service: Arc<Service> = Arc::new(service);
+        let service: Arc<Configure> = Arc::new(service);
         let boot = move |node, plan| start(node, plan, service.clone());
         self.scenario = self.scenario.boot(boot);
         self.services.boot = Boot::System;
@@ -407,7 +407,7 @@ impl Test {
     /// steadfast_sim::test("same").seeds(0..3).boot(boot).check_determinism().run(|_world| async { Ok(()) });
     /// ```
     pub fn check_determinism(mut self) -> Self {
-        self.twice = true;
+        self.check_determinism = true;
         self
     }
 
@@ -453,7 +453,7 @@ impl Test {
     /// Sets the event domains that [`trace`](Self::trace) shows. Defaults to the high-level
     /// events of the event log.
     pub fn shows(mut self, domains: impl IntoIterator<Item = Domain>) -> Self {
-        self.shown = self.shown.only(domains.into_iter().collect());
+        self.render_options = self.render_options.only(domains.into_iter().collect());
         self
     }
 
@@ -505,9 +505,9 @@ impl Test {
             return self;
         };
         let clients = clients(self.node_count());
-        let perform = clients.perform;
+        let run = clients.run;
         self.scenario = (clients.check)(self.scenario)
-            .drive(move |world| both(perform(world.clone()), drive(world)));
+            .drive(move |world| both(run(world.clone()), drive(world)));
         self.tally = clients.tally;
         self.operations = Some(clients.mix);
         self
@@ -515,7 +515,7 @@ impl Test {
 
     #[track_caller]
     fn run_seeds(self) {
-        let names = Names::of(self.place);
+        let id = TestId::of(self.location);
         let named = (stored_plan::named(self.name), named_seed());
         let (stored, seeds) = match named {
             (Some(plan), _) => (vec![plan], None),
@@ -523,31 +523,31 @@ impl Test {
             (None, None) => (self.stored.clone(), Some(self.seeds.clone())),
         };
         let seeds = seeds.map(|seeds| Seeds::new(seeds).unwrap_or_else(|error| panic!("{error}")));
-        let one = stored.len() + seeds.map_or(0, |seeds| seeds.count() as usize) == 1;
-        let twice = self.twice;
-        let runs = self.into_runs(names, stored, seeds);
-        let asked = runs.digest();
-        if twice {
-            match first_difference(&runs, asked) {
+        let is_single_run = stored.len() + seeds.map_or(0, |seeds| seeds.count() as usize) == 1;
+        let check_determinism = self.check_determinism;
+        let runs = self.into_runs(id, stored, seeds);
+        let digest = runs.digest();
+        if check_determinism {
+            match first_difference(&runs, digest) {
                 Ok(None) => {}
                 Ok(Some(text)) => panic!("\n{text}\n"),
-                Err(error) => panic!("the seeds could not be run twice: {error}"),
+                Err(error) => panic!("the seeds could not be run check_determinism: {error}"),
             }
         }
-        match relay_asked(asked, |separation| runs.perform(separation)) {
-            Ok(Ok(Ended::Passed(summary))) => summary.tell(!one),
+        match relay_asked(digest, |separation| runs.run(separation)) {
+            Ok(Ok(TestResult::Passed(summary))) => summary.print(!is_single_run),
             // Skip the panic hook: proptest prints the message of the minimal case, and the
             // intermediate ones are noise.
-            Ok(Ok(Ended::Failed(text))) if is_in_property() => {
+            Ok(Ok(TestResult::Failed(text))) if is_in_property() => {
                 resume_unwind(Box::new(format!("\n{text}\n")))
             }
-            Ok(Ok(Ended::Failed(text))) => panic!("\n{text}\n"),
+            Ok(Ok(TestResult::Failed(text))) => panic!("\n{text}\n"),
             Ok(Err(error)) => panic!("a seed could not be run: {error}"),
             Err(error) => panic!("the seeds could not be run: {error}"),
         }
     }
 
-    fn into_runs(self, names: Names, stored: Vec<StoredPlan>, seeds: Option<Seeds>) -> Runs {
+    fn into_runs(self, id: TestId, stored: Vec<StoredPlan>, seeds: Option<Seeds>) -> Runs {
         let monitor = Monitor::new(self.real_io);
         Runs {
             stored,
@@ -556,7 +556,7 @@ impl Test {
             limit: self.limit,
             shrink: self.shrink,
             tally: self.tally.clone(),
-            names,
+            id,
             machines: self.programs.machines(),
             scenario: self.into_scenario(monitor.clone()),
             monitor,
@@ -574,11 +574,11 @@ impl Test {
     where
         F: Future<Output = Result<(), TestError>> + Send + 'static,
     {
-        let names = Names::of(self.place);
+        let id = TestId::of(self.location);
         let seeds = Seeds::new(self.seeds.clone()).unwrap_or_else(|error| panic!("{error}"));
-        let runs = self.driven(drive).into_runs(names, Vec::new(), Some(seeds));
+        let runs = self.driven(drive).into_runs(id, Vec::new(), Some(seeds));
         let digests = relay_asked(runs.digest(), |separation| -> Result<Vec<_>, String> {
-            let runs = runs.each(separation)?;
+            let runs = runs.run_all(separation)?;
             Ok(runs.iter().map(|run| run.run.report.digest).collect())
         });
         match digests {
@@ -628,15 +628,16 @@ impl Test {
     #[track_caller]
     fn trace_seed(mut self, seed: u64) -> String {
         self.services.is_snapshot = true;
-        let (limit, shown, stable) = (self.limit, self.shown, self.stable.clone());
-        let command = Names::of(self.place).command(Some(seed));
+        let (limit, render_options, stable) =
+            (self.limit, self.render_options, self.stable.clone());
+        let command = TestId::of(self.location).command(Some(seed));
         let monitor = Monitor::new(self.real_io);
         let scenario = self.into_scenario(monitor);
         let model = match stable {
             Some(_) => SimulationModel::default(),
             None => exact_snapshot_model(&*scenario, seed),
         };
-        let run = relay_asked(digest(&*scenario, seed), |separation| {
+        let run = relay_asked(plan_digest(&*scenario, seed), |separation| {
             let watchdog = Watchdog::new(limit).with(separation).with_model(model);
             run_isolated(&*scenario, Source::Seed(seed), Keep::Trace, watchdog)
                 .map_err(|error| error.to_string())
@@ -644,7 +645,7 @@ impl Test {
         match run {
             Ok(Ok(planned)) if planned.run.report.outcome == Outcome::Passed => {
                 let Some(stable) = stable else {
-                    return render(&planned.run.trace, shown);
+                    return render(&planned.run.trace, render_options);
                 };
                 match stable.render(&planned.run.trace) {
                     Ok(text) if !text.is_empty() => text,
@@ -675,7 +676,7 @@ impl Test {
                 plan.episodes.extend(swarm.draw(plan.seed, &plan.topology));
             }
             if let Some(operations) = &operations {
-                plan.operations = operations.draw(plan);
+                plan.operations = operations.generate(plan);
             }
             if let Some(change) = &change {
                 change(plan);

@@ -8,7 +8,7 @@ use super::test::{CAPSULE_VARIABLE, SEED_VARIABLE};
 use crate::isolation::test_name;
 
 /// The names that identify a test.
-pub(super) struct Names {
+pub(super) struct TestId {
     /// The package, if cargo runs the test.
     package: Option<String>,
     /// The path of the test function, if a harness runs it.
@@ -17,13 +17,13 @@ pub(super) struct Names {
     source: &'static str,
 }
 
-impl Names {
-    /// Returns the names of the calling test, which is defined at `place`.
-    pub(super) fn of(place: &'static Location<'static>) -> Self {
+impl TestId {
+    /// Returns the names of the calling test, which is defined at `location`.
+    pub(super) fn of(location: &'static Location<'static>) -> Self {
         Self {
             package: variable("CARGO_PKG_NAME"),
             test: test_name(),
-            source: place.file(),
+            source: location.file(),
         }
     }
 
@@ -51,29 +51,29 @@ impl Names {
     /// Returns the name of the test function, sanitized for use in a file name.
     pub(super) fn file_stem(&self) -> String {
         let test = self.test.as_deref().unwrap_or("main");
-        plain(test.rsplit("::").next().unwrap_or(test))
+        sanitize(test.rsplit("::").next().unwrap_or(test))
     }
 
     /// Returns the directory of the source file.
-    pub(super) fn source_folder(&self) -> String {
-        let folder = Path::new(self.source).parent();
-        let folder = folder.map(|folder| folder.display().to_string());
-        folder
-            .filter(|folder| !folder.is_empty())
+    pub(super) fn source_directory(&self) -> String {
+        let directory = Path::new(self.source).parent();
+        let directory = directory.map(|directory| directory.display().to_string());
+        directory
+            .filter(|directory| !directory.is_empty())
             .unwrap_or_else(|| ".".to_owned())
     }
 }
 
 /// Sanitizes `name` for use in a file name.
-pub(super) fn plain(name: &str) -> String {
-    let plain = |c: char| {
+pub(super) fn sanitize(name: &str) -> String {
+    let sanitize = |c: char| {
         if c.is_alphanumeric() || "_-.".contains(c) {
             c
         } else {
             '-'
         }
     };
-    name.chars().map(plain).take(100).collect()
+    name.chars().map(sanitize).take(100).collect()
 }
 
 #[expect(

@@ -8,8 +8,8 @@ use std::time::Duration;
 use steadfast::Label;
 
 use super::call::{Client, ClientCall};
-use super::driver::{Driver, perform};
-use super::generate::Mix;
+use super::driver::{Driver, run};
+use super::generate::OperationMix;
 use super::tally::Tally;
 use super::{HISTORY, call};
 use crate::check::linearizability::{Linearizable, Model};
@@ -25,10 +25,11 @@ const OPERATIONS: u32 = 200;
 
 pub(super) type Connect<S> =
     Box<dyn Fn(Client) -> BoxFuture<'static, Result<Arc<S>, TestError>> + Send + Sync>;
-pub(super) type Perform<S> =
+pub(super) type RunOperation<S> =
     Box<dyn Fn(Arc<S>, ClientCall) -> BoxFuture<'static, Result<Value, TestError>> + Send + Sync>;
 type Check = Box<dyn FnOnce(ScenarioBuilder) -> ScenarioBuilder>;
-pub(super) type Means = dyn Fn(&str, Option<&Label>, &Value) -> Result<(), String> + Send + Sync;
+pub(super) type ValidateCall =
+    dyn Fn(&str, Option<&Label>, &Value) -> Result<(), String> + Send + Sync;
 
 /// A workload of clients that send random operations to the system under test. The history
 /// is recorded and checked for *linearizability* against a [model](Model): some sequential
@@ -72,10 +73,10 @@ pub(super) type Means = dyn Fn(&str, Option<&Label>, &Value) -> Result<(), Strin
 /// [`reuse_connections`](Self::reuse_connections).
 #[must_use = "pass the clients to `Test::run_clients` or `Test::clients`"]
 pub struct Clients<S> {
-    means: Arc<Means>,
+    validate: Arc<ValidateCall>,
     check: Check,
     connect: Connect<S>,
-    operations: BTreeMap<&'static str, Perform<S>>,
+    operations: BTreeMap<&'static str, RunOperation<S>>,
     keys: Option<Vec<Label>>,
     clients: Option<u16>,
     count: u32,
@@ -91,20 +92,20 @@ impl<S: Send + Sync + 'static> Clients<S> {
         M: Model<Call: Send, Answer: Send> + Clone + Send + Sync + 'static,
         F: Future<Output = Result<S, TestError>> + Send + 'static,
     {
-        let judge = model.clone();
+        let checked = model.clone();
         Self {
-            means: Arc::new(move |op, key, value| {
+            validate: Arc::new(move |op, key, value| {
                 let process = &Label::from("c1");
-                let said = Invocation {
+                let invocation = Invocation {
                     process,
                     op,
                     key,
                     value,
                 };
-                model.call(said).map(drop)
+                model.call(invocation).map(drop)
             }),
             check: Box::new(move |scenario| {
-                scenario.checker(move || Linearizable::new(HISTORY, judge.clone()))
+                scenario.checker(move || Linearizable::new(HISTORY, checked.clone()))
             }),
             connect: Box::new(move |client| {
                 let connecting = connect(client);
@@ -136,14 +137,14 @@ impl<S: Send + Sync + 'static> Clients<S> {
         A: Into<Value>,
     {
         let key = Label::from("x");
-        if let Err(error) = argument(&*self.means, name, Some(&key), 1, &Value::Null) {
+        if let Err(error) = argument(&*self.validate, name, Some(&key), 1, &Value::Null) {
             panic!("invalid client operation {name:?}: {error}");
         }
-        let perform = move |session, call| -> BoxFuture<'static, _> {
-            let answer = perform(session, call);
-            Box::pin(async move { answer.await.map(Into::into) })
+        let boxed = move |connection, call| -> BoxFuture<'static, _> {
+            let response = perform(connection, call);
+            Box::pin(async move { response.await.map(Into::into) })
         };
-        self.operations.insert(name, Box::new(perform));
+        self.operations.insert(name, Box::new(boxed));
         self
     }
 
@@ -189,12 +190,13 @@ impl<S: Send + Sync + 'static> Clients<S> {
 
     /// Erases the connection type.
     #[track_caller]
-    pub(in crate::testing) fn declared(self, nodes: u32) -> Declared {
+    pub(in crate::testing) fn build(self, nodes: u32) -> ClientWorkload {
         assert!(
             !self.operations.is_empty(),
             "the clients have no operations: add one with `.operation(…)`"
         );
-        let needs_key = |name: &&str| argument(&*self.means, name, None, 1, &Value::Null).is_err();
+        let needs_key =
+            |name: &&str| argument(&*self.validate, name, None, 1, &Value::Null).is_err();
         let keys = self.keys.unwrap_or_else(|| {
             let keyed = self.operations.keys().any(needs_key);
             let keys: &[&str] = if keyed { &["x", "y"] } else { &[] };
@@ -204,7 +206,7 @@ impl<S: Send + Sync + 'static> Clients<S> {
             .clients
             .unwrap_or_else(|| nodes.clamp(3, 1_000) as u16)
             .max(1);
-        let mix = Mix {
+        let mix = OperationMix {
             operations: self.operations.keys().copied().collect(),
             keys,
             clients: u32::from(clients),
@@ -212,7 +214,7 @@ impl<S: Send + Sync + 'static> Clients<S> {
         };
         let tally = Tally::new().map(Arc::new);
         let driver = Arc::new(Driver {
-            means: self.means,
+            validate: self.validate,
             connect: self.connect,
             operations: self.operations,
             clients,
@@ -220,21 +222,21 @@ impl<S: Send + Sync + 'static> Clients<S> {
             reuses_connections: self.reuses_connections,
             tally: tally.clone(),
         });
-        Declared {
+        ClientWorkload {
             mix,
             check: self.check,
-            perform: Box::new(move |world| Box::pin(perform(driver.clone(), world))),
+            run: Box::new(move |world| Box::pin(run(driver.clone(), world))),
             tally,
         }
     }
 }
 
 /// Type-erased clients, as used by a test.
-pub(in crate::testing) struct Declared {
-    pub(in crate::testing) mix: Mix,
+pub(in crate::testing) struct ClientWorkload {
+    pub(in crate::testing) mix: OperationMix,
     /// Adds the checker for the clients' history.
     pub(in crate::testing) check: Check,
-    pub(in crate::testing) perform:
+    pub(in crate::testing) run:
         Box<dyn Fn(World) -> BoxFuture<'static, Result<(), TestError>> + Send + Sync>,
     pub(in crate::testing) tally: Option<Arc<Tally>>,
 }
@@ -242,7 +244,7 @@ pub(in crate::testing) struct Declared {
 /// Returns the argument to record for an invocation: the first candidate that the model
 /// accepts out of the number, an (old, new) pair, and null.
 pub(super) fn argument(
-    means: &Means,
+    validate: &ValidateCall,
     op: &str,
     key: Option<&Label>,
     number: i64,
@@ -260,12 +262,12 @@ pub(super) fn argument(
         pair(Value::Int(0)),
         Value::Null,
     ];
-    let mut refused = String::new();
+    let mut last_error = String::new();
     for value in candidates {
-        match means(op, key, &value) {
+        match validate(op, key, &value) {
             Ok(()) => return Ok(value),
-            Err(error) => refused = error,
+            Err(error) => last_error = error,
         }
     }
-    Err(refused)
+    Err(last_error)
 }

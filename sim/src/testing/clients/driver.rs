@@ -10,23 +10,23 @@ use steadfast::Label;
 use steadfast::runtime::{Incarnation, NodeId};
 
 use super::HISTORY;
-use super::builder::{Connect, Means, Perform, argument};
+use super::builder::{Connect, RunOperation, ValidateCall, argument};
 use super::call::{Client, ClientCall, NotDone, number_of};
 use super::generate::client_of;
-use super::tally::{Answered, Tally};
+use super::tally::{OperationCounts, Tally};
 use crate::history::{HistoryRecorder, RecordedCall, Value};
 use crate::plan::{Operation, SimulationModel};
 use crate::scenario::{BoxFuture, TestError};
 use crate::world::World;
 
 /// The maximum time that a client waits for its last response after the safety phase.
-const LAST_ANSWER_MAX: Duration = Duration::from_secs(4);
+const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The state shared by the clients of all runs.
 pub(super) struct Driver<S> {
-    pub(super) means: Arc<Means>,
+    pub(super) validate: Arc<ValidateCall>,
     pub(super) connect: Connect<S>,
-    pub(super) operations: BTreeMap<&'static str, Perform<S>>,
+    pub(super) operations: BTreeMap<&'static str, RunOperation<S>>,
     pub(super) clients: u16,
     pub(super) timeout: Duration,
     pub(super) reuses_connections: bool,
@@ -34,12 +34,12 @@ pub(super) struct Driver<S> {
 }
 
 /// Performs the plan's client operations.
-pub(super) async fn perform<S: Send + Sync + 'static>(
+pub(super) async fn run<S: Send + Sync + 'static>(
     driver: Arc<Driver<S>>,
     world: World,
 ) -> Result<(), TestError> {
-    let sessions = (0..driver.clients).map(|client| {
-        let session = Session {
+    let clients = (0..driver.clients).map(|client| {
+        let state = ClientState {
             driver: driver.clone(),
             world: world.clone(),
             history: HistoryRecorder::of_world(&world, HISTORY),
@@ -47,22 +47,22 @@ pub(super) async fn perform<S: Send + Sync + 'static>(
             number: client + 1,
             connected: None,
             seen: BTreeMap::new(),
-            answered: Answered::default(),
+            counts: OperationCounts::default(),
         };
-        session.perform()
+        state.run()
     });
-    let mut answered = Answered::default();
-    for one in all(sessions.collect()).await {
-        answered.add(one);
+    let mut counts = OperationCounts::default();
+    for client_counts in all(clients.collect()).await {
+        counts.add(client_counts);
     }
     if let Some(tally) = &driver.tally {
-        tally.add(&answered);
+        tally.add(&counts);
     }
     Ok(())
 }
 
 /// The state of one client.
-struct Session<S> {
+struct ClientState<S> {
     driver: Arc<Driver<S>>,
     world: World,
     history: HistoryRecorder,
@@ -72,37 +72,38 @@ struct Session<S> {
     connected: Option<(NodeId, Option<Incarnation>, Arc<S>)>,
     /// The last value observed for each key.
     seen: BTreeMap<Label, Value>,
-    answered: Answered,
+    counts: OperationCounts,
 }
 
-impl<S: Send + Sync + 'static> Session<S> {
-    async fn perform(mut self) -> Answered {
+impl<S: Send + Sync + 'static> ClientState<S> {
+    async fn run(mut self) -> OperationCounts {
         let plan = self.world.plan().clone();
         let driver = self.driver.clone();
         let number = self.number;
-        let ours = plan.operations.iter().filter(|operation| {
+        let own = plan.operations.iter().filter(|operation| {
             client_of(operation.value, driver.clients) + 1 == number
-                && driver.operations.contains_key(words(operation).0)
+                && driver.operations.contains_key(parse_action(operation).0)
         });
-        for operation in ours {
+        for operation in own {
             self.world.sleep_until(operation.at).await;
             // A client that has fallen behind skips its remaining operations.
             if self.world.time() >= plan.limits.safety {
                 break;
             }
-            self.ask(operation).await;
+            self.invoke(operation).await;
         }
-        self.answered
+        self.counts
     }
 
-    async fn ask(&mut self, operation: &Operation) {
+    async fn invoke(&mut self, operation: &Operation) {
         let driver = self.driver.clone();
-        let (op, key) = words(operation);
+        let (op, key) = parse_action(operation);
         let key = key.map(Label::from);
         let object = key.clone().unwrap_or_else(|| "".into());
         let number = i64::try_from(operation.value).unwrap_or(i64::MAX);
         let seen = self.seen.get(&object).cloned().unwrap_or_default();
-        let value = argument(&*driver.means, op, key.as_ref(), number, &seen).unwrap_or_default();
+        let value =
+            argument(&*driver.validate, op, key.as_ref(), number, &seen).unwrap_or_default();
         let call = ClientCall {
             key: key.clone(),
             number,
@@ -112,24 +113,24 @@ impl<S: Send + Sync + 'static> Session<S> {
         let recorded = self
             .history
             .invoke(self.name.clone(), op, key.as_deref(), value.clone());
-        self.answered.asked += 1;
-        let session = match self.session(operation.node).await {
-            Ok(session) => session,
+        self.counts.invoked += 1;
+        let connection = match self.connection(operation.node).await {
+            Ok(connection) => connection,
             Err(error) => return self.failed(recorded, &error.to_string()),
         };
         let limit = self.limit();
-        let answer = self
+        let response = self
             .world
-            .within(limit, (driver.operations[op])(session, call))
+            .within(limit, (driver.operations[op])(connection, call))
             .await;
-        match answer {
-            Some(Ok(answer)) if self.is_connected(operation.node) => {
-                let answer = number_of(&answer).map_or(answer, Value::Int);
-                self.answered.ok += 1;
-                if let Some(seen) = found(&value, &answer) {
+        match response {
+            Some(Ok(response)) if self.is_connected(operation.node) => {
+                let response = number_of(&response).map_or(response, Value::Int);
+                self.counts.ok += 1;
+                if let Some(seen) = inferred_value(&value, &response) {
                     self.seen.insert(object, seen);
                 }
-                recorded.ok(answer);
+                recorded.ok(response);
             }
             Some(Err(error)) if error.is::<NotDone>() => {
                 self.failed(recorded, &error.to_string());
@@ -141,12 +142,12 @@ impl<S: Send + Sync + 'static> Session<S> {
     }
 
     /// Returns the connection to a node, reconnecting if the node has restarted.
-    async fn session(&mut self, id: NodeId) -> Result<Arc<S>, TestError> {
+    async fn connection(&mut self, id: NodeId) -> Result<Arc<S>, TestError> {
         if !self.is_connected(id) {
             self.connected = None;
         }
-        if let Some((_, _, session)) = &self.connected {
-            return Ok(session.clone());
+        if let Some((_, _, connection)) = &self.connected {
+            return Ok(connection.clone());
         }
         let node = self.world.node(id).ok_or_else(|| format!("{id} is down"))?;
         let incarnation = self.world.incarnation(id);
@@ -159,11 +160,11 @@ impl<S: Send + Sync + 'static> Session<S> {
         };
         let limit = self.limit();
         let connecting = (self.driver.connect)(client);
-        let session = self.world.within(limit, connecting).await;
-        let session =
-            session.ok_or_else(|| format!("no connection to {id} within {limit:?}"))??;
-        self.connected = Some((id, incarnation, session.clone()));
-        Ok(session)
+        let connection = self.world.within(limit, connecting).await;
+        let connection =
+            connection.ok_or_else(|| format!("no connection to {id} within {limit:?}"))??;
+        self.connected = Some((id, incarnation, connection.clone()));
+        Ok(connection)
     }
 
     fn is_connected(&self, id: NodeId) -> bool {
@@ -174,19 +175,19 @@ impl<S: Send + Sync + 'static> Session<S> {
     }
 
     fn limit(&self) -> Duration {
-        let end = self.world.plan().limits.safety + LAST_ANSWER_MAX;
+        let end = self.world.plan().limits.safety + LAST_RESPONSE_TIMEOUT;
         self.driver
             .timeout
             .min(end.saturating_sub(self.world.time()))
     }
 
     fn failed(&mut self, call: RecordedCall, error: &str) {
-        self.answered.error = Some(error.to_owned());
+        self.counts.error = Some(error.to_owned());
         call.failed_with(error);
     }
 
     fn unknown(&mut self, call: RecordedCall, error: &str) {
-        self.answered.error = Some(error.to_owned());
+        self.counts.error = Some(error.to_owned());
         call.unknown_with(error);
         let model = self.world.shared().lock().model;
         if !self.driver.reuses_connections && model >= SimulationModel::V2 {
@@ -196,7 +197,7 @@ impl<S: Send + Sync + 'static> Session<S> {
 }
 
 /// Splits an operation's action into its name and key.
-fn words(operation: &Operation) -> (&str, Option<&str>) {
+fn parse_action(operation: &Operation) -> (&str, Option<&str>) {
     match operation.action.split_once(' ') {
         Some((op, key)) => (op, Some(key)),
         None => (&operation.action, None),
@@ -204,14 +205,14 @@ fn words(operation: &Operation) -> (&str, Option<&str>) {
 }
 
 /// Returns the value after an operation, as far as its client can infer it.
-fn found(asked: &Value, answer: &Value) -> Option<Value> {
-    match (asked, answer) {
+fn inferred_value(argument: &Value, response: &Value) -> Option<Value> {
+    match (argument, response) {
         // A failed swap, or a lock held by another client.
         (_, Value::Bool(false)) => None,
-        (Value::List(_), _) => asked.pair().map(|(_, new)| new.clone()),
-        (Value::Null, answer) => Some(answer.clone()),
+        (Value::List(_), _) => argument.pair().map(|(_, new)| new.clone()),
+        (Value::Null, response) => Some(response.clone()),
         (written, Value::Null | Value::Bool(_)) => Some(written.clone()),
-        (_, answer) => Some(answer.clone()),
+        (_, response) => Some(response.clone()),
     }
 }
 
@@ -260,10 +261,10 @@ pub(in crate::testing) async fn both(
             (&mut first, &mut first_ended),
             (&mut second, &mut second_ended),
         ] {
-            if !*ended && let Poll::Ready(answer) = future.as_mut().poll(context) {
+            if !*ended && let Poll::Ready(response) = future.as_mut().poll(context) {
                 *ended = true;
-                if answer.is_err() {
-                    return Poll::Ready(answer);
+                if response.is_err() {
+                    return Poll::Ready(response);
                 }
             }
         }

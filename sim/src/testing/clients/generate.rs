@@ -15,7 +15,7 @@ const BURST_MAX: Duration = Duration::from_millis(20);
 const BURST_SIZE: u32 = 2;
 
 /// The parameters from which operations are generated.
-pub(in crate::testing) struct Mix {
+pub(in crate::testing) struct OperationMix {
     pub(super) operations: Vec<&'static str>,
     /// Empty for a single object without a key.
     pub(super) keys: Vec<Label>,
@@ -34,31 +34,31 @@ pub(super) const fn client_of(number: u64, clients: u16) -> u16 {
     (number % clients as u64) as u16
 }
 
-impl Mix {
+impl OperationMix {
     /// Generates the operations for the plan's seed, nodes and limits, in ascending order
     /// of time. Operations that do not overlap expose few bugs, so they come in bursts,
     /// mostly on one key.
-    pub(in crate::testing) fn draw(&self, plan: &Plan) -> Vec<Operation> {
+    pub(in crate::testing) fn generate(&self, plan: &Plan) -> Vec<Operation> {
         let (key, nodes) = (Key::new(plan.seed, "clients"), plan.topology.nodes);
         // Leave time for the last operations to complete.
         let window = plan.limits.safety.mul_f64(0.8);
-        let mut done = vec![0_u64; self.clients as usize];
+        let mut issued = vec![0_u64; self.clients as usize];
         let mut operations: Vec<_> = (0..self.count)
             .map(|index| {
                 let burst = key
                     .with_text("burst")
                     .with(u64::from(index / self.clients.saturating_mul(BURST_SIZE)));
-                let one = key.with_text("operation").with(u64::from(index));
-                let client = one.with_text("client").below(u64::from(self.clients)) as u32;
-                done[client as usize] += 1;
-                let number = done[client as usize] * u64::from(self.clients) + u64::from(client);
+                let operation = key.with_text("operation").with(u64::from(index));
+                let client = operation.with_text("client").below(u64::from(self.clients)) as u32;
+                issued[client as usize] += 1;
+                let number = issued[client as usize] * u64::from(self.clients) + u64::from(client);
                 let start = window.mul_f64(burst.unit());
                 // Squaring keeps most operations close to the start of the burst.
-                let late = BURST_MAX.mul_f64(one.with_text("late").unit().powi(2));
+                let delay = BURST_MAX.mul_f64(operation.with_text("late").unit().powi(2));
                 Operation {
-                    at: start + late,
+                    at: start + delay,
                     node: node_of(client, nodes.max(1)),
-                    action: self.action(key, burst, one),
+                    action: self.action(key, burst, operation),
                     value: number,
                 }
             })
@@ -67,19 +67,19 @@ impl Mix {
         operations
     }
 
-    fn action(&self, key: Key, burst: Key, one: Key) -> Label {
+    fn action(&self, key: Key, burst: Key, operation: Key) -> Label {
         // Vary the operation mix from run to run.
         let weight = |name: &str| 1 + key.with_text("weight").with_text(name).below(4);
         let total = self.operations.iter().map(|name| weight(name)).sum();
-        let mut left = one.with_text("name").below(total);
+        let mut remaining = operation.with_text("name").below(total);
         let name = self.operations.iter().find(|name| {
-            let found = left < weight(name);
-            left = left.saturating_sub(weight(name));
+            let found = remaining < weight(name);
+            remaining = remaining.saturating_sub(weight(name));
             found
         });
         let name = name.copied().unwrap_or_default();
-        let from = if one.with_text("elsewhere").chance(0.2) {
-            one
+        let from = if operation.with_text("elsewhere").chance(0.2) {
+            operation
         } else {
             burst
         };

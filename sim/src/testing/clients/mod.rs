@@ -8,12 +8,12 @@ mod tally;
 #[cfg(test)]
 mod tests;
 
+pub(super) use builder::ClientWorkload;
 pub use builder::Clients;
-pub(super) use builder::Declared;
 pub use call::{Client, ClientCall, NotDone};
 pub(super) use driver::both;
-pub(super) use generate::Mix;
-pub(super) use tally::{Answered, Tally};
+pub(super) use generate::OperationMix;
+pub(super) use tally::{OperationCounts, Tally};
 
 /// The name of the clients' history and of its checker.
 const HISTORY: &str = "clients";

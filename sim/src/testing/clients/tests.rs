@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use super::{Answered, ClientCall, Clients, Mix, NotDone, Tally};
+use super::{ClientCall, Clients, NotDone, OperationCounts, OperationMix, Tally};
 use crate::check::linearizability::{Counter, Kv, Lock, Register};
 use crate::fault::{Episode, Fault, Target};
 use crate::history::Value;
@@ -31,7 +31,7 @@ async fn get(map: Arc<Handle>, call: ClientCall) -> Result<Option<String>, TestE
     Ok(map.0.lock().unwrap().get(call.key()).cloned())
 }
 
-fn of_a_map() -> Clients<Handle> {
+fn map_clients() -> Clients<Handle> {
     Clients::new(Kv, |client| async move {
         Ok(Handle(client.world().shared_state()))
     })
@@ -45,46 +45,46 @@ fn failure(run: impl FnOnce()) -> String {
 }
 
 #[test]
-fn operations_are_drawn_from_the_seed_and_overlap() {
-    let mix = Mix {
+fn operations_depend_on_the_seed_and_overlap() {
+    let mix = OperationMix {
         operations: vec!["get", "put"],
         keys: vec!["x".into(), "y".into()],
         clients: 5,
         count: 100,
     };
     let plan = |seed| Plan::new("drawn", seed, 3);
-    let drawn = mix.draw(&plan(1));
-    assert_eq!(drawn, mix.draw(&plan(1)));
-    assert_ne!(drawn, mix.draw(&plan(2)));
-    assert_eq!(drawn.len(), 100);
-    assert!(drawn.is_sorted_by_key(|operation| operation.at));
-    let mut numbers: Vec<_> = drawn.iter().map(|operation| operation.value).collect();
+    let operations = mix.generate(&plan(1));
+    assert_eq!(operations, mix.generate(&plan(1)));
+    assert_ne!(operations, mix.generate(&plan(2)));
+    assert_eq!(operations.len(), 100);
+    assert!(operations.is_sorted_by_key(|operation| operation.at));
+    let mut numbers: Vec<_> = operations.iter().map(|operation| operation.value).collect();
     numbers.sort_unstable();
     numbers.dedup();
     assert_eq!(numbers.len(), 100, "each operation has a number of its own");
-    let close = drawn
+    let close = operations
         .windows(2)
         .filter(|pair| pair[1].at - pair[0].at < Duration::from_millis(5));
-    assert!(close.count() > 30, "{drawn:?}");
+    assert!(close.count() > 30, "{operations:?}");
 }
 
 #[test]
-fn answers_that_fit_together_pass_and_others_show_their_contradiction() {
-    let fair = of_a_map().operation("put", put).operation("get", get);
-    test("fair").seeds(0..5).run_clients(fair);
-    let forgetful = of_a_map()
+fn only_linearizable_histories_pass() {
+    let correct = map_clients().operation("put", put).operation("get", get);
+    test("fair").seeds(0..5).run_clients(correct);
+    let lossy = map_clients()
         .operation("put", put)
         .operation("get", |map, call| async move {
             let found = get(map, call.clone()).await?;
             // Some reads miss existing values.
             Ok(found.filter(|_| call.number() % 5 > 0))
         });
-    let text = failure(|| test("forgetful").seeds(0..5).run_clients(forgetful));
+    let text = failure(|| test("forgetful").seeds(0..5).run_clients(lossy));
     assert!(text.contains("clients: linearizable"), "{text}");
 }
 
 #[test]
-fn every_model_has_operations_that_mean_something() {
+fn every_model_accepts_its_generated_operations() {
     let slot = || {
         Clients::new(Register, |client| async move {
             Ok(client.world().shared_state::<Slot>())
@@ -139,36 +139,38 @@ fn every_model_has_operations_that_mean_something() {
 }
 
 #[test]
-fn errors_and_silence_leave_open_what_happened_unless_they_say_otherwise() {
+fn errors_and_timeouts_are_indeterminate_except_not_done() {
     // Half of the writes are applied but unconfirmed; the history must remain linearizable.
-    let unsure = of_a_map()
-        .operation("get", get)
-        .operation("put", |map, call| async move {
-            let number = call.number();
-            if number % 3 == 0 {
-                return Err(NotDone::new("refused").into());
-            }
-            put(map, call).await?;
-            match number % 4 {
-                0 => Err("the connection broke")?,
-                1 => std::future::pending().await,
-                _ => Ok(()),
-            }
-        });
-    test("unsure").seeds(0..5).run_clients(unsure);
+    let indeterminate =
+        map_clients()
+            .operation("get", get)
+            .operation("put", |map, call| async move {
+                let number = call.number();
+                if number % 3 == 0 {
+                    return Err(NotDone::new("refused").into());
+                }
+                put(map, call).await?;
+                match number % 4 {
+                    0 => Err("the connection broke")?,
+                    1 => std::future::pending().await,
+                    _ => Ok(()),
+                }
+            });
+    test("unsure").seeds(0..5).run_clients(indeterminate);
     // A rejected write that was applied anyway is a violation.
-    let liar = of_a_map()
-        .operation("get", get)
-        .operation("put", |map, call| async move {
-            put(map, call).await?;
-            Err::<(), TestError>(NotDone::new("refused").into())
-        });
-    let text = failure(|| test("liar").seeds(0..5).run_clients(liar));
+    let misreporting =
+        map_clients()
+            .operation("get", get)
+            .operation("put", |map, call| async move {
+                put(map, call).await?;
+                Err::<(), TestError>(NotDone::new("refused").into())
+            });
+    let text = failure(|| test("liar").seeds(0..5).run_clients(misreporting));
     assert!(text.contains("clients: linearizable"), "{text}");
 }
 
 #[test]
-fn clients_connect_again_after_a_crash_of_their_node() {
+fn clients_reconnect_after_their_node_crashes() {
     let time = Duration::from_secs(2)..Duration::from_secs(4);
     let crash = Episode::during(
         Fault::Crash { wipe_disk: false },
@@ -177,14 +179,14 @@ fn clients_connect_again_after_a_crash_of_their_node() {
     );
     let trace = test("crash")
         .faults(move |_| vec![crash.clone()])
-        .clients(of_a_map().operation("put", put).operation("get", get))
+        .clients(map_clients().operation("put", put).operation("get", get))
         .event_log(3);
     assert!(trace.contains(r#""error":"n2 is down""#), "{trace}");
     let after = trace.split("incarnation 2").nth(1).unwrap();
-    let answers = after
+    let responses = after
         .lines()
         .filter(|line| line.contains(r#""process":"c2","type":"ok""#));
-    assert!(answers.count() > 3, "{trace}");
+    assert!(responses.count() > 3, "{trace}");
 }
 
 #[test]
@@ -223,26 +225,26 @@ fn client_does_not_read_the_late_response_to_an_operation_that_timed_out() {
 }
 
 #[test]
-fn an_operation_that_the_model_does_not_know_is_refused_at_once() {
-    let text = failure(|| drop(of_a_map().operation("gte", get)));
+fn unknown_operation_is_rejected_immediately() {
+    let text = failure(|| drop(map_clients().operation("gte", get)));
     assert!(
         text.contains(r#"unknown operation "gte": expected get, put, append, delete or cas"#),
         "{text}"
     );
-    let text = failure(|| test("idle").run_clients(of_a_map()));
+    let text = failure(|| test("idle").run_clients(map_clients()));
     assert!(text.contains("have no operations"), "{text}");
 }
 
 #[test]
-fn what_all_runs_were_told_is_added_up() {
+fn tally_sums_the_counts_of_all_runs() {
     let tally = Tally::new().unwrap();
-    let run = |asked, ok, error: Option<&str>| Answered {
-        asked,
+    let run = |invoked, ok, error: Option<&str>| OperationCounts {
+        invoked,
         ok,
         error: error.map(str::to_owned),
     };
     tally.add(&run(3, 2, Some("no route\nto n2")));
     tally.add(&run(4, 4, None));
-    assert_eq!(tally.sums(), run(7, 6, Some("no route to n2")));
+    assert_eq!(tally.totals(), run(7, 6, Some("no route to n2")));
     assert_eq!(Value::from(Some("a")), Value::from("a"));
 }

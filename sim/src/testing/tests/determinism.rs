@@ -20,11 +20,11 @@ use crate::testing::test;
 /// The name of a source of nondeterminism, and a function that samples it.
 type Kind = (&'static str, fn() -> String);
 
-/// Runs a test whose nodes record the result of `ask`, and returns its failure message, if
+/// Runs a test whose nodes record the result of `observe`, and returns its failure message, if
 /// any.
-fn twice(ask: fn() -> String) -> Option<String> {
+fn divergence(observe: fn() -> String) -> Option<String> {
     let boot = move |node: Node<SimRuntime>| async move {
-        node.runtime().note(format!("found {}", ask()));
+        node.runtime().note(format!("found {}", observe()));
         Ok(())
     };
     let run = AssertUnwindSafe(|| {
@@ -41,7 +41,7 @@ fn twice(ask: fn() -> String) -> Option<String> {
 }
 
 #[test]
-fn what_differs_between_processes_is_caught_and_named() {
+fn nondeterminism_is_detected_and_located() {
     let kinds: [Kind; 6] = [
         ("the process id", || process::id().to_string()),
         ("an address", || {
@@ -49,7 +49,7 @@ fn what_differs_between_processes_is_caught_and_named() {
             format!("{:p}", &raw const *value)
         }),
         ("the address of a function", || {
-            format!("{:p}", twice as *const ())
+            format!("{:p}", divergence as *const ())
         }),
         ("the environment", || format!("{:?}", env::var("HOME"))),
         ("a file", || fs::read_to_string("/proc/self/stat").unwrap()),
@@ -60,8 +60,8 @@ fn what_differs_between_processes_is_caught_and_named() {
             format!("{bytes:?}")
         }),
     ];
-    for (kind, ask) in kinds {
-        let text = twice(ask).unwrap_or_else(|| panic!("{kind} is not caught"));
+    for (kind, observe) in kinds {
+        let text = divergence(observe).unwrap_or_else(|| panic!("{kind} is not caught"));
         assert!(
             text.starts_with("twice seed 0: not deterministic"),
             "{kind}: {text}"
@@ -72,8 +72,8 @@ fn what_differs_between_processes_is_caught_and_named() {
 }
 
 #[test]
-fn a_thread_is_refused_with_its_reason() {
-    let text = twice(|| thread::spawn(|| "x".to_owned()).join().unwrap()).unwrap();
+fn thread_spawn_is_rejected_with_the_reason() {
+    let text = divergence(|| thread::spawn(|| "x".to_owned()).join().unwrap()).unwrap();
     assert!(
         text.contains("the code spawns a thread, which the simulator does not support"),
         "{text}"
@@ -81,7 +81,7 @@ fn a_thread_is_refused_with_its_reason() {
 }
 
 #[test]
-fn what_the_simulator_decides_is_the_same_in_every_process() {
+fn simulated_sources_are_deterministic_across_processes() {
     static CALLS: AtomicU64 = AtomicU64::new(0);
     let kinds: [Kind; 8] = [
         ("the order of a hash map", || {
@@ -107,7 +107,7 @@ fn what_the_simulator_decides_is_the_same_in_every_process() {
             format!("{:?}", drawn.collect::<Vec<_>>())
         }),
     ];
-    for (kind, ask) in kinds {
-        assert_eq!(twice(ask), None, "{kind}");
+    for (kind, observe) in kinds {
+        assert_eq!(divergence(observe), None, "{kind}");
     }
 }

@@ -14,8 +14,8 @@ use crate::outcome::Outcome;
 use crate::plan::Plan;
 use crate::report::LINES_MAX;
 use crate::run_report::{EpisodeReport, RunReport};
-use crate::testing::clients::Answered;
-use crate::testing::failure_directory::{FailureFolder, target_directory};
+use crate::testing::clients::OperationCounts;
+use crate::testing::failure_directory::{FailureDirectory, target_directory};
 use crate::testing::stored_plan;
 use crate::testing::summary::Summary;
 use crate::testing::{Test, test};
@@ -64,7 +64,7 @@ fn after<'a>(text: &'a str, start: &str) -> &'a str {
 }
 
 #[test]
-fn a_failure_is_made_smaller_and_comes_again_from_its_capsule() {
+fn failure_is_shrunk_and_replays_from_its_capsule() {
     let text = failure(fragile(1));
     assert!(text.starts_with("fragile seed 4: violated"), "{text}");
     assert!(text.contains("faults: 1 planned, 1 effective"), "{text}");
@@ -102,15 +102,15 @@ fn a_failure_is_made_smaller_and_comes_again_from_its_capsule() {
 }
 
 #[test]
-fn the_number_of_jobs_changes_nothing() {
-    let told = |jobs| failure(fragile(jobs).shrink(Duration::ZERO));
-    let alone = told(1);
-    assert_eq!(alone, told(3));
+fn report_is_independent_of_the_number_of_jobs() {
+    let report = |jobs| failure(fragile(jobs).shrink(Duration::ZERO));
+    let alone = report(1);
+    assert_eq!(alone, report(3));
     assert!(alone.starts_with("fragile seed 4: violated"), "{alone}");
 }
 
 #[test]
-fn a_target_directory_is_found_that_cargo_has_not_made() {
+fn target_directory_is_found_without_a_cache_tag() {
     let target = tempfile::tempdir().unwrap();
     fs::write(target.path().join(".rustc_info.json"), "{}").unwrap();
     let found = target_directory(&target.path().join("debug/deps/suite"));
@@ -118,19 +118,22 @@ fn a_target_directory_is_found_that_cargo_has_not_made() {
 }
 
 #[test]
-fn files_of_failures_overwrite_nothing_and_do_not_pile_up() {
+fn failure_files_overwrite_nothing_and_are_bounded() {
     let target = tempfile::tempdir().unwrap();
-    let open = || FailureFolder::below(target.path(), "suite-works");
-    let folder = open().unwrap();
-    let files = folder.files("seed-1", "a capsule").unwrap();
+    let open = || FailureDirectory::open_in(target.path(), "suite-works");
+    let directory = open().unwrap();
+    let files = directory.files("seed-1", "a capsule").unwrap();
     let path = files.capsule();
-    assert_eq!(folder.files("seed-1", "a capsule").unwrap().capsule(), path);
+    assert_eq!(
+        directory.files("seed-1", "a capsule").unwrap().capsule(),
+        path
+    );
     // A manually edited file is not overwritten.
     fs::write(&path, "edited").unwrap();
-    let other = folder.files("seed-1", "a capsule").unwrap().capsule();
+    let other = directory.files("seed-1", "a capsule").unwrap().capsule();
     assert_eq!(other.file_name().unwrap(), "seed-1-2.json");
     assert_eq!(fs::read(&path).unwrap(), b"edited");
-    let count = |folder: &Path| fs::read_dir(folder).unwrap().count();
+    let count = |directory: &Path| fs::read_dir(directory).unwrap().count();
     for number in 0..100 {
         let files = open()
             .unwrap()
@@ -140,14 +143,14 @@ fn files_of_failures_overwrite_nothing_and_do_not_pile_up() {
     }
     assert!(count(path.parent().unwrap()) <= 30);
     for number in 0..110 {
-        FailureFolder::below(target.path(), &format!("test-{number}")).unwrap();
+        FailureDirectory::open_in(target.path(), &format!("test-{number}")).unwrap();
     }
     assert!(count(&target.path().join("steadfast-failures")) <= 102);
     // A folder that Steadfast did not create is not modified.
     let foreign = tempfile::tempdir().unwrap();
     fs::create_dir(foreign.path().join("steadfast-failures")).unwrap();
     fs::write(foreign.path().join("steadfast-failures/thesis.txt"), "").unwrap();
-    let error = FailureFolder::below(foreign.path(), "suite")
+    let error = FailureDirectory::open_in(foreign.path(), "suite")
         .map(drop)
         .unwrap_err();
     assert!(
@@ -157,7 +160,7 @@ fn files_of_failures_overwrite_nothing_and_do_not_pile_up() {
 }
 
 #[test]
-fn a_stored_run_that_cannot_be_read_says_what_is_wrong() {
+fn invalid_stored_run_is_rejected_with_the_reason() {
     let plan = Plan::new("stored", 1, 3);
     let text = serde_json::to_string(&plan).unwrap();
     assert_eq!(
@@ -183,7 +186,7 @@ fn a_stored_run_that_cannot_be_read_says_what_is_wrong() {
 }
 
 #[test]
-fn a_test_that_has_tested_nothing_says_so() {
+fn test_without_effective_faults_or_successful_operations_warns() {
     let run = |effective| {
         let mut report = RunReport::lost(Outcome::Passed);
         report.messages = 7;
@@ -198,23 +201,23 @@ fn a_test_that_has_tested_nothing_says_so() {
     };
     let mut summary = Summary::new("calm", Separation::Process);
     summary.add(&run(false));
-    summary.answered = Answered {
-        asked: 5,
+    summary.counts = OperationCounts {
+        invoked: 5,
         ok: 0,
         error: Some("no route".to_owned()),
     };
-    let doubts = summary.doubts();
+    let coverage_warnings = summary.coverage_warnings();
     assert!(
-        doubts[0].contains("none of its 1 planned faults"),
-        "{doubts:?}"
+        coverage_warnings[0].contains("none of its 1 planned faults"),
+        "{coverage_warnings:?}"
     );
     assert!(
-        doubts[1].contains("ever succeeded; the last error: no route"),
-        "{doubts:?}"
+        coverage_warnings[1].contains("ever succeeded; the last error: no route"),
+        "{coverage_warnings:?}"
     );
     summary.add(&run(true));
-    summary.answered.ok = 1;
-    assert_eq!(summary.doubts(), Vec::<String>::new());
+    summary.counts.ok = 1;
+    assert_eq!(summary.coverage_warnings(), Vec::<String>::new());
     assert_eq!(
         summary.to_string(),
         "calm: 2 runs passed, 14 messages, 1 of 2 faults effective (1 drop), 1 of 5 client \

@@ -36,7 +36,7 @@ pub(super) fn failure(run: impl FnOnce()) -> String {
 }
 
 #[test]
-fn a_test_that_holds_passes() {
+fn correct_test_passes() {
     test("holds").nodes(2).seeds(0..5).run(|world| async move {
         world.sleep(Duration::from_secs(1)).await;
         assert!(world.is_up(NodeId(2)));
@@ -45,7 +45,7 @@ fn a_test_that_holds_passes() {
 }
 
 #[test]
-fn a_test_that_fails_names_its_seed_and_the_command() {
+fn failure_names_its_seed_and_the_command() {
     let text = failure(|| {
         test("fails").seeds(0..20).run(|world| async move {
             world.note("the story so far");
@@ -59,13 +59,13 @@ fn a_test_that_fails_names_its_seed_and_the_command() {
     assert!(text.contains("thirteen"), "{text}");
     assert!(text.contains("the story so far"), "{text}");
     assert!(text.lines().count() <= LINES_MAX);
-    let name = "testing::tests::a_test_that_fails_names_its_seed_and_the_command";
+    let name = "testing::tests::failure_names_its_seed_and_the_command";
     let command = format!("STEADFAST_SEED=13 cargo test -p steadfast-sim {name} -- --exact");
     assert_eq!(text.lines().last(), Some(command.as_str()), "{text}");
 }
 
 #[test]
-fn a_panic_of_the_test_is_its_failure() {
+fn panic_in_the_test_body_fails_the_test() {
     let text = failure(|| {
         test("panics").seeds(4..5).run(|world| async move {
             assert!(!world.is_up(NodeId(1)), "n1 is up");
@@ -79,7 +79,7 @@ fn a_panic_of_the_test_is_its_failure() {
 }
 
 #[test]
-fn a_hang_and_an_abort_are_failures_of_their_seed() {
+fn hang_and_abort_fail_their_seed() {
     let text = failure(|| {
         let hangs = test("hangs")
             .seeds(0..1)
@@ -103,7 +103,7 @@ fn a_hang_and_an_abort_are_failures_of_their_seed() {
 }
 
 #[test]
-fn a_trace_is_compared_with_the_one_that_is_kept() {
+fn trace_is_compared_with_its_snapshot() {
     let one_process = || {
         test("kept").nodes(1).boot(|node| async move {
             let spec = ProcessSpec::new("root");
@@ -122,7 +122,7 @@ fn a_trace_is_compared_with_the_one_that_is_kept() {
 }
 
 #[test]
-fn boot_faults_and_settle_take_part() {
+fn trace_includes_boot_faults_and_settling() {
     let crash = |seed| Episode {
         fault: Fault::Crash { wipe_disk: false },
         target: Target::Node(NodeId(1)),
@@ -154,7 +154,7 @@ fn boot_faults_and_settle_take_part() {
 }
 
 #[test]
-fn a_closure_that_has_not_ended_fails_and_names_the_limit() {
+fn unfinished_test_body_fails_and_names_the_limit() {
     let late = failure(|| {
         test("late").seeds(0..3).run(|world| async move {
             world.sleep(20 * SECOND).await;
@@ -162,8 +162,8 @@ fn a_closure_that_has_not_ended_fails_and_names_the_limit() {
         });
     });
     let hangs = failure(|| {
-        let story = test("hangs").duration(SECOND);
-        drop(story.trace(0, |_| std::future::pending()));
+        let log = test("hangs").duration(SECOND);
+        drop(log.trace(0, |_| std::future::pending()));
     });
     let limits = [("late seed 0", "10s", late), ("hangs seed 0", "1s", hangs)];
     for (name, limit, text) in limits {
@@ -182,7 +182,7 @@ fn a_closure_that_has_not_ended_fails_and_names_the_limit() {
 }
 
 #[test]
-fn a_stored_run_that_fails_no_more_has_the_time_of_its_test() {
+fn fixed_stored_run_gets_the_full_duration() {
     let mut plan = Plan::new("repaired", 0, 3);
     plan.limits.safety = Duration::from_millis(100);
     let stored = serde_json::to_string(&plan).unwrap();
@@ -201,7 +201,7 @@ fn a_stored_run_that_fails_no_more_has_the_time_of_its_test() {
 }
 
 #[test]
-fn what_a_closure_claims_at_the_very_end_counts() {
+fn error_at_the_time_limit_fails_the_test() {
     let at_the_end = |world: World| async move {
         world.sleep_until(world.plan().limits.safety).await;
         Err("claimed at the end")?
@@ -225,7 +225,7 @@ fn what_a_closure_claims_at_the_very_end_counts() {
 }
 
 #[test]
-fn a_closure_may_go_on_until_the_end_if_that_is_said() {
+fn endless_test_body_may_outlast_the_run() {
     let busy = test("busy").seeds(0..3).endless();
     busy.run(|world| async move {
         loop {
@@ -248,7 +248,7 @@ fn nodes_that_do_not_settle_fail_and_name_the_limit() {
 
 /// The context in which a panic occurs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Panics {
+enum PanicSite {
     /// A standalone, unmonitored process.
     Process,
     /// The same, when its node stops.
@@ -266,11 +266,11 @@ enum Panics {
     /// A task that returns its failure to a waiter.
     TaskAwaited,
     /// A task of the runtime whose handle is kept.
-    Bare,
+    RawTask,
     /// A runtime task whose handle is queried later.
-    BareAsked,
+    RawTaskQueried,
     /// A runtime task that is awaited.
-    BareAwaited,
+    RawTaskAwaited,
 }
 
 type Kept = Mutex<Vec<TaskHandle>>;
@@ -291,35 +291,35 @@ async fn fails_at_stop() {
     std::future::pending::<()>().await;
 }
 
-async fn serve(context: Context<SimRuntime>, how: Panics) -> Result<(), TestError> {
+async fn serve(context: Context<SimRuntime>, site: PanicSite) -> Result<(), TestError> {
     let (node, runtime) = (context.node().clone(), context.runtime().clone());
     let spec = || ProcessSpec::new("request");
-    match how {
-        Panics::Process => drop(node.start(spec(), |_| fails())?),
-        Panics::ProcessAtStop => drop(node.start(spec(), |_| fails_at_stop())?),
-        Panics::Monitored => drop(context.monitor(node.start(spec(), |_| fails())?)),
-        Panics::Linked => {
+    match site {
+        PanicSite::Process => drop(node.start(spec(), |_| fails())?),
+        PanicSite::ProcessAtStop => drop(node.start(spec(), |_| fails_at_stop())?),
+        PanicSite::Monitored => drop(context.monitor(node.start(spec(), |_| fails())?)),
+        PanicSite::Linked => {
             context.trap_exit(true);
             context.link(node.start(spec(), |_| fails())?);
         }
-        Panics::Awaited => drop(node.exited(node.start(spec(), |_| fails())?).await),
-        Panics::Child => drop(context.spawn_child(spec(), |_| fails())?),
-        Panics::Task | Panics::TaskAwaited => {
+        PanicSite::Awaited => drop(node.exited(node.start(spec(), |_| fails())?).await),
+        PanicSite::Child => drop(context.spawn_child(spec(), |_| fails())?),
+        PanicSite::Task | PanicSite::TaskAwaited => {
             let tasks = TaskSupervisor::start(&node, "tasks", TaskSupervisorOptions::default())?;
-            if how == Panics::Task {
+            if site == PanicSite::Task {
                 tasks.start_child(&context, "request", |_| fails())?;
             } else {
                 let task = tasks.spawn_async_nolink(&context, "request", |_| fails())?;
                 assert!(task.wait(SECOND).await.is_err());
             }
         }
-        Panics::Bare | Panics::BareAsked | Panics::BareAwaited => {
+        PanicSite::RawTask | PanicSite::RawTaskQueried | PanicSite::RawTaskAwaited => {
             let task = runtime.spawn("request".into(), fails());
-            if how == Panics::BareAwaited {
+            if site == PanicSite::RawTaskAwaited {
                 task.ended().await;
             }
             runtime.sleep(SECOND / 10).await;
-            if how == Panics::BareAsked {
+            if site == PanicSite::RawTaskQueried {
                 assert!(task.end().is_some());
             }
             runtime.shared_state::<Kept>().lock().unwrap().push(task);
@@ -330,10 +330,10 @@ async fn serve(context: Context<SimRuntime>, how: Panics) -> Result<(), TestErro
 }
 
 /// Runs a test with a concurrent panic and returns its failure message, if any.
-fn beside(how: Panics) -> Option<String> {
+fn run_with_panic(site: PanicSite) -> Option<String> {
     let boot = move |node: Node<SimRuntime>| async move {
         node.start(ProcessSpec::new("server"), move |context| async move {
-            serve(context, how).await.unwrap();
+            serve(context, site).await.unwrap();
         })?;
         Ok(())
     };
@@ -346,45 +346,45 @@ fn beside(how: Panics) -> Option<String> {
 }
 
 #[test]
-fn a_panic_that_nobody_learns_of_fails_the_test_with_its_place() {
-    let whose = [
-        (Panics::Process, "(request), a process that is neither"),
+fn unobserved_panic_fails_the_test_with_its_location() {
+    let expected = [
+        (PanicSite::Process, "(request), a process that is neither"),
         (
-            Panics::ProcessAtStop,
+            PanicSite::ProcessAtStop,
             "(request), a process that is neither",
         ),
-        (Panics::Bare, "(request), which was never joined"),
+        (PanicSite::RawTask, "(request), which was never joined"),
     ];
-    for (how, whose) in whose {
-        let text = beside(how).unwrap_or_else(|| panic!("{how:?} passes"));
+    for (site, expected) in expected {
+        let text = run_with_panic(site).unwrap_or_else(|| panic!("{site:?} passes"));
         assert!(
             text.starts_with("beside seed 0: panicked\n  on purpose\n  in "),
-            "{how:?}: {text}"
+            "{site:?}: {text}"
         );
-        for part in [whose, "\n  at sim/src/testing/tests/mod.rs:"] {
-            assert!(text.contains(part), "{how:?}: {part}: {text}");
+        for part in [expected, "\n  at sim/src/testing/tests/mod.rs:"] {
+            assert!(text.contains(part), "{site:?}: {part}: {text}");
         }
     }
 }
 
 #[test]
-fn a_panic_that_somebody_learns_of_is_theirs_to_judge() {
-    for how in [
-        Panics::Monitored,
-        Panics::Linked,
-        Panics::Awaited,
-        Panics::Child,
-        Panics::Task,
-        Panics::TaskAwaited,
-        Panics::BareAsked,
-        Panics::BareAwaited,
+fn observed_panic_does_not_fail_the_test() {
+    for site in [
+        PanicSite::Monitored,
+        PanicSite::Linked,
+        PanicSite::Awaited,
+        PanicSite::Child,
+        PanicSite::Task,
+        PanicSite::TaskAwaited,
+        PanicSite::RawTaskQueried,
+        PanicSite::RawTaskAwaited,
     ] {
-        assert_eq!(beside(how), None, "{how:?}");
+        assert_eq!(run_with_panic(site), None, "{site:?}");
     }
 }
 
 #[test]
-fn a_property_is_shrunk_to_its_smallest_case() {
+fn property_is_shrunk_to_its_smallest_case() {
     let config = Config {
         cases: 50,
         failure_persistence: None,
@@ -409,7 +409,7 @@ fn a_property_is_shrunk_to_its_smallest_case() {
 }
 
 #[test]
-fn a_test_that_does_something_else_in_another_process_stays_in_its_own() {
+fn test_whose_plan_depends_on_the_process_runs_in_its_own() {
     let own = process::id();
     for _ in 0..3 {
         test("drawn")
@@ -429,11 +429,11 @@ async fn app(node: Node) -> Result<(), SpawnError> {
 }
 
 #[test]
-fn an_application_runs_as_in_production() {
-    let story = test("app").nodes(2).app(app).event_log(0);
+fn application_starts_on_every_node() {
+    let log = test("app").nodes(2).app(app).event_log(0);
     for node in ["n1", "n2"] {
         let started = |line: &str| line.contains(node) && line.contains("root");
-        assert!(story.lines().any(started), "{story}");
+        assert!(log.lines().any(started), "{log}");
     }
 }
 
@@ -451,7 +451,7 @@ fn service(system: SystemBuilder) -> SystemBuilder {
 }
 
 #[test]
-fn whole_nodes_share_names_and_locks_and_start_again_after_a_crash() {
+fn systems_share_names_and_locks_and_restart_after_a_crash() {
     let crash = |seed| Episode {
         fault: Fault::Crash { wipe_disk: false },
         target: Target::Node(NodeId(2)),
@@ -485,7 +485,7 @@ fn whole_nodes_share_names_and_locks_and_start_again_after_a_crash() {
 }
 
 #[test]
-fn a_start_that_fails_fails_a_test_without_faults() {
+fn failed_start_fails_a_test_without_faults() {
     let text = failure(|| {
         let fails = |system: SystemBuilder| {
             let child = ChildSpec::worker("worker", |_| async {
