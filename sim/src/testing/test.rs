@@ -10,10 +10,10 @@ use std::time::Duration;
 use steadfast::SystemBuilder;
 use steadfast::process::Node;
 
-use super::clients::{ClientWorkload, Clients, OperationMix, Tally, both};
+use super::clients::{ClientWorkload, Clients, OperationMix, Tally};
 use super::determinism::first_difference;
 use super::failure::failure_text;
-use super::programs::Programs;
+use super::programs::{Programs, both};
 use super::runs::{Runs, TestResult, plan_digest};
 use super::services::{Boot, Services};
 use super::snapshot::exact_snapshot_model;
@@ -531,7 +531,7 @@ impl Test {
             match first_difference(&runs, digest) {
                 Ok(None) => {}
                 Ok(Some(text)) => panic!("\n{text}\n"),
-                Err(error) => panic!("the seeds could not be run check_determinism: {error}"),
+                Err(error) => panic!("the seeds could not be run twice: {error}"),
             }
         }
         match relay_asked(digest, |separation| runs.run(separation)) {
