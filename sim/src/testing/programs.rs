@@ -7,10 +7,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::try_join;
 use steadfast::runtime::Identity as _;
 use tokio::task::{AbortHandle, JoinHandle};
 
-use super::clients::both;
 use super::test::Test;
 use crate::runtime::tokio_support::{Interest, panic_is_seen, spawn};
 use crate::runtime::{RestartPolicy, SimRuntime, name_main_task, run_program};
@@ -121,6 +121,14 @@ impl Programs {
                 .unwrap_or_else(|| Box::pin(async { Ok(()) }))
         })
     }
+}
+
+/// Awaits both futures concurrently until both complete or one fails.
+pub(super) async fn both(
+    first: BoxFuture<'static, Result<(), TestError>>,
+    second: BoxFuture<'static, Result<(), TestError>>,
+) -> Result<(), TestError> {
+    try_join(first, second).await.map(drop)
 }
 
 /// Runs a client as a task on the workload's host.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use futures_util::future::maybe_done;
 use steadfast::Label;
 use steadfast::runtime::{Incarnation, NodeId};
 
@@ -16,7 +17,7 @@ use super::generate::client_of;
 use super::tally::{OperationCounts, Tally};
 use crate::history::{HistoryRecorder, RecordedCall, Value};
 use crate::plan::{Operation, SimulationModel};
-use crate::scenario::{BoxFuture, TestError};
+use crate::scenario::TestError;
 use crate::world::World;
 
 /// The maximum time that a client waits for its last response after the safety phase.
@@ -52,7 +53,7 @@ pub(super) async fn run<S: Send + Sync + 'static>(
         state.run()
     });
     let mut counts = OperationCounts::default();
-    for client_counts in all(clients.collect()).await {
+    for client_counts in poll_all(clients.collect()).await {
         counts.add(client_counts);
     }
     if let Some(tally) = &driver.tally {
@@ -216,63 +217,19 @@ fn inferred_value(argument: &Value, response: &Value) -> Option<Value> {
     }
 }
 
-/// Awaits all futures concurrently in one task and returns their outputs in order.
-pub(in crate::testing) async fn all<T>(futures: Vec<impl Future<Output = T> + Send>) -> Vec<T> {
-    enum Slot<F, T> {
-        Running(F),
-        Ended(T),
-    }
-    let mut slots: Vec<_> = futures
-        .into_iter()
-        .map(|future| Slot::Running(Box::pin(future)))
-        .collect();
+/// Awaits all futures and returns their outputs in order. Unlike `join_all`, it polls every
+/// future at each wake-up however many there are, which recorded traces depend on.
+async fn poll_all<T>(futures: Vec<impl Future<Output = T> + Send>) -> Vec<T> {
+    let pinned = futures.into_iter().map(|it| Box::pin(maybe_done(it)));
+    let mut futures: Vec<_> = pinned.collect();
     poll_fn(|context| {
-        let mut running = false;
-        for slot in &mut slots {
-            if let Slot::Running(future) = slot {
-                match future.as_mut().poll(context) {
-                    Poll::Ready(value) => *slot = Slot::Ended(value),
-                    Poll::Pending => running = true,
-                }
-            }
-        }
-        if running {
-            Poll::Pending
-        } else {
-            Poll::Ready(())
+        let polls = futures.iter_mut().map(|it| it.as_mut().poll(context));
+        match polls.filter(Poll::is_pending).count() {
+            0 => Poll::Ready(()),
+            _ => Poll::Pending,
         }
     })
     .await;
-    let ended = slots.into_iter().filter_map(|slot| match slot {
-        Slot::Ended(value) => Some(value),
-        Slot::Running(_) => None,
-    });
-    ended.collect()
-}
-
-/// Awaits both futures concurrently until both complete or one fails.
-pub(in crate::testing) async fn both(
-    mut first: BoxFuture<'static, Result<(), TestError>>,
-    mut second: BoxFuture<'static, Result<(), TestError>>,
-) -> Result<(), TestError> {
-    let (mut first_ended, mut second_ended) = (false, false);
-    poll_fn(|context| {
-        for (future, ended) in [
-            (&mut first, &mut first_ended),
-            (&mut second, &mut second_ended),
-        ] {
-            if !*ended && let Poll::Ready(response) = future.as_mut().poll(context) {
-                *ended = true;
-                if response.is_err() {
-                    return Poll::Ready(response);
-                }
-            }
-        }
-        if first_ended && second_ended {
-            Poll::Ready(Ok(()))
-        } else {
-            Poll::Pending
-        }
-    })
-    .await
+    let outputs = futures.iter_mut().map(|it| it.as_mut().take_output());
+    outputs.flatten().collect()
 }

@@ -11,7 +11,6 @@ mod tests;
 pub(super) use builder::ClientWorkload;
 pub use builder::Clients;
 pub use call::{Client, ClientCall, NotDone};
-pub(super) use driver::both;
 pub(super) use generate::OperationMix;
 pub(super) use tally::{OperationCounts, Tally};
 

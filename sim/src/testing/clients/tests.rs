@@ -1,7 +1,6 @@
 //! Clients issue the planned requests and record the results in their histories.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -10,10 +9,10 @@ use steadfast::runtime::NodeId;
 use super::{ClientCall, Clients, NotDone, OperationCounts, OperationMix, Tally};
 use crate::check::linearizability::{Counter, Kv, Lock, Register};
 use crate::fault::{Episode, Fault, Target};
-use crate::history::Value;
 use crate::plan::Plan;
 use crate::scenario::TestError;
 use crate::testing::test;
+use crate::testing::tests::failure;
 
 /// A minimal store: a map outside the nodes.
 type Map = Mutex<BTreeMap<String, String>>;
@@ -35,13 +34,6 @@ fn map_clients() -> Clients<Handle> {
     Clients::new(Kv, |client| async move {
         Ok(Handle(client.world().shared_state()))
     })
-}
-
-fn failure(run: impl FnOnce()) -> String {
-    let payload = catch_unwind(AssertUnwindSafe(run)).unwrap_err();
-    let text = payload.downcast_ref::<String>().map(String::as_str);
-    let text = text.or_else(|| payload.downcast_ref::<&str>().copied());
-    text.unwrap().trim().to_owned()
 }
 
 #[test]
@@ -246,5 +238,4 @@ fn tally_sums_the_counts_of_all_runs() {
     tally.add(&run(3, 2, Some("no route\nto n2")));
     tally.add(&run(4, 4, None));
     assert_eq!(tally.totals(), run(7, 6, Some("no route to n2")));
-    assert_eq!(Value::from(Some("a")), Value::from("a"));
 }

@@ -2,7 +2,6 @@
 //! what it observed.
 
 use std::fs;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::time::Duration;
 
@@ -40,7 +39,7 @@ fn fragile(jobs: usize) -> Test {
 }
 
 fn failure(test: Test) -> String {
-    let run = AssertUnwindSafe(|| {
+    super::failure(|| {
         test.run(|world| async move {
             world.sleep(Duration::from_millis(900)).await;
             let crashed = world.incarnation(NodeId(2)).is_some_and(|it| it.0 > 1);
@@ -50,9 +49,7 @@ fn failure(test: Test) -> String {
                 Ok(())
             }
         });
-    });
-    let payload = catch_unwind(run).unwrap_err();
-    payload.downcast_ref::<String>().unwrap().trim().to_owned()
+    })
 }
 
 /// Returns the rest of the line that begins with `start`.

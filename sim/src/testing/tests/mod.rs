@@ -32,7 +32,9 @@ const SECOND: Duration = Duration::from_secs(1);
 /// Returns the message that a test panics with.
 pub(super) fn failure(run: impl FnOnce()) -> String {
     let payload = catch_unwind(AssertUnwindSafe(run)).unwrap_err();
-    payload.downcast_ref::<String>().unwrap().trim().to_owned()
+    let text = payload.downcast_ref::<String>().map(String::as_str);
+    let text = text.or_else(|| payload.downcast_ref::<&str>().copied());
+    text.unwrap().trim().to_owned()
 }
 
 #[test]
