@@ -112,8 +112,8 @@ pub mod unix {
         } else {
             None
         };
-        let to_come = shutdown.map(|signal| Box::pin(listen(node, signal)) as _);
-        Ok(Signal(Source::Simulated(to_come)))
+        let pending = shutdown.map(|signal| Box::pin(listen(node, signal)) as _);
+        Ok(Signal(Source::Simulated(pending)))
     }
 
     /// A listener for one kind of signal, created by [`signal`].
@@ -140,11 +140,11 @@ pub mod unix {
         pub fn poll_recv(&mut self, context: &mut Context<'_>) -> Poll<Option<()>> {
             match &mut self.0 {
                 Source::Simulated(None) => Poll::Pending,
-                Source::Simulated(to_come) => {
-                    if let Some(asked) = to_come {
-                        ready!(asked.as_mut().poll(context));
+                Source::Simulated(pending) => {
+                    if let Some(signal) = pending {
+                        ready!(signal.as_mut().poll(context));
                     }
-                    *to_come = None;
+                    *pending = None;
                     Poll::Ready(Some(()))
                 }
                 Source::System(signal) => signal.poll_recv(context),

@@ -146,8 +146,8 @@ impl Mailbox {
     }
 
     fn store<const N: usize>(&self, words: [u64; N]) {
-        for (place, word) in self.message.iter().zip(words) {
-            place.store(word, Relaxed);
+        for (slot, word) in self.message.iter().zip(words) {
+            slot.store(word, Relaxed);
         }
     }
 

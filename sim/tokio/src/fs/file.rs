@@ -123,7 +123,7 @@ impl File {
     pub(super) const fn simulated(file: SimFile) -> Self {
         Self(Inner::Simulated(Simulated {
             file,
-            place: 0,
+            position: 0,
             work: Mutex::new(None),
         }))
     }
@@ -201,7 +201,7 @@ enum Busy {
 /// Until then, other handles may not see the data, and a write error is not reported.
 struct Simulated {
     file: SimFile,
-    place: u64,
+    position: u64,
     /// The mutex only serves to make the file `Sync`.
     work: Mutex<Option<Busy>>,
 }
@@ -216,7 +216,7 @@ impl Simulated {
         if let Some(Busy::Writing(write)) = self.work() {
             let written = ready!(write.as_mut().poll(context));
             *self.work() = None;
-            self.place = written?;
+            self.position = written?;
         }
         *self.work() = None;
         Poll::Ready(Ok(()))
@@ -232,9 +232,9 @@ impl Simulated {
         }
         if !matches!(self.work(), Some(Busy::Reading(_))) {
             ready!(self.poll_idle(context))?;
-            let (file, place) = (self.file.clone(), self.place);
+            let (file, position) = (self.file.clone(), self.position);
             let len = buffer.remaining().min(CHUNK);
-            let read = async move { file.read_at(place, len).await };
+            let read = async move { file.read_at(position, len).await };
             *self.work() = Some(Busy::Reading(Box::pin(read)));
         }
         let Some(Busy::Reading(read)) = self.work() else {
@@ -246,18 +246,18 @@ impl Simulated {
         // The buffer may be smaller than the one that the read started with.
         let len = bytes.len().min(buffer.remaining());
         buffer.put_slice(&bytes[..len]);
-        self.place += len as u64;
+        self.position += len as u64;
         Poll::Ready(Ok(()))
     }
 
     fn poll_write(&mut self, context: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
         ready!(self.poll_idle(context))?;
         let data = data[..data.len().min(CHUNK)].to_vec();
-        let (file, place, len) = (self.file.clone(), self.place, data.len());
-        let mut write: Work<u64> = Box::pin(async move { file.write_at(place, &data).await });
+        let (file, position, len) = (self.file.clone(), self.position, data.len());
+        let mut write: Work<u64> = Box::pin(async move { file.write_at(position, &data).await });
         // The first poll submits the write, which takes effect even if the file is dropped.
         match write.as_mut().poll(context) {
-            Poll::Ready(written) => self.place = written?,
+            Poll::Ready(written) => self.position = written?,
             Poll::Pending => *self.work() = Some(Busy::Writing(write)),
         }
         Poll::Ready(Ok(len))
@@ -271,12 +271,12 @@ impl Simulated {
         }
         *self.work() = None;
         let (start, change) = match to {
-            SeekFrom::Start(place) => (place, 0),
+            SeekFrom::Start(position) => (position, 0),
             SeekFrom::End(change) => (self.file.status().len, change),
-            SeekFrom::Current(change) => (self.place, change),
+            SeekFrom::Current(change) => (self.position, change),
         };
-        let place = start.checked_add_signed(change);
-        self.place = place.ok_or(io::ErrorKind::InvalidInput)?;
+        let position = start.checked_add_signed(change);
+        self.position = position.ok_or(io::ErrorKind::InvalidInput)?;
         Ok(())
     }
 }
@@ -284,7 +284,8 @@ impl Simulated {
 impl fmt::Debug for Simulated {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut text = f.debug_struct("File");
-        text.field("file", &self.file).field("place", &self.place);
+        text.field("file", &self.file)
+            .field("position", &self.position);
         text.finish_non_exhaustive()
     }
 }
@@ -369,7 +370,7 @@ impl AsyncSeek for File {
             Inner::Real(file) => Pin::new(file).poll_complete(context),
             Inner::Simulated(file) => {
                 ready!(file.poll_idle(context))?;
-                Poll::Ready(Ok(file.place))
+                Poll::Ready(Ok(file.position))
             }
         }
     }

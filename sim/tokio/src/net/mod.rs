@@ -35,7 +35,7 @@ use tokio::io::Ready;
 /// Polls once and returns the result, or `WouldBlock` if it is pending.
 fn at_once<T>(poll: impl FnOnce(&mut Context<'_>) -> Poll<io::Result<T>>) -> io::Result<T> {
     match poll(&mut Context::from_waker(Waker::noop())) {
-        Poll::Ready(answer) => answer,
+        Poll::Ready(output) => output,
         Poll::Pending => Err(io::ErrorKind::WouldBlock.into()),
     }
 }

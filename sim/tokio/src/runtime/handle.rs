@@ -147,8 +147,8 @@ fn block_on_node<F: Future>(future: F) -> F::Output {
     let waker = Waker::from(woken.clone());
     let mut future = pin!(future);
     while woken.0.swap(false, Ordering::Relaxed) {
-        if let Poll::Ready(answer) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
-            return answer;
+        if let Poll::Ready(output) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
+            return output;
         }
     }
     panic!(

@@ -57,12 +57,12 @@ impl<T> Future for JoinHandle<T> {
     type Output = Result<T, JoinError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        Pin::new(&mut self.task).poll(context).map(told)
+        Pin::new(&mut self.task).poll(context).map(mark_observed)
     }
 }
 
 /// Marks the task's panic, if any, as observed, and returns the result unchanged.
-pub(super) fn told<T>(end: Result<T, JoinError>) -> Result<T, JoinError> {
+pub(super) fn mark_observed<T>(end: Result<T, JoinError>) -> Result<T, JoinError> {
     end.inspect_err(|error| {
         if error.is_panic() {
             panic_is_seen(error.id());

@@ -10,7 +10,7 @@ use steadfast_sim::SimRuntime;
 use tokio::task::{AbortHandle, Id, JoinError};
 
 use super::LocalSet;
-use super::join_handle::told;
+use super::join_handle::mark_observed;
 use super::local_context::check_spawn_local;
 use crate::runtime::{Handle, Kind};
 
@@ -150,12 +150,12 @@ impl<T: 'static> JoinSet<T> {
 
     /// Returns the result of a completed task, if there is one, without waiting.
     pub fn try_join_next(&mut self) -> Option<Result<T, JoinError>> {
-        self.tasks.try_join_next().map(told)
+        self.tasks.try_join_next().map(mark_observed)
     }
 
     /// Like [`try_join_next`](Self::try_join_next), but also returns the task's ID.
     pub fn try_join_next_with_id(&mut self) -> Option<Result<(Id, T), JoinError>> {
-        self.tasks.try_join_next_with_id().map(told)
+        self.tasks.try_join_next_with_id().map(mark_observed)
     }
 
     /// Polling version of [`join_next`](Self::join_next).
@@ -163,7 +163,9 @@ impl<T: 'static> JoinSet<T> {
         &mut self,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<T, JoinError>>> {
-        self.tasks.poll_join_next(context).map(|end| end.map(told))
+        self.tasks
+            .poll_join_next(context)
+            .map(|end| end.map(mark_observed))
     }
 
     /// Polling version of [`join_next_with_id`](Self::join_next_with_id).
@@ -172,7 +174,7 @@ impl<T: 'static> JoinSet<T> {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<(Id, T), JoinError>>> {
         let polled = self.tasks.poll_join_next_with_id(context);
-        polled.map(|end| end.map(told))
+        polled.map(|end| end.map(mark_observed))
     }
 
     /// Aborts all tasks and waits for them to finish.
@@ -187,15 +189,15 @@ impl<T: 'static> JoinSet<T> {
     ///
     /// Panics if a task panicked or was aborted.
     pub async fn join_all(mut self) -> Vec<T> {
-        let mut answers = Vec::with_capacity(self.len());
+        let mut outputs = Vec::with_capacity(self.len());
         while let Some(end) = self.join_next().await {
             match end {
-                Ok(answer) => answers.push(answer),
+                Ok(output) => outputs.push(output),
                 Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
                 Err(error) => panic!("{error}"),
             }
         }
-        answers
+        outputs
     }
 
     /// Aborts all tasks. They remain in the set and can still be joined.

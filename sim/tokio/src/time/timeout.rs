@@ -74,8 +74,8 @@ impl<T: Future> Future for Timeout<T> {
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
-        if let Poll::Ready(answer) = this.future.poll(context) {
-            return Poll::Ready(Ok(answer));
+        if let Poll::Ready(output) = this.future.poll(context) {
+            return Poll::Ready(Ok(output));
         }
         // The timeout must fire even if the future exhausts the task's cooperative budget.
         pin!(coop::unconstrained(this.limit))

@@ -62,17 +62,17 @@ async fn serve(stream: TcpStream, counts: Counts) {
 /// Sends requests repeatedly, regardless of their outcome.
 async fn client(name: &'static str) {
     for number in 0..25 {
-        let asking = async {
+        let request = async {
             let mut stream = TcpStream::connect("server:7000").await?;
             stream
                 .write_all(format!("{name}{}\n", number % 5).as_bytes())
                 .await?;
-            let mut answer = String::new();
-            BufReader::new(stream).read_line(&mut answer).await?;
-            io::Result::Ok(answer)
+            let mut response = String::new();
+            BufReader::new(stream).read_line(&mut response).await?;
+            io::Result::Ok(response)
         };
-        let answer = timeout(Duration::from_millis(500), asking).await;
-        note(format!("{name} {number}: {answer:?}"));
+        let response = timeout(Duration::from_millis(500), request).await;
+        note(format!("{name} {number}: {response:?}"));
         sleep(Duration::from_millis(100)).await;
     }
 }
@@ -102,8 +102,8 @@ fn program(seeds: std::ops::Range<u64>) -> Test {
 
 /// Returns the number of seeds, which `STEADFAST_TOKIO_SEEDS` overrides.
 fn count() -> u64 {
-    let asked = std::env::var("STEADFAST_TOKIO_SEEDS").ok();
-    asked.map_or(12, |count| count.parse().expect("a number"))
+    let count_text = std::env::var("STEADFAST_TOKIO_SEEDS").ok();
+    count_text.map_or(12, |count| count.parse().expect("a number"))
 }
 
 #[test]

@@ -311,7 +311,7 @@ fn lost_panic_fails_the_test_with_its_location() {
     let program = || async {
         drop(tokio::spawn(async {
             sleep(SECOND).await;
-            panic!("nobody hears this");
+            panic!("unobserved");
         }));
         pending::<()>().await;
     };
@@ -320,7 +320,7 @@ fn lost_panic_fails_the_test_with_its_location() {
             .host("server", program)
             .run(|_world| async { Ok(()) });
     });
-    assert!(text.contains("nobody hears this"), "{text}");
+    assert!(text.contains("unobserved"), "{text}");
     assert!(text.contains("integration/hosts.rs:"), "{text}");
     let ignores = quick("lost").host("server", program).ignore_lost_panics();
     ignores.run(|_world| async { Ok(()) });

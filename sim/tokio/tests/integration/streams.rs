@@ -51,8 +51,8 @@ const LONG: Duration = Duration::from_secs(20);
 async fn connected() -> (TcpStream, TcpStream) {
     let listener = TcpListener::bind(LOCAL).await.unwrap();
     let address = listener.local_addr().unwrap();
-    let (asked, accepted) = tokio::join!(TcpStream::connect(address), listener.accept());
-    (asked.unwrap(), accepted.unwrap().0)
+    let (client, accepted) = tokio::join!(TcpStream::connect(address), listener.accept());
+    (client.unwrap(), accepted.unwrap().0)
 }
 
 fn kind<T>(result: io::Result<T>) -> Option<ErrorKind> {
@@ -62,11 +62,11 @@ fn kind<T>(result: io::Result<T>) -> Option<ErrorKind> {
 async fn local_and_peer_addresses_match() -> (bool, bool, bool) {
     let listener = TcpListener::bind(LOCAL).await.unwrap();
     let address = listener.local_addr().unwrap();
-    let asked = TcpStream::connect(address).await.unwrap();
+    let client = TcpStream::connect(address).await.unwrap();
     let (accepted, peer) = listener.accept().await.unwrap();
     (
-        asked.local_addr().unwrap() == peer,
-        asked.peer_addr().unwrap() == address,
+        client.local_addr().unwrap() == peer,
+        client.peer_addr().unwrap() == address,
         accepted.local_addr().unwrap() == address && accepted.peer_addr().unwrap() == peer,
     )
 }
@@ -109,11 +109,11 @@ async fn closed_port_refuses_connections() -> Option<ErrorKind> {
 
 async fn connection_is_queued_until_accepted() -> String {
     let listener = TcpListener::bind(LOCAL).await.unwrap();
-    let mut asked = TcpStream::connect(listener.local_addr().unwrap())
+    let mut client = TcpStream::connect(listener.local_addr().unwrap())
         .await
         .unwrap();
-    asked.write_all(b"early").await.unwrap();
-    drop(asked);
+    client.write_all(b"early").await.unwrap();
+    drop(client);
     let (mut accepted, _) = listener.accept().await.unwrap();
     let mut text = String::new();
     accepted.read_to_string(&mut text).await.unwrap();
@@ -123,14 +123,14 @@ async fn connection_is_queued_until_accepted() -> String {
 async fn dropped_listener_refuses_connections() -> (Option<ErrorKind>, u8) {
     let listener = TcpListener::bind(LOCAL).await.unwrap();
     let address = listener.local_addr().unwrap();
-    let mut asked = TcpStream::connect(address).await.unwrap();
+    let mut client = TcpStream::connect(address).await.unwrap();
     let (mut accepted, _) = listener.accept().await.unwrap();
     drop(listener);
     // Accepted connections stay open.
     accepted.write_u8(5).await.unwrap();
     (
         kind(TcpStream::connect(address).await),
-        asked.read_u8().await.unwrap(),
+        client.read_u8().await.unwrap(),
     )
 }
 
@@ -182,13 +182,13 @@ async fn dropped_write_half_sends_eof() -> (String, String) {
     let (mut read, mut write) = one.into_split();
     write.write_all(b"question").await.unwrap();
     drop(write);
-    let mut question = String::new();
-    other.read_to_string(&mut question).await.unwrap();
+    let mut request = String::new();
+    other.read_to_string(&mut request).await.unwrap();
     other.write_all(b"answer").await.unwrap();
     drop(other);
-    let mut answer = String::new();
-    read.read_to_string(&mut answer).await.unwrap();
-    (question, answer)
+    let mut response = String::new();
+    read.read_to_string(&mut response).await.unwrap();
+    (request, response)
 }
 
 async fn only_matching_halves_reunite() -> (bool, bool) {
@@ -353,8 +353,8 @@ async fn many_connections_are_served() -> usize {
                 let (read, mut write) = stream.into_split();
                 let mut lines = BufReader::new(read).lines();
                 while let Ok(Some(line)) = lines.next_line().await {
-                    let answer = format!("{line}!\n");
-                    write.write_all(answer.as_bytes()).await.unwrap();
+                    let response = format!("{line}!\n");
+                    write.write_all(response.as_bytes()).await.unwrap();
                 }
             }));
         }

@@ -67,17 +67,17 @@ async fn send_on_a_closed_channel_returns_the_message() -> (u32, bool) {
 async fn oneshot_fails_when_either_end_is_dropped() -> (bool, Option<u32>, bool) {
     let (lost, never) = oneshot::channel::<u32>();
     drop(lost);
-    let (answer, asked) = oneshot::channel();
+    let (reply, response) = oneshot::channel();
     drop(tokio::spawn(async move {
         sleep(millis(10)).await;
-        answer.send(6).unwrap();
+        reply.send(6).unwrap();
     }));
     let (mut sender, receiver) = oneshot::channel::<u32>();
     drop(receiver);
     sender.closed().await;
     (
         never.await.is_err(),
-        asked.await.ok(),
+        response.await.ok(),
         sender.send(1).is_err(),
     )
 }

@@ -133,11 +133,11 @@ async fn sleep_reports_its_deadline() -> (bool, bool, bool) {
 }
 
 async fn timeout_returns_a_timely_result() -> Option<u32> {
-    let answer = async {
+    let work = async {
         sleep(millis(10)).await;
         2
     };
-    timeout(millis(50), answer).await.ok()
+    timeout(millis(50), work).await.ok()
 }
 
 async fn timeout_fires_on_a_pending_future() -> (String, u128) {

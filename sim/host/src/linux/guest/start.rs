@@ -42,8 +42,8 @@ impl Entry {
     }
 
     pub(in crate::platform) fn store(self, mailbox: &Mailbox) {
-        for (place, offset) in mailbox.entry.iter().zip(self.0) {
-            place.store(offset, Relaxed);
+        for (slot, offset) in mailbox.entry.iter().zip(self.0) {
+            slot.store(offset, Relaxed);
         }
     }
 }
@@ -204,16 +204,16 @@ extern "C" fn host_main(_: c_int, _: *mut *mut c_char, _: *mut *mut c_char) -> c
 }
 
 fn on_panic(panic: &PanicHookInfo<'_>) {
-    let place = panic.location().map(ToString::to_string);
-    report_panic(panic.payload_as_str(), &place.unwrap_or_default(), false);
+    let location = panic.location().map(ToString::to_string);
+    report_panic(panic.payload_as_str(), &location.unwrap_or_default(), false);
 }
 
-fn report_panic(text: Option<&str>, place: &str, ends_main: bool) {
+fn report_panic(text: Option<&str>, location: &str, ends_main: bool) {
     let text = text.unwrap_or("a panic without text");
-    let [(text, text_len), (place, place_len)] =
-        [text, place].map(|it| (it.as_ptr() as u64, it.len() as u64));
+    let [(text, text_len), (location, location_len)] =
+        [text, location].map(|it| (it.as_ptr() as u64, it.len() as u64));
     call(
         request::PANIC,
-        [text, text_len, place, place_len, ends_main.into(), 0],
+        [text, text_len, location, location_len, ends_main.into(), 0],
     );
 }

@@ -254,23 +254,23 @@ pub(super) fn exit_process(call: Call<'_>, code: u64) -> Outcome {
 /// Handles a panic. It fails the run unless the test tolerates it.
 pub(super) fn panicked(call: Call<'_>, arguments: [u64; 6]) -> Outcome {
     let Call { kernel, memory, .. } = call;
-    let [text, text_len, place, place_len, ends_main, _] = arguments;
+    let [text, text_len, location, location_len, ends_main, _] = arguments;
     let text = memory.text(text, text_len)?;
-    if place_len > 0 {
+    if location_len > 0 {
         kernel
             .panic_place
-            .replace(Some(memory.text(place, place_len)?));
+            .replace(Some(memory.text(location, location_len)?));
     }
     if ends_main == 0 && ignores_lost_panics(&kernel.runtime) {
         kernel.console.note(kernel, &format!("panicked: {text}"));
         return Ok(0);
     }
     kernel.console.flush(kernel);
-    let (text, place) = (
+    let (text, location) = (
         format!("{text}\nin {}", kernel.name),
         kernel.panic_place.take(),
     );
-    fail_with_panic(&kernel.runtime, text, place.as_deref());
+    fail_with_panic(&kernel.runtime, text, location.as_deref());
     kernel.end(Err("panicked".to_owned()));
     Err(Failure::Ended)
 }

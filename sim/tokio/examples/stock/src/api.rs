@@ -13,12 +13,12 @@ use tokio::net::TcpListener;
 use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
-use crate::connection::{Connection, PATIENCE};
+use crate::connection::{Connection, TIMEOUT};
 use crate::store::{Count, Request};
 
 /// Selects which bugs are fixed.
 #[derive(Debug, Clone, Copy)]
-pub struct Mended {
+pub struct Fixes {
     /// Retries reuse the request ID. Otherwise the store may apply a request twice.
     pub retries: bool,
     /// The cache is cleared on reconnect, because changes may have been missed.
@@ -27,31 +27,31 @@ pub struct Mended {
 
 struct Api {
     store: String,
-    mended: Mended,
-    known: Mutex<Known>,
+    fixes: Fixes,
+    cache: Mutex<Cache>,
 }
 
 #[derive(Default)]
-struct Known {
+struct Cache {
     counts: BTreeMap<String, Count>,
     /// Number of times the cache has been cleared.
-    forgotten: u64,
+    generation: u64,
 }
 
-impl Known {
-    fn learn(&mut self, count: Count) {
-        let known = self.counts.get(&count.item);
-        if known.is_none_or(|known| known.version < count.version) {
+impl Cache {
+    fn update(&mut self, count: Count) {
+        let cached = self.counts.get(&count.item);
+        if cached.is_none_or(|cached| cached.version < count.version) {
             self.counts.insert(count.item.clone(), count);
         }
     }
 }
 
-pub async fn serve(address: &str, store: &str, mended: Mended) -> io::Result<()> {
+pub async fn serve(address: &str, store: &str, fixes: Fixes) -> io::Result<()> {
     let api = Arc::new(Api {
         store: store.to_owned(),
-        mended,
-        known: Mutex::default(),
+        fixes,
+        cache: Mutex::default(),
     });
     tokio::spawn(api.clone().watch());
     let app = Router::new()
@@ -61,35 +61,38 @@ pub async fn serve(address: &str, store: &str, mended: Mended) -> io::Result<()>
     axum::serve(TcpListener::bind(address).await?, app).await
 }
 
-type Answer = Result<Json<i64>, StatusCode>;
+type CountResponse = Result<Json<i64>, StatusCode>;
 
-async fn count(State(api): State<Arc<Api>>, Path(item): Path<String>) -> Answer {
-    let forgotten = {
-        let known = api.known.lock().await;
-        if let Some(count) = known.counts.get(&item) {
+async fn count(State(api): State<Arc<Api>>, Path(item): Path<String>) -> CountResponse {
+    let generation = {
+        let cache = api.cache.lock().await;
+        if let Some(count) = cache.counts.get(&item) {
             return Ok(Json(count.count));
         }
-        known.forgotten
+        cache.generation
     };
-    let count = api.ask(&Request::Get { item }).await;
+    let count = api.request(&Request::Get { item }).await;
     let count = count.map_err(|_| StatusCode::SERVICE_UNAVAILABLE)?;
-    let mut known = api.known.lock().await;
-    if known.forgotten == forgotten {
-        known.learn(count.clone());
+    let mut cache = api.cache.lock().await;
+    if cache.generation == generation {
+        cache.update(count.clone());
     }
     Ok(Json(count.count))
 }
 
-async fn add(State(api): State<Arc<Api>>, Path((item, count)): Path<(String, i64)>) -> Answer {
+async fn add(
+    State(api): State<Arc<Api>>,
+    Path((item, count)): Path<(String, i64)>,
+) -> CountResponse {
     let first = fastrand::u64(..);
     for _ in 0..3 {
-        let id = if api.mended.retries {
+        let id = if api.fixes.retries {
             first
         } else {
             fastrand::u64(..)
         };
         let item = item.clone();
-        if let Ok(count) = api.ask(&Request::Add { id, item, count }).await {
+        if let Ok(count) = api.request(&Request::Add { id, item, count }).await {
             return Ok(Json(count.count));
         }
         sleep(Duration::from_millis(50)).await;
@@ -98,8 +101,8 @@ async fn add(State(api): State<Arc<Api>>, Path((item, count)): Path<(String, i64
 }
 
 impl Api {
-    async fn ask(&self, request: &Request) -> io::Result<Count> {
-        Connection::open(&self.store).await?.ask(request).await
+    async fn request(&self, request: &Request) -> io::Result<Count> {
+        Connection::open(&self.store).await?.request(request).await
     }
 
     async fn watch(self: Arc<Self>) {
@@ -112,17 +115,17 @@ impl Api {
 
     async fn follow_changes(&self) -> io::Result<()> {
         let mut store = Connection::open(&self.store).await?;
-        let mut change: Option<Count> = store.ask(&Request::Watch).await?;
-        if self.mended.cache {
-            let mut known = self.known.lock().await;
-            known.counts.clear();
-            known.forgotten += 1;
+        let mut change: Option<Count> = store.request(&Request::Watch).await?;
+        if self.fixes.cache {
+            let mut cache = self.cache.lock().await;
+            cache.counts.clear();
+            cache.generation += 1;
         }
         loop {
             if let Some(count) = change {
-                self.known.lock().await.learn(count);
+                self.cache.lock().await.update(count);
             }
-            change = timeout(PATIENCE, store.receive()).await??;
+            change = timeout(TIMEOUT, store.receive()).await??;
         }
     }
 }

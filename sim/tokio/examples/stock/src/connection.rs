@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// Timeout for connecting and for receiving a response.
-pub const PATIENCE: Duration = Duration::from_millis(300);
+pub const TIMEOUT: Duration = Duration::from_millis(300);
 
 pub struct Connection(BufStream<TcpStream>);
 
@@ -20,7 +20,7 @@ impl Connection {
     }
 
     pub async fn open(address: &str) -> io::Result<Self> {
-        let stream = timeout(PATIENCE, TcpStream::connect(address)).await??;
+        let stream = timeout(TIMEOUT, TcpStream::connect(address)).await??;
         Ok(Self::new(stream))
     }
 
@@ -37,11 +37,14 @@ impl Connection {
         Ok(serde_json::from_str(&line)?)
     }
 
-    pub async fn ask<T: DeserializeOwned>(&mut self, question: &impl Serialize) -> io::Result<T> {
-        let answered = timeout(PATIENCE, async {
-            self.send(question).await?;
+    pub async fn request<T: DeserializeOwned>(
+        &mut self,
+        request: &impl Serialize,
+    ) -> io::Result<T> {
+        let response = timeout(TIMEOUT, async {
+            self.send(request).await?;
             self.receive().await
         });
-        answered.await?
+        response.await?
     }
 }

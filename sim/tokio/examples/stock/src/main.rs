@@ -1,7 +1,7 @@
 //! An inventory service: an axum API and a store that replicates to a backup on another
 //! machine. It is ordinary tokio code with no knowledge of the simulator.
 //!
-//! It has two real bugs, whose fixes are toggled by [`api::Mended`]. `tests.rs` finds them
+//! It has two real bugs, whose fixes are toggled by [`api::Fixes`]. `tests.rs` finds them
 //! in simulation:
 //!
 //! ```text
@@ -23,7 +23,7 @@ async fn main() -> io::Result<()> {
     let (backup, store, api) = ("127.0.0.1:7001", "127.0.0.1:7000", "127.0.0.1:8080");
     tokio::spawn(store::backup(backup));
     tokio::spawn(store::primary(store, backup));
-    let mended = api::Mended {
+    let fixes = api::Fixes {
         retries: true,
         cache: true,
     };
@@ -32,5 +32,5 @@ async fn main() -> io::Result<()> {
         &mut out,
         format!("curl -X POST {api}/stock/apples/3\n").as_bytes(),
     )?;
-    api::serve(api, store, mended).await
+    api::serve(api, store, fixes).await
 }

@@ -104,16 +104,16 @@ pub async fn primary(address: &str, backup: &str) -> io::Result<()> {
     let listener = TcpListener::bind(address).await?;
     loop {
         let client = Connection::new(listener.accept().await?.0);
-        tokio::spawn(primary.clone().answer(client));
+        tokio::spawn(primary.clone().serve_client(client));
     }
 }
 
 async fn copy(backup: &str, stock: &Stock) -> io::Result<Stock> {
-    Connection::open(backup).await?.ask(stock).await
+    Connection::open(backup).await?.request(stock).await
 }
 
 impl Primary {
-    async fn answer(self: Arc<Self>, mut client: Connection) -> io::Result<()> {
+    async fn serve_client(self: Arc<Self>, mut client: Connection) -> io::Result<()> {
         loop {
             let count = match client.receive().await? {
                 Request::Add { id, item, count } => self.add(id, item, count).await?,

@@ -13,23 +13,21 @@ use steadfast_sim::{Test, TestError, test};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::api::{self, Mended};
+use crate::api::{self, Fixes};
 use crate::store;
 
 /// Returns a test of the service on three machines. The store crashes, and its responses
 /// are delayed.
-fn service(name: &'static str, mended: Mended) -> Test {
+fn service(name: &'static str, fixes: Fixes) -> Test {
     test(name)
         .duration(Duration::from_secs(15))
         .host("backup", || store::backup("0.0.0.0:7000"))
         .host("store", || store::primary("0.0.0.0:7000", "backup:7000"))
-        .host("api", move || {
-            api::serve("0.0.0.0:80", "store:7000", mended)
-        })
+        .host("api", move || api::serve("0.0.0.0:80", "store:7000", fixes))
         .client("customer", order_teas)
         .faults(|seed| {
             let (store, api) = (NodeId(2), NodeId(3));
-            let answers = Target::Link {
+            let responses = Target::Link {
                 from: store,
                 to: api,
             };
@@ -37,7 +35,7 @@ fn service(name: &'static str, mended: Mended) -> Test {
             let at = |seed: u64| Duration::from_millis(1000 + seed * 377 % 4000);
             vec![
                 Episode::during(crash, Target::Node(store), at(seed)..at(seed) + PAUSE),
-                Episode::during(Fault::Hold, answers, at(seed + 5)..at(seed + 5) + PAUSE),
+                Episode::during(Fault::Hold, responses, at(seed + 5)..at(seed + 5) + PAUSE),
             ]
         })
 }
@@ -51,15 +49,15 @@ async fn http(method: &str, path: &str) -> Result<i64, TestError> {
         .uri(path)
         .header("host", "api");
     let request = request.body(Empty::<Bytes>::new())?;
-    let answered = timeout(Duration::from_secs(2), async {
+    let response = timeout(Duration::from_secs(2), async {
         let stream = TokioIo::new(TcpStream::connect("api:80").await?);
         let (mut api, connection) = hyper::client::conn::http1::handshake(stream).await?;
         tokio::spawn(connection);
-        let answer = api.send_request(request).await?;
-        let body = answer.into_body().collect().await?.to_bytes();
+        let response = api.send_request(request).await?;
+        let body = response.into_body().collect().await?.to_bytes();
         Ok::<_, TestError>(serde_json::from_slice(&body)?)
     });
-    answered.await?
+    response.await?
 }
 
 /// Adds one of each tea under faults. Each must then be present exactly once, or at most
@@ -86,9 +84,9 @@ async fn order_teas() -> Result<(), TestError> {
 }
 
 /// Runs the service with a bug until a seed fails, then reruns that seed.
-fn assert_detected(name: &'static str, mended: Mended) {
+fn assert_detected(name: &'static str, fixes: Fixes) {
     let found = |seeds| {
-        let panic = catch_unwind(|| service(name, mended).seeds(seeds).run_programs());
+        let panic = catch_unwind(|| service(name, fixes).seeds(seeds).run_programs());
         let text = panic.expect_err("a seed fails").downcast::<String>();
         *text.expect("the failure is a text")
     };
@@ -100,7 +98,7 @@ fn assert_detected(name: &'static str, mended: Mended) {
     let capsule = capsule.lines().next().expect("its path is on the line");
     let capsule = std::fs::read_to_string(capsule).expect("the file can be read");
     let replay = catch_unwind(|| {
-        let service = service(name, mended).seeds(0..1);
+        let service = service(name, fixes).seeds(0..1);
         service.replay(&capsule).run_programs();
     });
     let again = replay.expect_err("it fails again").downcast::<String>();
@@ -113,28 +111,28 @@ fn assert_detected(name: &'static str, mended: Mended) {
 
 #[test]
 fn duplicated_request_is_detected() {
-    let mended = Mended {
+    let fixes = Fixes {
         retries: false,
         cache: true,
     };
-    assert_detected("a_request_that_is_done_twice_is_found", mended);
+    assert_detected("duplicated_request", fixes);
 }
 
 #[test]
 fn stale_cache_after_reconnect_is_detected() {
-    let mended = Mended {
+    let fixes = Fixes {
         retries: true,
         cache: false,
     };
-    assert_detected("a_cache_that_outlives_its_connection_is_found", mended);
+    assert_detected("stale_cache", fixes);
 }
 
 #[test]
 fn fixed_service_counts_correctly() {
-    let mended = Mended {
+    let fixes = Fixes {
         retries: true,
         cache: true,
     };
-    let service = service("the_mended_service_counts_right", mended);
+    let service = service("fixed_service", fixes);
     service.seeds(0..20).run_programs();
 }
