@@ -5,19 +5,18 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::attempts::Attempts;
 use super::coordinator::Coordinator;
-use super::coordinator_state::CoordinatorState;
-use super::error::ConsensusError;
 use super::excerpt::excerpt;
 use super::keyspace::Keyspace;
-use super::patience::may_pass;
+use super::retry::{Attempts, may_pass};
+use super::session::CoordinatorState;
 use crate::event::{ConsensusEvent, CoordinationEvent};
 use crate::label::Label;
+use crate::process::ends_a_process;
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
 use crate::store::{
-    Compare, Consistency, Entry, Key, KeyRange, Operation, Read, Reading, Revision, TransactError,
-    Transaction, Unavailable, Value,
+    Compare, Consistency, Entry, Key, KeyRange, Operation, Read, ReadError, Reading, Revision,
+    TransactError, Transaction, Unavailable, Value,
 };
 
 /// The final decision of a consensus instance.
@@ -316,3 +315,56 @@ impl Drop for Proposal<'_> {
         }
     }
 }
+
+/// The decision could not be determined. If one exists, it is final, and a later call
+/// returns it.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ConsensusError {
+    /// The store rejected the proposal. The value was not chosen. Retryability depends on
+    /// the source.
+    #[error("the proposal in {instance} was aborted")]
+    Aborted {
+        /// The instance.
+        instance: Label,
+        /// The store error.
+        source: TransactError,
+    },
+    /// The store did not respond in time. Retrying is safe, even with the same value,
+    /// because an instance is decided only once.
+    #[error(
+        "the proposal in {instance} timed out after {waited:?}; the value {}",
+        if *.pending { "may have been chosen" } else { "was not chosen" }
+    )]
+    TimedOut {
+        /// The instance.
+        instance: Label,
+        /// The time that the proposer waited.
+        waited: Duration,
+        /// Whether the value may have been chosen, or may yet be. If `false`, it definitely
+        /// will not be.
+        pending: bool,
+        /// The last store error.
+        source: TransactError,
+    },
+    /// Reading the decision timed out or failed permanently. Retryability depends on the
+    /// source.
+    #[error("the decision of {instance} could not be read")]
+    Unreadable {
+        /// The instance.
+        instance: Label,
+        /// The store error.
+        source: ReadError,
+    },
+}
+
+impl ConsensusError {
+    const fn is_timeout(&self) -> bool {
+        match self {
+            Self::TimedOut { .. } => true,
+            Self::Aborted { .. } | Self::Unreadable { .. } => false,
+        }
+    }
+}
+
+ends_a_process!(ConsensusError);

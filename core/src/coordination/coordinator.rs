@@ -5,17 +5,15 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use super::coordinator_state::CoordinatorState;
-use super::error::SessionError;
-use super::held_places::HeldPlaces;
-use super::session::{Outcome, Session, SessionOptions, Sessions};
-use super::withdrawal::Withdrawals;
-use super::{overview, session, withdrawal};
+use super::session::{
+    CoordinatorState, HeldPlaces, Outcome, Session, SessionError, SessionOptions, Sessions,
+    Withdrawals, run_session, run_withdrawals,
+};
 use crate::event::SupervisionEvent;
 use crate::label::Label;
 use crate::process::{Context, Node};
 use crate::runtime::{AnyRuntime, BoxFuture, Identity as _, Runtime};
-use crate::store::Store;
+use crate::store::{Store, Value};
 use crate::supervision::{
     ChildSpec, DynamicSupervisorSpec, Listener, Restart, ShutdownPolicy, StartChildError,
     StartError, Strategy, Supervisor, SupervisorRef, SupervisorSpec,
@@ -257,7 +255,7 @@ impl Shared {
     fn spec(self: &Arc<Self>) -> SupervisorSpec {
         let sessions = DynamicSupervisorSpec::new().max_children(self.options.sessions_max);
         let state = self.state.clone();
-        let withdrawals = move |context| withdrawal::run(context, state.clone());
+        let withdrawals = move |context| run_withdrawals(context, state.clone());
         let withdrawals = ChildSpec::worker("withdrawals", withdrawals);
         // Sessions stop last; revoking their leases deletes any remaining queue entries.
         SupervisorSpec::new(Strategy::OneForOne)
@@ -278,7 +276,7 @@ impl Shared {
                 node: node.runtime().node(),
                 incarnation: node.runtime().incarnation(),
             };
-            let owner = overview::owner(member, node.caller_path().as_ref());
+            let owner = owner(member, node.caller_path().as_ref());
             let supervisor = self.supervisor().clone();
             let supervisor = supervisor.ok_or(SessionError::NotRunning)?;
             let sessions = supervisor.child_dynamic_supervisor(SESSIONS).await;
@@ -287,7 +285,7 @@ impl Shared {
             let (state, inside) = (self.state.clone(), outcome.clone());
             let body = move |context| {
                 let (state, inside) = (state.clone(), inside.clone());
-                session::run(context, state, options, owner.clone(), inside)
+                run_session(context, state, options, owner.clone(), inside)
             };
             // Allows for a grant, a put and their retries.
             let limit = self.state.store.limit().saturating_mul(4);
@@ -319,4 +317,15 @@ impl Listener for Shared {
     }
 
     fn heard(&self, _context: &Context, _event: &SupervisionEvent) {}
+}
+
+/// The maximum stored length of a process path, in characters.
+const PATH_MAX: usize = 200;
+
+/// Returns the value of a session's key, which identifies its owner in the
+/// [overview](super::Overview).
+fn owner(member: Member, path: Option<&Label>) -> Value {
+    let path = path.map_or("", Label::as_str);
+    let path: String = path.chars().take(PATH_MAX).collect();
+    format!("{member} {path}").trim_end().into()
 }

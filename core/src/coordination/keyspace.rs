@@ -8,42 +8,51 @@ use crate::store::{Key, KeyRange, LeaseId};
 /// Names are length-prefixed in keys, so the keys of two names never overlap, even if one
 /// name is a prefix of the other or contains slashes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Keyspace {
+pub(crate) struct Keyspace {
     prefix: String,
 }
 
 impl Keyspace {
-    pub(super) fn new(root: &str, recipe: &str, name: &Label) -> Self {
+    pub(crate) fn new(root: &str, recipe: &str, name: &Label) -> Self {
         let prefix = format!("{root}/{recipe}/{}:{name}/", name.len());
         Self { prefix }
     }
 
     /// Returns the key with the suffix `last`.
-    pub(super) fn key(&self, last: &str) -> Key {
+    pub(crate) fn key(&self, last: &str) -> Key {
         format!("{}{last}", self.prefix).into()
     }
 
     /// Returns the unique queue entry key of one attempt of a session.
-    pub(super) fn place(&self, session: LeaseId, attempt: u64) -> Key {
+    pub(crate) fn place(&self, session: LeaseId, attempt: u64) -> Key {
         self.key(&format!("{:016x}-{attempt:08x}", session.0))
     }
 
     /// Returns the key in `other` that has the same suffix as `key`.
-    pub(super) fn moved(&self, key: &Key, other: &Self) -> Key {
+    pub(crate) fn moved(&self, key: &Key, other: &Self) -> Key {
         let last = key.get(self.prefix.len()..).unwrap_or_default();
         [other.prefix.as_bytes(), last].concat().into()
     }
 
     /// Returns the suffix of a key in this keyspace.
-    pub(super) fn last<'a>(&self, key: &'a Key) -> Option<&'a str> {
+    pub(crate) fn last<'a>(&self, key: &'a Key) -> Option<&'a str> {
         let last = key.strip_prefix(self.prefix.as_bytes())?;
         std::str::from_utf8(last).ok()
     }
 
     /// Returns the range of all keys.
-    pub(super) fn range(&self) -> KeyRange {
+    pub(crate) fn range(&self) -> KeyRange {
         KeyRange::prefix(self.prefix.as_str())
     }
+}
+
+/// The keys of one queue entry of a request.
+#[derive(Debug, Clone)]
+pub(crate) struct PlaceKeys {
+    pub(crate) queue: KeyRange,
+    pub(crate) key: Key,
+    /// The key for revocation requests, if they are supported.
+    pub(crate) revocation: Option<Key>,
 }
 
 #[cfg(test)]

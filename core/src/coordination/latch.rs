@@ -13,7 +13,7 @@ struct State<T> {
 }
 
 /// A value that is set once. Dropping a waiting future frees its registration.
-pub(super) struct Latch<T>(Mutex<State<T>>);
+pub(crate) struct Latch<T>(Mutex<State<T>>);
 
 impl<T> Default for Latch<T> {
     fn default() -> Self {
@@ -32,7 +32,7 @@ impl<T: Clone> Latch<T> {
     }
 
     /// Sets the value unless it is already set. Returns `true` if this call set it.
-    pub(super) fn set(&self, value: T) -> bool {
+    pub(crate) fn set(&self, value: T) -> bool {
         let woken = {
             let mut state = self.lock();
             if state.value.is_some() {
@@ -46,7 +46,7 @@ impl<T: Clone> Latch<T> {
     }
 
     /// Returns the value, if it is set.
-    pub(super) fn get(&self) -> Option<T> {
+    pub(crate) fn get(&self) -> Option<T> {
         self.lock().value.clone()
     }
 
@@ -56,7 +56,7 @@ impl<T: Clone> Latch<T> {
     /// # Cancel safety
     ///
     /// Dropping the future leaves nothing behind.
-    pub(super) const fn wait(&self) -> Waiting<'_, T> {
+    pub(crate) const fn wait(&self) -> Waiting<'_, T> {
         let ticket = None;
         Waiting {
             latch: self,
@@ -66,7 +66,7 @@ impl<T: Clone> Latch<T> {
 }
 
 /// Waits for a [`Latch`].
-pub(super) struct Waiting<'a, T: Clone> {
+pub(crate) struct Waiting<'a, T: Clone> {
     latch: &'a Latch<T>,
     ticket: Option<u64>,
 }

@@ -2,17 +2,14 @@
 
 use super::coordinator::Coordinator;
 use super::excerpt::excerpt;
-use super::place::{Place, Queue};
+use super::queue::{Place, Queue};
 use crate::label::Label;
 use crate::runtime::NodeId;
-use crate::store::{Consistency, Entry, KeyRange, LeaseId, Read, ReadError, Reading, Store, Value};
-use crate::types::{FencingToken, Member};
+use crate::store::{Consistency, Entry, KeyRange, LeaseId, Read, ReadError, Reading, Store};
+use crate::types::FencingToken;
 
 /// The maximum number of sessions, and of entries per recipe, that are read.
 const READ_MAX: usize = 1_000;
-
-/// The maximum stored length of a process path, in characters.
-const PATH_MAX: usize = 200;
 
 /// A session and its owner.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,13 +49,6 @@ pub(crate) struct Overview {
     pub(crate) queues: Vec<QueueView>,
     /// Whether the listing is truncated.
     pub(crate) more: bool,
-}
-
-/// Returns the value of a session's key, which identifies its owner.
-pub(super) fn owner(member: Member, path: Option<&Label>) -> Value {
-    let path = path.map_or("", Label::as_str);
-    let path: String = path.chars().take(PATH_MAX).collect();
-    format!("{member} {path}").trim_end().into()
 }
 
 fn session(entry: &Entry) -> Option<SessionView> {

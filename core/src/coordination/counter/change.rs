@@ -1,7 +1,7 @@
 //! Computation of a counter's new value.
 
+use super::error::CounterError;
 use super::record::Record;
-use crate::coordination::error::CounterError;
 use crate::coordination::excerpt::excerpt;
 use crate::label::Label;
 use crate::store::{Entry, Reading, Revision};

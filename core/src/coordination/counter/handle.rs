@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::change::{Change, Found};
-use super::changing::{Changed, Changing};
-use crate::coordination::attempts::Attempts;
+use super::error::CounterError;
+use super::update::{Changed, Changing};
 use crate::coordination::coordinator::Coordinator;
-use crate::coordination::coordinator_state::CoordinatorState;
-use crate::coordination::error::CounterError;
 use crate::coordination::keyspace::Keyspace;
+use crate::coordination::retry::Attempts;
+use crate::coordination::session::CoordinatorState;
 use crate::event::{CoordinationEvent, CounterEvent};
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};

@@ -2,14 +2,16 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `handle.rs` | [`Counter`], the public handle |
+//! | `handle.rs`, `error.rs` | [`Counter`] and its errors |
 //! | `change.rs` | computation of the new value (pure) |
 //! | `record.rs` | the stored format (pure) |
-//! | `changing.rs` | one update, retried until its outcome is known |
+//! | `update.rs` | one update, retried until its outcome is known |
 
 mod change;
-mod changing;
+mod error;
 mod handle;
 mod record;
+mod update;
 
+pub use error::CounterError;
 pub use handle::Counter;

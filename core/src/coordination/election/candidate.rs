@@ -4,21 +4,20 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::error::ElectionError;
 use super::leader::{Leader, LeaderRecord};
 use super::leadership::{Leadership, Led};
 use super::observer::Observer;
 use super::resume::Resume;
-use crate::coordination::error::{ElectionError, QueueError};
-use crate::coordination::held::Held;
 use crate::coordination::keyspace::Keyspace;
-use crate::coordination::kind::{LockKind, PermitRequest};
-use crate::coordination::lock_events::Resource;
-use crate::coordination::place::Queue;
-use crate::coordination::queue::{QueueKeys, Request, Terms};
+use crate::coordination::permits::PermitRequest;
+use crate::coordination::queue::{Held, Queue, QueueError, QueueKeys, Request, Terms};
+use crate::coordination::resource::Resource;
 use crate::coordination::session::{Claim, Session, SessionState};
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
 use crate::store::{Order, Read, Value};
+use crate::types::LockKind;
 
 /// The recipe name of elections in keys and claims.
 const RECIPE: &str = "election";

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::coordination::place::Place;
+use crate::coordination::queue::Place;
 use crate::store::{Key, LeaseId, Revision, Value};
 use crate::types::FencingToken;
 

@@ -3,10 +3,10 @@
 use std::fmt;
 use std::sync::Arc;
 
+use super::error::ElectionError;
 use super::leader::LeaderRecord;
-use crate::coordination::error::{ElectionError, ReleaseError};
-use crate::coordination::held::{Changed, Held};
-use crate::coordination::kind::PermitRequest;
+use crate::coordination::permits::PermitRequest;
+use crate::coordination::queue::{Changed, Held, ReleaseError};
 use crate::coordination::session::{HoldEnd, Session};
 use crate::event::{CoordinationEvent, ElectionEvent};
 use crate::label::Label;

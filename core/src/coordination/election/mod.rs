@@ -2,7 +2,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `candidate.rs` | [`Election`]: campaigning and querying the leader |
+//! | `candidate.rs`, `error.rs` | [`Election`]: campaigning and querying the leader |
 //! | `resume.rs` | moving a saved leadership to another session |
 //! | `leadership.rs` | [`Leadership`], the guard of a leader |
 //! | `leader.rs` | the leader as seen by observers |
@@ -10,6 +10,7 @@
 //! | `observer.rs` | [`Observer`]: a stream of leader changes |
 
 mod candidate;
+mod error;
 mod leader;
 mod leadership;
 mod observer;
@@ -17,6 +18,7 @@ mod resume;
 mod view;
 
 pub use candidate::Election;
+pub use error::ElectionError;
 pub use leader::{Leader, LeaderChange, LeaderRecord};
 pub use leadership::Leadership;
 pub use observer::Observer;

@@ -2,10 +2,11 @@
 
 use std::fmt;
 
+use super::error::ElectionError;
 use super::leader::LeaderChange;
 use super::view::View;
-use crate::coordination::error::{ElectionError, QueueError};
-use crate::coordination::patience::Patience;
+use crate::coordination::queue::QueueError;
+use crate::coordination::retry::Patience;
 use crate::coordination::session::{Session, SessionState};
 use crate::event::{CoordinationEvent, ElectionEvent};
 use crate::label::Label;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::leader::{Leader, LeaderChange};
-use crate::coordination::place::Place;
+use crate::coordination::queue::Place;
 use crate::store::{Change, Changes, Key, Reading, Revision};
 use crate::types::FencingToken;
 
@@ -84,8 +84,8 @@ impl View {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::coordination::kind::PermitRequest;
-    use crate::coordination::place::encode;
+    use crate::coordination::PermitRequest;
+    use crate::coordination::queue::encode;
     use crate::store::{Entry, LeaseId};
 
     fn entry(key: &str, created: u64, changed: u64) -> Entry {

@@ -5,19 +5,19 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::coordination::kind::LockKind;
 use crate::label::Label;
+use crate::types::LockKind;
 
 /// The recipe and the name.
 type Name = (&'static str, Label);
 
 /// The names of one session.
 #[derive(Default)]
-pub(in crate::coordination) struct Claims(Mutex<BTreeMap<Name, LockKind>>);
+pub(crate) struct Claims(Mutex<BTreeMap<Name, LockKind>>);
 
 impl Claims {
     /// Claims all of the names, or none if one of them is claimed already.
-    pub(in crate::coordination) fn claim(
+    pub(crate) fn claim(
         self: &Arc<Self>,
         recipe: &'static str,
         names: &[Label],
@@ -54,20 +54,20 @@ impl Claims {
 
 /// A name that the session holds or waits for already.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::coordination) struct Claimed {
-    pub(in crate::coordination) name: Label,
-    pub(in crate::coordination) kind: LockKind,
+pub(crate) struct Claimed {
+    pub(crate) name: Label,
+    pub(crate) kind: LockKind,
 }
 
 /// A guard for claimed names. Dropping it releases them.
-pub(in crate::coordination) struct Claim {
+pub(crate) struct Claim {
     claims: Arc<Claims>,
     names: Vec<Name>,
 }
 
 impl Claim {
     /// Changes the kind of the claimed locks.
-    pub(in crate::coordination) fn set_kind(&self, kind: LockKind) {
+    pub(crate) fn set_kind(&self, kind: LockKind) {
         let mut claims = self.claims.lock();
         for name in &self.names {
             claims.insert(name.clone(), kind);

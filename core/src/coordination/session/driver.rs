@@ -1,16 +1,14 @@
 //! The process that renews and closes a session.
 
-use std::future::Future;
 use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 
-use super::handle::Session;
-use super::options::SessionOptions;
+use super::coordinator_state::CoordinatorState;
+use super::error::SessionError;
+use super::handle::{Session, SessionOptions};
 use super::state::{CloseRequest, SessionState};
-use crate::coordination::coordinator_state::CoordinatorState;
-use crate::coordination::error::SessionError;
-use crate::coordination::patience::Patience;
+use crate::coordination::retry::Patience;
 use crate::event::SessionEvent;
 use crate::process::{Context, ExitReason, Signal};
 use crate::runtime::audit::{Evidence, WorkEvidence};
@@ -19,7 +17,7 @@ use crate::store::{KeepAlive, LeaseError, Operation, TransactError, Transaction,
 use crate::types::SessionEnd;
 
 /// The slot in which the process stores the opened session or the error.
-pub(in crate::coordination) type Outcome = Arc<Mutex<Option<Result<Session, SessionError>>>>;
+pub(crate) type Outcome = Arc<Mutex<Option<Result<Session, SessionError>>>>;
 
 /// A guard that ends the session when the process exits for any reason.
 struct EndOnDrop(Arc<SessionState>);
@@ -34,7 +32,7 @@ impl Drop for EndOnDrop {
 }
 
 /// The body of the process.
-pub(in crate::coordination) async fn run(
+pub(crate) async fn run_session(
     context: Context,
     coordinator: Arc<CoordinatorState>,
     options: SessionOptions,

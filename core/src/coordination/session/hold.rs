@@ -6,23 +6,22 @@ use std::time::Duration;
 use tracing::Span;
 
 use super::claims::Claim;
-use crate::coordination::kind::LockKind;
 use crate::coordination::latch::Latch;
-use crate::coordination::lock_events::Resource;
+use crate::coordination::resource::Resource;
 use crate::runtime::Timestamp;
 use crate::store::LeaseId;
 use crate::telemetry::spans;
-use crate::types::{FencingToken, LossCause};
+use crate::types::{FencingToken, LockKind, LossCause};
 
 /// How a hold ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::coordination) enum HoldEnd {
+pub(crate) enum HoldEnd {
     Released,
     Lost(LossCause),
 }
 
 /// A held lock, leadership or barrier. It ends only once.
-pub(in crate::coordination) struct Hold {
+pub(crate) struct Hold {
     /// The attempt of the session that acquired it.
     attempt: u64,
     resource: Mutex<Arc<Resource>>,
@@ -31,11 +30,11 @@ pub(in crate::coordination) struct Hold {
     token: FencingToken,
     since: Timestamp,
     span: Mutex<Span>,
-    pub(in crate::coordination) ended: Latch<HoldEnd>,
+    pub(crate) ended: Latch<HoldEnd>,
 }
 
 impl Hold {
-    pub(in crate::coordination) fn new(
+    pub(crate) fn new(
         attempt: u64,
         resource: Arc<Resource>,
         claim: Option<Claim>,
@@ -64,21 +63,21 @@ impl Hold {
         self.attempt
     }
 
-    pub(in crate::coordination) const fn token(&self) -> FencingToken {
+    pub(crate) const fn token(&self) -> FencingToken {
         self.token
     }
 
     /// Returns the time since the grant.
-    pub(in crate::coordination) fn held(&self, now: Timestamp) -> Duration {
+    pub(crate) fn held(&self, now: Timestamp) -> Duration {
         now.since(self.since)
     }
 
-    pub(in crate::coordination) fn resource(&self) -> Arc<Resource> {
+    pub(crate) fn resource(&self) -> Arc<Resource> {
         self.lock_resource().clone()
     }
 
     /// Changes the kind of held locks.
-    pub(in crate::coordination) fn set_kind(&self, kind: LockKind) {
+    pub(crate) fn set_kind(&self, kind: LockKind) {
         let mut resource = self.lock_resource();
         if let Resource::Locks(names, _) = &**resource {
             *resource = Arc::new(Resource::Locks(names.clone(), kind));
@@ -90,7 +89,7 @@ impl Hold {
     }
 
     /// Sets the resource that later events of this hold refer to.
-    pub(in crate::coordination) fn set_resource(&self, resource: Resource) {
+    pub(crate) fn set_resource(&self, resource: Resource) {
         *self.lock_resource() = Arc::new(resource);
     }
 

@@ -3,26 +3,31 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `options.rs` | time to live and delay |
-//! | `handle.rs` | [`Session`], the public handle |
-//! | `state.rs` | the shared state: termination, holds, fencing of delayed requests |
+//! | `handle.rs`, `error.rs` | [`Session`], its options and its errors |
+//! | `driver.rs` | the process that opens, renews and closes a session |
+//! | `state.rs` | the state of one session: termination, holds, fencing of delayed requests |
 //! | `hold.rs` | a lock, leadership or barrier held under a session |
 //! | `claims.rs` | the names that a session holds or waits for |
-//! | `driver.rs` | the process that renews and ends a session |
-//! | `revoked.rs` | detection of sessions revoked in the store |
+//! | `coordinator_state.rs` | the state shared by the sessions of a coordinator |
+//! | `held_entries.rs` | the queue entries that those sessions hold |
+//! | `withdrawal.rs` | background removal of their entries |
 
 mod claims;
+mod coordinator_state;
 mod driver;
+mod error;
 mod handle;
+mod held_entries;
 mod hold;
-mod options;
-mod revoked;
 mod state;
+mod withdrawal;
 
 pub(super) use claims::{Claim, Claimed};
-pub(super) use driver::{Outcome, run};
-pub use handle::Session;
+pub(super) use coordinator_state::{CoordinatorState, Sessions};
+pub(super) use driver::{Outcome, run_session};
+pub use error::{CloseError, SessionError};
+pub use handle::{Session, SessionOptions};
+pub(super) use held_entries::HeldPlaces;
 pub(super) use hold::{Hold, HoldEnd};
-pub use options::SessionOptions;
-pub(super) use revoked::{Sessions, watch_sessions};
 pub(super) use state::SessionState;
+pub(super) use withdrawal::{Removal, Slot, Withdrawal, Withdrawals, run_withdrawals};

@@ -11,13 +11,13 @@ use std::task::Poll;
 use std::time::Duration;
 
 use super::claims::Claims;
+use super::coordinator_state::CoordinatorState;
+use super::error::CloseError;
 use super::hold::{Hold, HoldEnd};
-use crate::coordination::coordinator_state::CoordinatorState;
-use crate::coordination::error::CloseError;
+use super::withdrawal::Withdrawals;
 use crate::coordination::keyspace::Keyspace;
 use crate::coordination::latch::Latch;
-use crate::coordination::patience::Patience;
-use crate::coordination::withdrawal::Withdrawals;
+use crate::coordination::retry::Patience;
 use crate::event::{CoordinationEvent, SessionEvent};
 use crate::failure::Severity;
 use crate::label::Label;
@@ -42,7 +42,7 @@ pub(super) enum CloseRequest {
 type SharedValues = BTreeMap<(&'static str, Label), Weak<dyn Any + Send + Sync>>;
 
 /// One session.
-pub(in crate::coordination) struct SessionState {
+pub(crate) struct SessionState {
     coordinator: Arc<CoordinatorState>,
     /// The identity of the store that granted the lease, if the runtime is audited.
     store_id: Option<u128>,
@@ -89,42 +89,42 @@ impl SessionState {
         }
     }
 
-    pub(in crate::coordination) const fn id(&self) -> LeaseId {
+    pub(crate) const fn id(&self) -> LeaseId {
         self.lease.lease()
     }
 
-    pub(in crate::coordination) fn coordinator(&self) -> &CoordinatorState {
+    pub(crate) fn coordinator(&self) -> &CoordinatorState {
         &self.coordinator
     }
 
-    pub(in crate::coordination) fn runtime(&self) -> &AnyRuntime {
+    pub(crate) fn runtime(&self) -> &AnyRuntime {
         self.coordinator.node.runtime()
     }
 
-    pub(in crate::coordination) fn store(&self) -> &Store {
+    pub(crate) fn store(&self) -> &Store {
         &self.coordinator.store
     }
 
-    pub(in crate::coordination) fn withdrawals(&self) -> &Arc<Withdrawals> {
+    pub(crate) fn withdrawals(&self) -> &Arc<Withdrawals> {
         &self.coordinator.withdrawals
     }
 
-    pub(in crate::coordination) const fn claims(&self) -> &Arc<Claims> {
+    pub(crate) const fn claims(&self) -> &Arc<Claims> {
         &self.claims
     }
 
     /// Returns the keyspace of a recipe and name.
-    pub(in crate::coordination) fn keyspace(&self, recipe: &str, name: &Label) -> Keyspace {
+    pub(crate) fn keyspace(&self, recipe: &str, name: &Label) -> Keyspace {
         Keyspace::new(&self.coordinator.root, recipe, name)
     }
 
     /// Returns a number that is unique among this session's attempts.
-    pub(in crate::coordination) fn next_attempt(&self) -> u64 {
+    pub(crate) fn next_attempt(&self) -> u64 {
         self.attempts.fetch_add(1, Ordering::Relaxed) + 1
     }
 
     /// Returns a number that is unique among the coordinator's observers.
-    pub(in crate::coordination) fn next_observer(&self) -> u64 {
+    pub(crate) fn next_observer(&self) -> u64 {
         self.coordinator.observers.fetch_add(1, Ordering::Relaxed) + 1
     }
 
@@ -151,7 +151,7 @@ impl SessionState {
     }
 
     /// Checks that the session is still valid, and ends it if its deadline has passed.
-    pub(in crate::coordination) fn check(&self) -> Result<(), SessionEnd> {
+    pub(crate) fn check(&self) -> Result<(), SessionEnd> {
         if self.ended.get().is_none() {
             match (self.until(), self.lease.state()) {
                 (Some(until), _) if self.runtime().now() < until => return Ok(()),
@@ -164,12 +164,12 @@ impl SessionState {
     }
 
     /// Ends the session if its deadline has passed.
-    pub(in crate::coordination) fn end_if_due(&self) {
+    pub(crate) fn end_if_due(&self) {
         self.check().unwrap_or(());
     }
 
     /// Returns the latch that is set when the session ends.
-    pub(in crate::coordination) const fn ended(&self) -> &Latch<SessionEnd> {
+    pub(crate) const fn ended(&self) -> &Latch<SessionEnd> {
         &self.ended
     }
 
@@ -189,14 +189,14 @@ impl SessionState {
 
     /// Records that the lease no longer exists in the store. Returns the reason why the
     /// session ended, which may be an earlier one.
-    pub(in crate::coordination) fn gone(&self) -> SessionEnd {
+    pub(crate) fn gone(&self) -> SessionEnd {
         self.end(SessionEnd::Gone);
         self.check().err().unwrap_or(SessionEnd::Gone)
     }
 
     /// Ends the session, unless it has already ended. Its holds are reported as lost before
     /// any task is notified.
-    pub(in crate::coordination) fn end(&self, end: SessionEnd) {
+    pub(crate) fn end(&self, end: SessionEnd) {
         let holds = {
             let mut holds = self.holds();
             if self.ended.get().is_some() {
@@ -225,7 +225,7 @@ impl SessionState {
     }
 
     /// Adds a hold, unless the session has ended. Emits the `granted` events first.
-    pub(in crate::coordination) fn hold(
+    pub(crate) fn hold(
         &self,
         hold: Hold,
         granted: Vec<CoordinationEvent>,
@@ -243,11 +243,7 @@ impl SessionState {
     }
 
     /// Ends one hold. If it has already ended, returns that earlier end as the error.
-    pub(in crate::coordination) fn end_hold(
-        &self,
-        hold: &Arc<Hold>,
-        end: HoldEnd,
-    ) -> Result<(), HoldEnd> {
+    pub(crate) fn end_hold(&self, hold: &Arc<Hold>, end: HoldEnd) -> Result<(), HoldEnd> {
         let mut holds = self.holds();
         if holds.remove(&hold.key()).is_none() {
             drop(holds);
@@ -274,12 +270,8 @@ impl SessionState {
     }
 
     /// Shares a value among the handles of a recipe and name, replacing any earlier one.
-    pub(in crate::coordination) fn share<T>(
-        &self,
-        recipe: &'static str,
-        name: &Label,
-        value: &Arc<T>,
-    ) where
+    pub(crate) fn share<T>(&self, recipe: &'static str, name: &Label, value: &Arc<T>)
+    where
         T: Send + Sync + 'static,
     {
         let value: Weak<T> = Arc::downgrade(value);
@@ -289,11 +281,7 @@ impl SessionState {
     }
 
     /// Returns the last shared value, if it is still referenced.
-    pub(in crate::coordination) fn shared<T>(
-        &self,
-        recipe: &'static str,
-        name: &Label,
-    ) -> Option<Arc<T>>
+    pub(crate) fn shared<T>(&self, recipe: &'static str, name: &Label) -> Option<Arc<T>>
     where
         T: Send + Sync + 'static,
     {
@@ -308,10 +296,7 @@ impl SessionState {
     }
 
     /// Returns the output of `work`, or an error if the session ends first.
-    pub(in crate::coordination) async fn unless_ended<F: Future>(
-        &self,
-        work: F,
-    ) -> Result<F::Output, SessionEnd> {
+    pub(crate) async fn unless_ended<F: Future>(&self, work: F) -> Result<F::Output, SessionEnd> {
         let mut work = pin!(work);
         let mut ended = pin!(self.ended.wait());
         std::future::poll_fn(|context| {
@@ -324,14 +309,14 @@ impl SessionState {
     }
 
     /// Returns the fence comparison that every request of the session includes.
-    pub(in crate::coordination) fn fence(&self) -> Compare {
+    pub(crate) fn fence(&self) -> Compare {
         let revision = Revision(self.fence_revision.load(Ordering::Acquire));
         Compare::mod_revision(&self.fence, revision)
     }
 
     /// Returns a comparison that succeeds if a key was last changed before the fence was
     /// raised.
-    pub(in crate::coordination) fn unchanged_since_fence(&self, key: &Key) -> Compare {
+    pub(crate) fn unchanged_since_fence(&self, key: &Key) -> Compare {
         let revision = Revision(self.fence_revision.load(Ordering::Acquire));
         Compare::new(
             KeyRange::key(key),
@@ -341,18 +326,18 @@ impl SessionState {
     }
 
     /// Returns the fence key.
-    pub(in crate::coordination) const fn fence_key(&self) -> &Key {
+    pub(crate) const fn fence_key(&self) -> &Key {
         &self.fence
     }
 
     /// Records the observed revision of the fence key, which later requests compare.
-    pub(in crate::coordination) fn fence_found(&self, revision: Revision) {
+    pub(crate) fn fence_found(&self, revision: Revision) {
         self.fence_revision.fetch_max(revision.0, Ordering::AcqRel);
     }
 
     /// Ensures that no earlier request of this session can still take effect. Never
     /// completes if the session has ended.
-    pub(in crate::coordination) async fn fence_late_requests(&self) {
+    pub(crate) async fn fence_late_requests(&self) {
         let mut patience = Patience::new();
         let raise = Operation::put_leased(&self.fence, &self.owner, self.id());
         let raise = Transaction::when([Compare::exists(&self.fence)]).then([raise]);
@@ -368,11 +353,11 @@ impl SessionState {
         }
     }
 
-    pub(in crate::coordination) fn announce(&self, event: SessionEvent) {
+    pub(crate) fn announce(&self, event: SessionEvent) {
         self.announce_in_namespace(CoordinationEvent::Session(event));
     }
 
-    pub(in crate::coordination) fn announce_all(&self, events: Vec<CoordinationEvent>) {
+    pub(crate) fn announce_all(&self, events: Vec<CoordinationEvent>) {
         for event in events {
             self.announce_in_namespace(event);
         }
@@ -390,12 +375,8 @@ impl SessionState {
     }
 
     /// Reports an error of the store as an incident.
-    pub(in crate::coordination) fn report<E>(
-        &self,
-        severity: Severity,
-        doing: &'static str,
-        source: E,
-    ) where
+    pub(crate) fn report<E>(&self, severity: Severity, doing: &'static str, source: E)
+    where
         E: Error + Send + 'static,
     {
         self.coordinator.report(severity, doing, source);

@@ -1,8 +1,8 @@
 //! Tests of sessions and recipes, over the local store.
 
-mod agreements;
 mod barriers;
 mod cancel;
+mod consensus;
 mod contention;
 mod counters;
 mod double_barriers;

@@ -1,0 +1,626 @@
+//! The double barrier protocol: entering, waiting, withdrawing and leaving.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::error::BarrierError;
+use super::keys::{BarrierKeys, Generation, ParticipantId, Phase};
+use super::state::{Admission, BarrierState, Exit, Opening, Progress};
+use crate::coordination::keyspace::PlaceKeys;
+use crate::coordination::queue::{Changed, Held, QueueError, ReleaseError};
+use crate::coordination::resource::{BarrierRole, Resource};
+use crate::coordination::retry::{Patience, RetryUntilKnown};
+use crate::coordination::session::{Hold, HoldEnd, SessionState, Slot, Withdrawal};
+use crate::event::{BarrierEvent, CoordinationEvent};
+use crate::failure::Severity;
+use crate::label::Label;
+use crate::runtime::{BoxFuture, Clock as _, timeout};
+use crate::store::{
+    Compare, Key, KeyRange, Operation, Read, Reading, Revision, TransactError, Transacted,
+    Transaction, Unknown,
+};
+use crate::types::{FencingToken, LossCause};
+
+/// One session's client for a double barrier.
+#[derive(Clone)]
+pub(super) struct BarrierClient {
+    session: Arc<SessionState>,
+    barrier: Label,
+    keys: BarrierKeys,
+}
+
+impl BarrierClient {
+    pub(super) fn new(session: &Arc<SessionState>, barrier: &Label) -> Self {
+        Self {
+            session: session.clone(),
+            barrier: barrier.clone(),
+            keys: BarrierKeys::new(session.keyspace("double-barrier", barrier)),
+        }
+    }
+
+    /// Returns the maximum number of participants. The last one compares all entries in one
+    /// transaction, which needs two further comparisons.
+    pub(super) fn expected_max(session: &SessionState) -> u64 {
+        let compares = session.store().limits().transaction_len_max;
+        compares.saturating_sub(2) as u64
+    }
+
+    /// Enters, and waits for the others.
+    pub(super) fn enter(
+        self,
+        expected: u64,
+        within: Duration,
+    ) -> BoxFuture<'static, Result<Inside, BarrierError>> {
+        Box::pin(async move {
+            let expected_max = Self::expected_max(&self.session);
+            if expected == 0 || expected > expected_max {
+                return Err(BarrierError::Count {
+                    barrier: self.barrier,
+                    expected,
+                    expected_max,
+                });
+            }
+            Participation::new(self, expected)?.run(within).await
+        })
+    }
+
+    /// Ends the current generation, if any, and returns it.
+    pub(super) fn reset(self) -> BoxFuture<'static, Result<Option<Revision>, BarrierError>> {
+        Box::pin(async move {
+            let session = &self.session;
+            let limit = session.store().limit();
+            let resetting = timeout(session.runtime(), limit, self.end_generation());
+            let ended = match session.unless_ended(resetting).await {
+                Err(end) => return Err(self.error(QueueError::Session(end))),
+                Ok(Err(_)) => {
+                    let source = TransactError::Unknown(Unknown::TimedOut { limit });
+                    return Err(self.error(QueueError::Transact(source)));
+                }
+                Ok(Ok(ended)) => ended?,
+            };
+            if let Some(generation) = ended {
+                let barrier = self.barrier.clone();
+                self.announce(BarrierEvent::Reset {
+                    barrier,
+                    generation,
+                });
+            }
+            Ok(ended)
+        })
+    }
+
+    async fn end_generation(&self) -> Result<Option<Revision>, BarrierError> {
+        let doing = "resetting a barrier";
+        let (session, mut patience) = (&self.session, Patience::new());
+        let read = Read::new(KeyRange::key(self.keys.generation()));
+        let reading = patience.read(session, doing, read).await;
+        let reading = reading.map_err(|error| self.error(QueueError::Read(error)))?;
+        let Some(generation) = reading.into_first().map(|it| it.create_revision) else {
+            return Ok(None);
+        };
+        let (mut retry, end) = (RetryUntilKnown::default(), self.keys.end(generation));
+        let done = retry.transact(session, &mut patience, end, doing).await;
+        let done = done.map_err(|error| self.error(QueueError::Transact(error)))?;
+        Ok((done.succeeded || retry.in_doubt).then_some(generation))
+    }
+
+    /// Ends a generation that has no participants. If this fails, the next entrant ends it.
+    async fn end_if_empty(&self, generation: Revision) {
+        let end = self.keys.end_if_empty(generation);
+        if let Err(error) = self.session.store().transact(end).await {
+            self.session
+                .report(Severity::Warning, "ending a generation", error);
+        }
+    }
+
+    async fn state(&self, patience: &mut Patience) -> Result<BarrierState, BarrierError> {
+        let (session, range) = (&self.session, self.keys.range());
+        let read = Read::new(range.clone());
+        let reading = patience.read(session, "reading a barrier", read).await;
+        let reading = reading.map_err(|error| self.error(QueueError::Read(error)))?;
+        let held_places = &session.coordinator().held_places;
+        held_places.compare(&range, &reading.entries, reading.revision);
+        self.state_of(Some(&reading))
+    }
+
+    fn state_of(&self, reading: Option<&Reading>) -> Result<BarrierState, BarrierError> {
+        let state = reading.and_then(|reading| BarrierState::of(&self.keys, reading));
+        state.ok_or_else(|| self.corrupt())
+    }
+
+    fn resource(&self, generation: Revision, leaves: bool) -> Resource {
+        Resource::Barrier(BarrierRole::Participant {
+            barrier: self.barrier.clone(),
+            generation,
+            leaves,
+        })
+    }
+
+    fn announce(&self, event: BarrierEvent) {
+        let event = CoordinationEvent::Barrier(event);
+        self.session.announce_all(vec![event]);
+    }
+
+    fn announce_error(&self, error: &BarrierError) {
+        self.announce(BarrierEvent::Refused {
+            barrier: self.barrier.clone(),
+            session: self.session.id(),
+            why: Label::from(format!("{error}")),
+        });
+    }
+
+    fn error(&self, error: QueueError) -> BarrierError {
+        BarrierError::of(error, self.barrier.clone())
+    }
+
+    fn corrupt(&self) -> BarrierError {
+        let barrier = self.barrier.clone();
+        BarrierError::Corrupt { barrier }
+    }
+
+    fn was_reset(&self) -> BarrierError {
+        let barrier = self.barrier.clone();
+        BarrierError::Reset { barrier }
+    }
+}
+
+/// A participant's entry.
+#[derive(Clone)]
+struct Place {
+    generation: Revision,
+    key: Key,
+}
+
+/// Whether a participant has an entry.
+enum Entered {
+    /// There is no entry, and no request in flight can create one.
+    No,
+    /// An unacknowledged request may have created the entry, or may still do so.
+    Unknown(Place),
+    Yes(Place, FencingToken),
+}
+
+/// One call to enter. Dropping it at any point removes its entry in the background.
+struct Participation {
+    barrier: BarrierClient,
+    id: ParticipantId,
+    expected: u64,
+    slot: Option<Slot>,
+    entered: Entered,
+    /// The number of other participants at the last read.
+    others: u64,
+}
+
+impl Participation {
+    fn new(barrier: BarrierClient, expected: u64) -> Result<Self, BarrierError> {
+        let session = &barrier.session;
+        let ended = |end| barrier.error(QueueError::Session(end));
+        session.check().map_err(ended)?;
+        let slot = session.withdrawals().reserve();
+        let slot = slot.map_err(|limit| barrier.error(QueueError::TooMany { limit }))?;
+        let id = ParticipantId {
+            session: session.id(),
+            attempt: session.next_attempt(),
+        };
+        Ok(Self {
+            barrier,
+            id,
+            expected,
+            slot: Some(slot),
+            entered: Entered::No,
+            others: 0,
+        })
+    }
+
+    async fn run(mut self, within: Duration) -> Result<Inside, BarrierError> {
+        let session = self.barrier.session.clone();
+        let waiting = timeout(session.runtime(), within, self.wait(&session));
+        let outcome = match session.unless_ended(waiting).await {
+            Err(end) => Err(self.barrier.error(QueueError::Session(end))),
+            Ok(Err(_)) => self.give_up(&session, within).await,
+            Ok(Ok(outcome)) => outcome,
+        };
+        let passed = outcome.and_then(|()| self.hold(&session));
+        passed.inspect_err(|error| self.barrier.announce_error(error))
+    }
+
+    /// Converts the entry into a hold.
+    fn hold(&mut self, session: &Arc<SessionState>) -> Result<Inside, BarrierError> {
+        let Entered::Yes(Place { generation, key }, token) = &self.entered else {
+            return Err(self.barrier.error(QueueError::Removed));
+        };
+        let (generation, token) = (*generation, *token);
+        let place = PlaceKeys {
+            queue: self.barrier.keys.places(generation),
+            key: key.clone(),
+            revocation: None,
+        };
+        let resource = Arc::new(self.barrier.resource(generation, false));
+        let passed = resource.granted(session.id(), token, Duration::ZERO, 0);
+        let now = session.runtime().now();
+        let hold = Hold::new(self.id.attempt, resource, None, token, now);
+        let hold = session.hold(hold, passed);
+        let hold = hold.map_err(|end| self.barrier.error(QueueError::Session(end)))?;
+        self.entered = Entered::No;
+        Ok(Inside {
+            held: Held::new(session.clone(), hold, vec![place], self.slot.take()),
+            barrier: self.barrier.clone(),
+            generation,
+        })
+    }
+
+    /// Enters and waits until all participants have arrived.
+    async fn wait(&mut self, session: &SessionState) -> Result<(), BarrierError> {
+        let (Place { generation, key }, state) = self.enter(session).await?;
+        let (mut known, mut patience) = (Some(state), Patience::new());
+        loop {
+            let state = match known.take() {
+                Some(state) => state,
+                None => self.barrier.state(&mut patience).await?,
+            };
+            self.others = state.others(generation, &key);
+            if let Some(outcome) = self.outcome(state.progress(generation, &key)) {
+                return outcome;
+            }
+            let keys = &self.barrier.keys;
+            let range = KeyRange::key(keys.generation());
+            let (doing, after) = ("watching a barrier", state.revision);
+            let may_end = |change: &_| keys.may_end_gathering(change);
+            patience
+                .wait_for_change(session, doing, range, after, may_end)
+                .await;
+        }
+    }
+
+    /// Converts progress into a result. Returns `None` if the participant must keep
+    /// waiting.
+    fn outcome(&self, progress: Progress) -> Option<Result<(), BarrierError>> {
+        match progress {
+            Progress::Gathering => None,
+            Progress::Passed => Some(Ok(())),
+            Progress::Reset => Some(Err(self.barrier.was_reset())),
+            Progress::Missing => Some(Err(self.barrier.error(QueueError::Removed))),
+        }
+    }
+
+    /// Enters the barrier. Returns the participant's entry and the barrier state.
+    ///
+    /// Each transaction succeeds only if no other participant has entered since the barrier
+    /// was read. The last participant can therefore identify itself, and marks the barrier
+    /// as complete in the transaction that enters it.
+    async fn enter(
+        &mut self,
+        session: &SessionState,
+    ) -> Result<(Place, BarrierState), BarrierError> {
+        let (mut known, mut patience) = (None, Patience::new());
+        loop {
+            let state = match known.take() {
+                Some(state) => state,
+                None => self.barrier.state(&mut patience).await?,
+            };
+            let admission = self.take_in(&state);
+            let (barrier, expected) = (self.barrier.barrier.clone(), self.expected);
+            let step = match admission {
+                Admission::Begin => self.barrier.keys.begin(expected),
+                Admission::End(generation) => self.barrier.keys.end(generation),
+                Admission::Enter(opening) => {
+                    let place = self.place(opening.generation);
+                    let enter = self.enter_transaction(session, &place, &opening);
+                    self.entered = Entered::Unknown(place);
+                    enter
+                }
+                Admission::Entered(generation, _) => {
+                    self.announce_arrival(generation);
+                    return Ok((self.place(generation), state));
+                }
+                Admission::Reset(..) => return Err(self.barrier.was_reset()),
+                Admission::Full => return Err(BarrierError::TooMany { barrier, expected }),
+                Admission::Mismatch { found } => {
+                    return Err(BarrierError::Mismatch {
+                        barrier,
+                        expected,
+                        found,
+                    });
+                }
+            };
+            known = self.step(session, &mut patience, step).await?;
+        }
+    }
+
+    /// Updates this participant from a barrier state. No request with an unknown outcome
+    /// may be in flight.
+    fn take_in(&mut self, state: &BarrierState) -> Admission {
+        let admission = state.admission(&self.barrier.keys, self.id, self.expected);
+        match &admission {
+            Admission::Entered(generation, token) | Admission::Reset(generation, token) => {
+                let place = self.place(*generation);
+                self.others = state.others(*generation, &place.key);
+                self.entered = Entered::Yes(place, *token);
+            }
+            Admission::Begin
+            | Admission::End(_)
+            | Admission::Enter(_)
+            | Admission::Full
+            | Admission::Mismatch { .. } => {
+                self.others = state.gathered();
+                self.entered = Entered::No;
+            }
+        }
+        admission
+    }
+
+    fn place(&self, generation: Revision) -> Place {
+        let key = self.barrier.keys.place(generation, self.id);
+        Place { generation, key }
+    }
+
+    fn announce_arrival(&self, generation: Revision) {
+        self.barrier.announce(BarrierEvent::Arrived {
+            barrier: self.barrier.barrier.clone(),
+            session: self.id.session,
+            generation,
+            arrived: self.others + 1,
+            expected: self.expected,
+        });
+    }
+
+    fn enter_transaction(
+        &self,
+        session: &SessionState,
+        place: &Place,
+        opening: &Opening,
+    ) -> Transaction {
+        let generation = self.barrier.keys.generation();
+        let others = opening.others.iter();
+        let others = others.map(|(key, token)| Compare::create_revision(key, token.0));
+        let mut compares = vec![session.fence(), Compare::missing(&place.key)];
+        compares.push(Compare::mod_revision(&generation, opening.changed));
+        compares.extend(others);
+        let value = BarrierKeys::place_value(false);
+        Transaction::when(compares).then([
+            Operation::put_leased(&place.key, value, session.id()),
+            Operation::put(&generation, opening.stored.encode()),
+        ])
+    }
+
+    /// Attempts one transaction and returns the resulting state, or `None` if the barrier
+    /// must be read again. A request with an unknown outcome has been fenced by then.
+    async fn step(
+        &mut self,
+        session: &SessionState,
+        patience: &mut Patience,
+        step: Transaction,
+    ) -> Result<Option<BarrierState>, BarrierError> {
+        let read = Operation::Read(Read::new(self.barrier.keys.range()));
+        let step = step.then([read.clone()]);
+        let step = step.otherwise([Operation::read(session.fence_key()), read]);
+        let error = match session.store().transact(step).await {
+            Ok(done) => return self.read_answer(session, &done).map(Some),
+            Err(error) => error,
+        };
+        match &error {
+            TransactError::Unknown(unknown) if unknown.is_settled() => {
+                let state = self.barrier.state(patience).await?;
+                if let Admission::Entered(..) = self.take_in(&state) {
+                    return Ok(Some(state));
+                }
+                return Err(self.barrier.error(QueueError::Transact(error)));
+            }
+            TransactError::Unknown(_) => {}
+            TransactError::Invalid(_)
+            | TransactError::LeaseNotFound { .. }
+            | TransactError::Full { .. }
+            | TransactError::Unavailable(_) => self.entered = Entered::No,
+        }
+        let waited = patience.after(session, "entering a barrier", error).await;
+        waited.map_err(|error| self.barrier.error(error))?;
+        Ok(None)
+    }
+
+    fn read_answer(
+        &self,
+        session: &SessionState,
+        done: &Transacted,
+    ) -> Result<BarrierState, BarrierError> {
+        let mut readings = done.readings();
+        if !done.succeeded {
+            let fence = readings.next().cloned().and_then(Reading::into_first);
+            let Some(fence) = fence else {
+                return Err(self.barrier.error(QueueError::Session(session.gone())));
+            };
+            session.fence_found(fence.mod_revision);
+        }
+        self.barrier.state_of(readings.next())
+    }
+
+    /// Handles a timeout by removing the entry, unless all participants have arrived
+    /// meanwhile, in which case this one passes. Takes at most one store operation timeout;
+    /// anything unresolved by then is finished in the background.
+    async fn give_up(
+        &mut self,
+        session: &SessionState,
+        within: Duration,
+    ) -> Result<(), BarrierError> {
+        let limit = session.store().limit();
+        let withdrawing = timeout(session.runtime(), limit, self.withdraw(session));
+        match session.unless_ended(withdrawing).await {
+            Err(end) => Err(self.barrier.error(QueueError::Session(end))),
+            Ok(Ok(Ok(false))) => Ok(()),
+            Ok(Ok(Err(error))) => Err(error),
+            Ok(Err(_) | Ok(Ok(true))) => Err(BarrierError::Incomplete {
+                barrier: self.barrier.barrier.clone(),
+                within,
+                arrived: self.others,
+                expected: self.expected,
+            }),
+        }
+    }
+
+    /// Withdraws the entry. Returns `true` if it definitely does not exist, or `false` if
+    /// all participants have arrived.
+    async fn withdraw(&mut self, session: &SessionState) -> Result<bool, BarrierError> {
+        if let Entered::Unknown(_) = self.entered {
+            session.fence_late_requests().await;
+            let state = self.barrier.state(&mut Patience::new()).await?;
+            if let Admission::Entered(generation, _) = self.take_in(&state) {
+                self.announce_arrival(generation);
+            }
+        }
+        let Entered::Yes(Place { generation, key }, token) = &self.entered else {
+            return Ok(true);
+        };
+        let (generation, key, token) = (*generation, key.clone(), *token);
+        let remove = self.withdraw_transaction(generation, &key, token);
+        let (mut retry, mut patience) = (RetryUntilKnown::default(), Patience::new());
+        let removing = retry.transact(session, &mut patience, remove, "withdrawing from a barrier");
+        let done = removing.await;
+        let done = done.map_err(|error| self.barrier.error(QueueError::Transact(error)))?;
+        let state = self.barrier.state_of(done.readings().next())?;
+        let progress = state.progress(generation, &key);
+        let removed = done.succeeded || (retry.in_doubt && progress == Progress::Missing);
+        if !removed {
+            let outcome = self
+                .outcome(progress)
+                .map(|outcome| outcome.map(|()| false));
+            // Otherwise the comparisons and the read contradict each other.
+            return outcome.unwrap_or_else(|| Err(self.barrier.corrupt()));
+        }
+        self.others = state.others(generation, &key);
+        self.entered = Entered::No;
+        let resource = self.barrier.resource(generation, false);
+        session.announce_all(resource.withdrawn(session.id(), Some(token)));
+        if self.others == 0 {
+            self.barrier.end_if_empty(generation).await;
+        }
+        Ok(true)
+    }
+
+    /// Returns a transaction that deletes the entry unless all participants have arrived,
+    /// and reads the barrier.
+    fn withdraw_transaction(
+        &self,
+        generation: Revision,
+        place: &Key,
+        token: FencingToken,
+    ) -> Transaction {
+        let gathering = Generation {
+            expected: self.expected,
+            phase: Phase::Gathering,
+        };
+        let keys = &self.barrier.keys;
+        let (key, read) = (keys.generation(), Read::new(keys.range()));
+        let compares = [
+            Compare::create_revision(place, token.0),
+            Compare::create_revision(&key, generation),
+            Compare::value(&key, gathering.encode()),
+        ];
+        Transaction::when(compares)
+            .then([Operation::delete(place), Operation::Read(read.clone())])
+            .otherwise([Operation::Read(read)])
+    }
+}
+
+impl Drop for Participation {
+    fn drop(&mut self) {
+        let (place, token) = match std::mem::replace(&mut self.entered, Entered::No) {
+            Entered::No => return,
+            Entered::Unknown(place) => (place, None),
+            Entered::Yes(place, token) => (place, Some(token)),
+        };
+        let Some(slot) = self.slot.take() else { return };
+        let resource = Arc::new(self.barrier.resource(place.generation, false));
+        let session = self.barrier.session.clone();
+        session.announce_all(resource.withdrawn(session.id(), token));
+        slot.withdraw(Withdrawal {
+            session,
+            keys: vec![place.key],
+            token,
+            resource,
+        });
+    }
+}
+
+/// A participant that has entered. Dropping it removes its entry in the background.
+pub(super) struct Inside {
+    held: Held,
+    barrier: BarrierClient,
+    generation: Revision,
+}
+
+impl Inside {
+    pub(super) const fn held(&self) -> &Held {
+        &self.held
+    }
+
+    pub(super) const fn barrier(&self) -> &Label {
+        &self.barrier.barrier
+    }
+
+    pub(super) const fn generation(&self) -> Revision {
+        self.generation
+    }
+
+    /// Waits until all participants are leaving, then removes the entry.
+    pub(super) fn leave(&self, within: Duration) -> BoxFuture<'_, Result<(), BarrierError>> {
+        Box::pin(async move {
+            let session = &self.barrier.session;
+            let leaving = timeout(session.runtime(), within, self.wait(session));
+            let outcome = match session.unless_ended(leaving).await {
+                Err(end) => Err(self.barrier.error(QueueError::Session(end))),
+                Ok(Err(_)) => Err(self.barrier.error(QueueError::TimedOut { within })),
+                Ok(Ok(outcome)) => outcome,
+            };
+            outcome.inspect_err(|error| self.barrier.announce_error(error))?;
+            let left = self.barrier.resource(self.generation, true);
+            self.held.set_resource(left);
+            match self.held.release().await {
+                // All participants are leaving, so it does not matter how the entry is
+                // removed.
+                Ok(())
+                | Err(
+                    ReleaseError::NotHeld
+                    | ReleaseError::Lost { .. }
+                    | ReleaseError::SessionEnded { .. },
+                ) => {}
+                Err(ReleaseError::Unconfirmed(error)) => {
+                    session.report(Severity::Warning, "leaving a barrier", error);
+                }
+            }
+            self.barrier.end_if_empty(self.generation).await;
+            Ok(())
+        })
+    }
+
+    /// Marks the entry as leaving and waits until all participants are leaving.
+    async fn wait(&self, session: &SessionState) -> Result<(), BarrierError> {
+        let value = BarrierKeys::place_value(true);
+        let mark = |key| Operation::put_leased(key, &value, session.id());
+        let places = self.held.places().iter().map(|place| &place.key);
+        let leave = Transaction::when(self.held.still_held()).then(places.map(mark));
+        match self.held.change(leave, "leaving a barrier").await {
+            Ok(Changed::Done) => {}
+            Ok(Changed::NotHeld { .. } | Changed::SessionEnded(_)) => {
+                let end = match self.held.not_held() {
+                    HoldEnd::Lost(LossCause::Session(end)) => QueueError::Session(end),
+                    HoldEnd::Lost(LossCause::Removed) | HoldEnd::Released => QueueError::Removed,
+                };
+                return Err(self.barrier.error(end));
+            }
+            Err(error) => return Err(self.barrier.error(QueueError::Transact(error))),
+        }
+        let (keys, mut patience) = (&self.barrier.keys, Patience::new());
+        loop {
+            let state = self.barrier.state(&mut patience).await?;
+            let inside = match state.exit(self.generation) {
+                Exit::Open => return Ok(()),
+                Exit::Blocked(inside) => inside,
+                Exit::Reset => return Err(self.barrier.was_reset()),
+            };
+            let (doing, after) = ("watching a barrier", state.revision);
+            let may_end = |change: &_| keys.may_end_leaving(change, &inside);
+            patience
+                .wait_for_change(session, doing, keys.range(), after, may_end)
+                .await;
+        }
+    }
+}

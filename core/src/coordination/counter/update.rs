@@ -1,0 +1,229 @@
+//! One counter update, retried until its outcome is known.
+
+use std::sync::atomic::Ordering;
+
+use super::change::{Change, Found};
+use super::error::CounterError;
+use super::record::Record;
+use crate::coordination::retry::Attempts;
+use crate::coordination::session::CoordinatorState;
+use crate::event::{CoordinationEvent, CounterEvent};
+use crate::label::Label;
+use crate::runtime::{Entropy as _, timeout};
+use crate::store::{
+    Change as StoreChange, Changes, Compare, Entry, Key, KeyRange, Operation, Reading, Revision,
+    TransactError, Transaction, Unknown, WatchError,
+};
+
+const DOING: &str = "changing a counter";
+
+/// An operation that took effect.
+pub(super) struct Changed {
+    /// The previous value, if any.
+    pub(super) from: Option<i64>,
+    pub(super) value: i64,
+    pub(super) revision: Revision,
+}
+
+/// The definite outcome of a compare-and-swap.
+enum Swap {
+    Done(Revision),
+    /// The swap had no effect because of a concurrent update.
+    Lost(Found),
+}
+
+/// An update in progress. Emits an event if dropped while its outcome is unknown.
+pub(super) struct Changing<'a> {
+    coordinator: &'a CoordinatorState,
+    counter: &'a Label,
+    key: &'a Key,
+    change: Change,
+    operation: u128,
+    attempts: Attempts<'a>,
+    /// The amount that may have been added, while the outcome is unknown.
+    doubt: Option<i64>,
+}
+
+impl<'a> Changing<'a> {
+    pub(super) fn new(
+        coordinator: &'a CoordinatorState,
+        counter: &'a Label,
+        key: &'a Key,
+        change: Change,
+        attempts: Attempts<'a>,
+    ) -> Self {
+        let number = coordinator.changes.fetch_add(1, Ordering::Relaxed);
+        let label = format!("{} change {number}", coordinator.name);
+        let mut random = coordinator.node.runtime().stream(&label);
+        let (high, low) = (random.next_u64(), random.next_u64());
+        Self {
+            coordinator,
+            counter,
+            key,
+            change,
+            operation: u128::from(high) << 64 | u128::from(low),
+            attempts,
+            doubt: None,
+        }
+    }
+
+    /// Runs the read and compare-and-swap loop.
+    pub(super) async fn run(&mut self) -> Result<Changed, CounterError> {
+        let counter = self.counter.clone();
+        let reading = self.attempts.read("reading a counter", self.key).await;
+        let reading = reading.map_err(|source| CounterError::Unreadable { counter, source });
+        let mut found = Found::from(reading?);
+        loop {
+            let (from, value) = self.change.apply(self.counter, &found)?;
+            let by = value.saturating_sub(from.unwrap_or(0));
+            found = match self.swap(&found, value, by).await? {
+                Swap::Done(revision) => {
+                    return Ok(Changed {
+                        from,
+                        value,
+                        revision,
+                    });
+                }
+                Swap::Lost(now) => now,
+            };
+            if self.attempts.left().is_zero() {
+                return Err(CounterError::TimedOut {
+                    counter: self.counter.clone(),
+                    within: self.attempts.within(),
+                });
+            }
+        }
+    }
+
+    /// Swaps in `value` if the key is unchanged since `found`. An attempt with an unknown
+    /// outcome is retried verbatim: at most one copy can succeed, because each changes the
+    /// compared revision.
+    async fn swap(&mut self, found: &Found, value: i64, by: i64) -> Result<Swap, CounterError> {
+        let step = self.step(found, value);
+        let mut unknown = None;
+        loop {
+            // In doubt until the response arrives, even if the future is dropped meanwhile.
+            let before = self.doubt.replace(by);
+            let error = match self.attempts.store().transact(step.clone()).await {
+                Ok(done) if done.succeeded => {
+                    self.doubt = None;
+                    return Ok(Swap::Done(done.revision));
+                }
+                Ok(done) => {
+                    let now = Found {
+                        revision: done.revision,
+                        entry: done
+                            .readings()
+                            .next()
+                            .cloned()
+                            .and_then(Reading::into_first),
+                    };
+                    return self.lost(found, now, unknown).await;
+                }
+                Err(error) => error,
+            };
+            match &error {
+                TransactError::Unknown(cause) => unknown = Some(cause.clone()),
+                TransactError::Invalid(_)
+                | TransactError::Unavailable(_)
+                | TransactError::LeaseNotFound { .. }
+                | TransactError::Full { .. } => self.doubt = before,
+            }
+            if !self.attempts.after(DOING, &error).await {
+                let counter = self.counter.clone();
+                return Err(match unknown {
+                    Some(source) => CounterError::Unknown { counter, source },
+                    None => CounterError::Refused {
+                        counter,
+                        source: error,
+                    },
+                });
+            }
+        }
+    }
+
+    fn step(&self, found: &Found, value: i64) -> Transaction {
+        let operation = self.operation;
+        let unchanged = match &found.entry {
+            Some(entry) => Compare::mod_revision(self.key, entry.mod_revision),
+            None => Compare::missing(self.key),
+        };
+        Transaction::when([unchanged])
+            .then([Operation::put(
+                self.key,
+                Record { value, operation }.encode(),
+            )])
+            .otherwise([Operation::read(self.key)])
+    }
+
+    /// Handles a failed comparison, which an earlier attempt with an unknown outcome may
+    /// have caused.
+    async fn lost(
+        &mut self,
+        found: &Found,
+        now: Found,
+        unknown: Option<Unknown>,
+    ) -> Result<Swap, CounterError> {
+        let own = |entry: &&Entry| {
+            let record = Record::decode(&entry.value);
+            record.is_some_and(|record| record.operation == self.operation)
+        };
+        let mut happened = None;
+        if let Some(source) = unknown {
+            happened = now
+                .entry
+                .as_ref()
+                .filter(own)
+                .map(|entry| entry.mod_revision);
+            if happened.is_none() {
+                // An earlier attempt can only have been the first change after `found`.
+                let Some(first) = self.first_change(found.revision).await else {
+                    let counter = self.counter.clone();
+                    return Err(CounterError::Unknown { counter, source });
+                };
+                let put = first.changes.iter().find_map(|change| match change {
+                    StoreChange::Put { entry, .. } => Some(entry),
+                    StoreChange::Deleted { .. } => None,
+                });
+                happened = put.filter(own).map(|entry| entry.mod_revision);
+            }
+        }
+        self.doubt = None;
+        Ok(happened.map_or(Swap::Lost(now), Swap::Done))
+    }
+
+    /// Returns the first change after a revision, or `None` if it is compacted or the watch
+    /// fails or times out.
+    async fn first_change(&self, after: Revision) -> Option<Changes> {
+        let range = KeyRange::key(self.key);
+        let looking = async {
+            let mut watch = self
+                .attempts
+                .store()
+                .watch_from(range, after.next())
+                .await?;
+            watch.next().await
+        };
+        let looked = timeout(
+            self.coordinator.node.runtime(),
+            self.attempts.left(),
+            looking,
+        )
+        .await;
+        // After any error, the outcome remains unknown.
+        looked
+            .ok()
+            .and_then(|changes: Result<_, WatchError>| changes.ok())
+    }
+}
+
+impl Drop for Changing<'_> {
+    fn drop(&mut self) {
+        if let Some(by) = self.doubt {
+            let counter = self.counter.clone();
+            let unknown = CounterEvent::Unknown { counter, by };
+            self.coordinator
+                .announce(CoordinationEvent::Counter(unknown));
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Acquisition and revocation requests for all kinds of locks.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::error::LockError;
+use crate::coordination::keyspace::Keyspace;
+use crate::coordination::queue::{Held, Position, Queue, QueueKeys, Request, Terms};
+use crate::coordination::resource::Resource;
+use crate::coordination::session::{Claimed, SessionState};
+use crate::label::Label;
+use crate::runtime::BoxFuture;
+use crate::store::{Compare, Operation, Order, Read, TransactError, Transaction, Value};
+use crate::types::{LockKind, SessionEnd};
+
+/// The maximum number of locks in one request.
+pub(super) const LOCKS_MAX: usize = 32;
+
+/// Whether a request waits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Wait {
+    Within(Duration),
+    No,
+}
+
+/// Acquires one lock, or several at once.
+pub(super) fn acquire<'a>(
+    session: &'a Arc<SessionState>,
+    recipe: &'static str,
+    names: Vec<Label>,
+    kind: LockKind,
+    wait: Wait,
+) -> BoxFuture<'a, Result<Held, LockError>> {
+    Box::pin(async move {
+        let permits = kind.share();
+        let capacity = permits.capacity;
+        let lock = Label::from(names.join(", "));
+        let request = request(session, recipe, names, kind, &lock)?;
+        let held = match wait {
+            Wait::Within(within) => request.acquire(within).await,
+            Wait::No => request.try_acquire().await,
+        };
+        held.map_err(|error| LockError::of(error, lock, capacity))
+    })
+}
+
+fn request(
+    session: &Arc<SessionState>,
+    recipe: &'static str,
+    names: Vec<Label>,
+    kind: LockKind,
+    lock: &Label,
+) -> Result<Request, LockError> {
+    let (count, count_max) = (names.len(), LOCKS_MAX);
+    if count == 0 || count > count_max {
+        return Err(LockError::Count { count, count_max });
+    }
+    let (claim, capacity) = match kind {
+        // A session may acquire permits more than once.
+        LockKind::Semaphore { permits, capacity } => {
+            if permits == 0 || permits > capacity {
+                return Err(LockError::Permits {
+                    lock: lock.clone(),
+                    permits,
+                    capacity,
+                });
+            }
+            let capacity = session.keyspace(&format!("{recipe}-capacity"), lock);
+            (None, Some(capacity.key("is")))
+        }
+        LockKind::Mutex | LockKind::Read | LockKind::Write => {
+            let claimed = session.claims().claim(recipe, &names, kind);
+            (
+                Some(claimed.map_err(|claimed| refusal(claimed, kind))?),
+                None,
+            )
+        }
+    };
+    let queues = names.iter().map(|name| QueueKeys {
+        places: session.keyspace(recipe, name),
+        revocations: Some(revocations(session, recipe, name)),
+    });
+    let queues: Vec<_> = queues.collect();
+    let terms = Terms {
+        permits: kind.share(),
+        payload: Vec::new(),
+        capacity,
+    };
+    let request = Request::new(session, Resource::Locks(names, kind), claim, &queues, terms);
+    request.map_err(|error| LockError::of(error, lock.clone(), kind.share().capacity))
+}
+
+fn refusal(claimed: Claimed, wanted: LockKind) -> LockError {
+    let Claimed { name: lock, kind } = claimed;
+    match (kind, wanted) {
+        (LockKind::Read, LockKind::Write) => LockError::NoUpgrade { lock },
+        (held, _) => LockError::WouldDeadlock { lock, held },
+    }
+}
+
+/// Returns the keyspace of a lock's revocation requests.
+fn revocations(session: &SessionState, recipe: &str, lock: &Label) -> Keyspace {
+    session.keyspace(&format!("{recipe}-wanted"), lock)
+}
+
+/// Requests revocation from all current holders of a lock. Returns the number of holders
+/// notified.
+///
+/// The revocation keys are attached to the caller's session. They are deleted when it ends
+/// or when the holder releases the lock explicitly (not when it only drops the guard).
+pub(super) fn request_revocation<'a>(
+    session: &'a SessionState,
+    recipe: &'static str,
+    lock: &'a Label,
+) -> BoxFuture<'a, Result<usize, LockError>> {
+    Box::pin(async move {
+        let ended = |end| LockError::SessionEnded {
+            lock: lock.clone(),
+            end,
+        };
+        session.check().map_err(ended)?;
+        let places = session.keyspace(recipe, lock);
+        let revocations = revocations(session, recipe, lock);
+        let read = Read::new(places.range()).order(Order::CreateRevision);
+        let reading = session.store().read(read).await;
+        let reading = reading.map_err(|source| LockError::Unreadable {
+            lock: lock.clone(),
+            source,
+        })?;
+        let queue = Queue::of(&reading);
+        let holders = reading.entries.iter();
+        let mut asked = 0;
+        for holder in holders.filter(|entry| queue.position(&entry.key) == Position::Granted) {
+            let key = places.moved(&holder.key, &revocations);
+            let put = Operation::put_leased(key, Value::from(""), session.id());
+            let same = Compare::create_revision(&holder.key, holder.create_revision);
+            let put = Transaction::when([same]).then([put]);
+            match session.store().transact(put).await {
+                Ok(done) => asked += usize::from(done.succeeded),
+                Err(TransactError::LeaseNotFound { .. }) => {
+                    session.end(SessionEnd::Gone);
+                    return Err(ended(SessionEnd::Gone));
+                }
+                Err(source) => {
+                    let lock = lock.clone();
+                    return Err(LockError::Refused { lock, source });
+                }
+            }
+        }
+        Ok(asked)
+    })
+}

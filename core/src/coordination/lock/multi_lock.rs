@@ -1,0 +1,91 @@
+//! Atomic acquisition of several mutexes.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::time::Duration;
+
+use super::acquire::{LOCKS_MAX, Wait, acquire};
+use super::error::LockError;
+use super::guard::LockGuard;
+use super::mutex::RECIPE;
+use crate::coordination::queue::Held;
+use crate::coordination::session::Session;
+use crate::label::Label;
+use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
+use crate::types::LockKind;
+
+/// A set of [mutexes](super::Mutex) that are acquired together, all or none.
+///
+/// All queues are entered in one transaction, so requests cannot deadlock regardless of the
+/// names or their order. A failed request holds nothing. The grant has one fencing token,
+/// which is valid for each of the locks.
+pub struct MultiLock<R: Runtime = AnyRuntime> {
+    session: Session<R>,
+    names: BTreeSet<Label>,
+}
+
+impl<R: Runtime> MultiLock<R> {
+    /// The maximum number of locks in one request.
+    pub const LOCKS_MAX: usize = LOCKS_MAX;
+
+    /// Creates a handle to the named mutexes for a session. Duplicate names are ignored.
+    pub fn new<I>(session: &Session<R>, names: I) -> Self
+    where
+        I: IntoIterator,
+        I::Item: Into<Label>,
+    {
+        Self {
+            session: session.clone(),
+            names: names.into_iter().map(Into::into).collect(),
+        }
+    }
+
+    /// Returns the names, sorted.
+    pub fn names(&self) -> impl Iterator<Item = &Label> {
+        self.names.iter()
+    }
+
+    /// Acquires all locks, waiting up to `within`.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`LockError`] if the wait times out, the session ends, or the request is
+    /// rejected.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future withdraws the request.
+    pub async fn lock(&self, within: Duration) -> Result<LockGuard<R>, LockError> {
+        let held = self.acquire(Wait::Within(within)).await?;
+        Ok(LockGuard::new(held, &self.session))
+    }
+
+    /// Acquires the locks if none has a holder or waiter. A failed attempt leaves nothing
+    /// in the store.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`LockError`] on failure, in particular `Locked` if any lock has a holder or
+    /// waiter.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future withdraws the request.
+    pub async fn try_lock(&self) -> Result<LockGuard<R>, LockError> {
+        let held = self.acquire(Wait::No).await?;
+        Ok(LockGuard::new(held, &self.session))
+    }
+
+    fn acquire(&self, wait: Wait) -> BoxFuture<'_, Result<Held, LockError>> {
+        let names = self.names.iter().cloned().collect();
+        acquire(self.session.state(), RECIPE, names, LockKind::Mutex, wait)
+    }
+}
+
+impl<R: Runtime> fmt::Debug for MultiLock<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("MultiLock")
+            .field("names", &self.names)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,114 @@
+//! A distributed semaphore.
+
+use std::fmt;
+use std::time::Duration;
+
+use super::acquire::{Wait, acquire, request_revocation};
+use super::error::LockError;
+use super::guard::LockGuard;
+use crate::coordination::queue::Held;
+use crate::coordination::session::Session;
+use crate::label::Label;
+use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
+use crate::types::LockKind;
+
+/// The recipe name of semaphores in keys.
+const RECIPE: &str = "semaphore";
+
+/// A distributed semaphore. Requests are granted in FIFO order: a request for many permits
+/// is not overtaken by later, smaller ones.
+///
+/// All holders and waiters must specify the same capacity; others are rejected with
+/// [`Capacity`](LockError::Capacity). The capacity remains in the store as one small key
+/// per semaphore ever used. A session may acquire permits several times; a request for more
+/// than its own permits leave available waits until it times out.
+pub struct Semaphore<R: Runtime = AnyRuntime> {
+    session: Session<R>,
+    name: Label,
+    capacity: u64,
+}
+
+impl<R: Runtime> Semaphore<R> {
+    /// Creates a handle to the named semaphore with `capacity` permits, for a session.
+    pub fn new(session: &Session<R>, name: impl Into<Label>, capacity: u64) -> Self {
+        Self {
+            session: session.clone(),
+            name: name.into(),
+            capacity,
+        }
+    }
+
+    /// Returns the name of the semaphore.
+    #[must_use]
+    pub const fn name(&self) -> &Label {
+        &self.name
+    }
+
+    /// Returns the total number of permits.
+    #[must_use]
+    pub const fn capacity(&self) -> u64 {
+        self.capacity
+    }
+
+    /// Acquires `permits` permits atomically, waiting up to `within`.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`LockError`] if the wait times out, the session ends, or the request is
+    /// rejected.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future withdraws the request.
+    pub async fn acquire(&self, permits: u64, within: Duration) -> Result<LockGuard<R>, LockError> {
+        let held = self.ask(permits, Wait::Within(within)).await?;
+        Ok(LockGuard::new(held, &self.session))
+    }
+
+    /// Acquires permits if enough are available and there are no waiters. A failed attempt
+    /// leaves nothing in the store.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`LockError`] on failure, in particular `Locked` if the permits are not
+    /// immediately available.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future withdraws the request.
+    pub async fn try_acquire(&self, permits: u64) -> Result<LockGuard<R>, LockError> {
+        let held = self.ask(permits, Wait::No).await?;
+        Ok(LockGuard::new(held, &self.session))
+    }
+
+    /// Requests that all current holders release their permits, notifying them through
+    /// [`revocation_requested`](LockGuard::revocation_requested). Returns the number of
+    /// holders notified. The request persists until the caller's session ends.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`LockError`] if the session has ended or the store fails. Some holders may
+    /// have been notified.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, some holders may have been notified.
+    pub async fn request_revocation(&self) -> Result<usize, LockError> {
+        request_revocation(self.session.state(), RECIPE, &self.name).await
+    }
+
+    fn ask(&self, permits: u64, wait: Wait) -> BoxFuture<'_, Result<Held, LockError>> {
+        let (names, capacity) = (vec![self.name.clone()], self.capacity);
+        let kind = LockKind::Semaphore { permits, capacity };
+        acquire(self.session.state(), RECIPE, names, kind, wait)
+    }
+}
+
+impl<R: Runtime> fmt::Debug for Semaphore<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Semaphore")
+            .field("name", &self.name)
+            .field("capacity", &self.capacity)
+            .finish_non_exhaustive()
+    }
+}

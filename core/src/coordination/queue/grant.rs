@@ -1,0 +1,405 @@
+//! A granted request: held until it is released or lost.
+
+use std::future::Future;
+use std::pin::{Pin, pin};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::Poll;
+
+use super::entry::encode;
+use super::error::ReleaseError;
+use crate::coordination::keyspace::PlaceKeys;
+use crate::coordination::permits::PermitRequest;
+use crate::coordination::resource::Resource;
+use crate::coordination::retry::{Patience, RetryUntilKnown};
+use crate::coordination::session::{Hold, HoldEnd, Removal, SessionState, Slot, Withdrawal};
+use crate::runtime::{BoxFuture, Clock as _, Timestamp, timeout};
+use crate::store::{
+    Change, Compare, Entry, Key, KeyRange, Operand, Operation, Read, Relation, Revision,
+    TransactError, Transacted, Transaction, Unavailable, WatchError,
+};
+use crate::types::{FencingToken, LockKind, LossCause, SessionEnd};
+
+/// A granted request. Dropping it releases it in the background.
+pub(crate) struct Held {
+    session: Arc<SessionState>,
+    hold: Arc<Hold>,
+    places: Vec<PlaceKeys>,
+    /// The revision since which the session owns the entries. Equals the token unless they
+    /// were taken over.
+    since: Revision,
+    /// The last known modification revision of the entries.
+    written: AtomicU64,
+    slot: Mutex<Option<Slot>>,
+}
+
+impl Held {
+    pub(crate) fn new(
+        session: Arc<SessionState>,
+        hold: Arc<Hold>,
+        places: Vec<PlaceKeys>,
+        slot: Option<Slot>,
+    ) -> Self {
+        Self::from_revision(hold.token().0, session, hold, places, slot)
+    }
+
+    /// Like [`new`](Self::new), for entries that belonged to another session before
+    /// `since`.
+    pub(crate) fn from_revision(
+        since: Revision,
+        session: Arc<SessionState>,
+        hold: Arc<Hold>,
+        places: Vec<PlaceKeys>,
+        slot: Option<Slot>,
+    ) -> Self {
+        let held_places = &session.coordinator().held_places;
+        held_places.add(&session, &hold, &places, since);
+        Self {
+            session,
+            hold,
+            places,
+            since,
+            written: AtomicU64::new(since.0),
+            slot: Mutex::new(slot),
+        }
+    }
+
+    pub(crate) const fn session(&self) -> &Arc<SessionState> {
+        &self.session
+    }
+
+    pub(crate) fn places(&self) -> &[PlaceKeys] {
+        &self.places
+    }
+
+    pub(crate) fn token(&self) -> FencingToken {
+        self.hold.token()
+    }
+
+    /// Returns how the hold ended, if it is known to have ended.
+    pub(crate) fn ended(&self) -> Option<HoldEnd> {
+        self.session.end_if_due();
+        self.hold.ended.get()
+    }
+
+    pub(crate) fn is_held(&self) -> bool {
+        self.session.check().is_ok() && self.hold.ended.get().is_none()
+    }
+
+    /// Sets the resource that later events refer to.
+    pub(crate) fn set_resource(&self, resource: Resource) {
+        self.hold.set_resource(resource);
+    }
+
+    /// Returns comparisons that succeed only while the request is held.
+    pub(crate) fn still_held(&self) -> Vec<Compare> {
+        let (session, token) = (self.session.id(), self.token());
+        let compares = self.places.iter().flat_map(|place| {
+            let lease = Operand::Lease(Some(session));
+            let own = Compare::new(KeyRange::key(&place.key), Relation::Equal, lease);
+            [Compare::create_revision(&place.key, token.0), own]
+        });
+        compares.collect()
+    }
+
+    /// Records that the store no longer has the entries. Returns how the hold ended.
+    pub(crate) fn not_held(&self) -> HoldEnd {
+        let removed = HoldEnd::Lost(LossCause::Removed);
+        let ended = self.session.end_hold(&self.hold, removed);
+        ended.err().unwrap_or(removed)
+    }
+
+    /// Waits until the hold is lost. Never completes if it is released.
+    pub(crate) fn lost(&self) -> BoxFuture<'_, LossCause> {
+        Box::pin(async {
+            let mut ended = pin!(self.hold.ended.wait());
+            let mut removed = pin!(self.removed());
+            let end = std::future::poll_fn(|context| {
+                if let Poll::Ready(end) = ended.as_mut().poll(context) {
+                    return Poll::Ready(end);
+                }
+                removed.as_mut().poll(context).map(|()| self.not_held())
+            })
+            .await;
+            match end {
+                HoldEnd::Lost(cause) => cause,
+                HoldEnd::Released => std::future::pending().await,
+            }
+        })
+    }
+
+    /// Waits until an entry is deleted or moves to another session.
+    async fn removed(&self) {
+        let session = self.session.id();
+        let lost = |found: Option<&Entry>| found.is_none_or(|found| found.lease != Some(session));
+        let places = self.places.iter();
+        first(places.map(|place| self.until(&place.key, lost)).collect()).await;
+    }
+
+    fn revocations(&self) -> impl Iterator<Item = &Key> {
+        let places = self.places.iter();
+        places.filter_map(|place| place.revocation.as_ref())
+    }
+
+    /// Waits until revocation is requested.
+    pub(crate) fn revocation_requested(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            let put = |found: Option<&Entry>| found.is_some();
+            let asked = self.revocations().map(|key| self.until(key, put));
+            first(asked.collect()).await;
+            // If the hold has ended meanwhile, there is nothing to release.
+            if self.ended().is_none() {
+                let (session, resource) = (&self.session, self.hold.resource());
+                session.announce_all(resource.revocation_requested(session.id(), self.token()));
+            }
+        })
+    }
+
+    /// Waits until a key satisfies a condition at any revision after the grant.
+    async fn until(&self, key: &Key, condition: impl Fn(Option<&Entry>) -> bool) {
+        let changed = |change: &Change| match change {
+            Change::Put { entry, .. } => condition(Some(entry)),
+            Change::Deleted { .. } => condition(None),
+        };
+        let session = &self.session;
+        let mut patience = Patience::new();
+        let mut from = self.since.next();
+        loop {
+            let error = match session.store().watch_from(KeyRange::key(key), from).await {
+                Err(error) => error,
+                Ok(mut watch) => loop {
+                    match watch.next().await {
+                        Ok(changes) if changes.changes.iter().any(changed) => return,
+                        Ok(_) => {}
+                        Err(error) => break error,
+                    }
+                },
+            };
+            let WatchError::Compacted { .. } = error else {
+                patience.pause(session, "watching a key", error).await;
+                continue;
+            };
+            match session.store().read(Read::new(KeyRange::key(key))).await {
+                Ok(reading) if condition(reading.entries.first()) => return,
+                Ok(reading) => from = reading.revision.next(),
+                Err(error) => patience.pause(session, "reading a key", error).await,
+            }
+        }
+    }
+
+    /// Releases the hold and waits for the store's acknowledgement.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future releases it in the background.
+    pub(crate) fn release(&self) -> BoxFuture<'_, Result<(), ReleaseError>> {
+        Box::pin(self.release_and_confirm())
+    }
+
+    async fn release_and_confirm(&self) -> Result<(), ReleaseError> {
+        let session = &self.session;
+        // If the session has ended, the hold counts as lost, not released.
+        session.end_if_due();
+        match session.end_hold(&self.hold, HoldEnd::Released) {
+            Ok(()) => {}
+            Err(end) => return Err(end.into()),
+        }
+        let Some(mut removal) = self.removal() else {
+            return Err(ReleaseError::NotHeld);
+        };
+        let places = self
+            .places
+            .iter()
+            .map(|place| Operation::delete(&place.key));
+        let delete = Transaction::when(self.still_held())
+            .then(places)
+            .then(self.revocations().map(Operation::delete));
+        match self.change(delete, "releasing").await {
+            // An earlier attempt may have deleted the missing entries.
+            Ok(
+                Changed::Done
+                | Changed::NotHeld { in_doubt: true }
+                | Changed::SessionEnded(SessionEnd::Gone),
+            ) => {
+                drop(removal.cancel());
+                let resource = self.hold.resource();
+                session.announce_all(resource.removed(session.id(), Some(self.token())));
+                Ok(())
+            }
+            Ok(Changed::NotHeld { in_doubt: false }) => Err(ReleaseError::Lost {
+                cause: LossCause::Removed,
+            }),
+            // The entries are deleted with the lease, which is no longer renewed.
+            Ok(Changed::SessionEnded(end)) => {
+                drop(removal.cancel());
+                Err(ReleaseError::SessionEnded { end })
+            }
+            Err(error) => Err(ReleaseError::Unconfirmed(error)),
+        }
+    }
+
+    /// Downgrades a write lock to a read lock.
+    pub(crate) fn downgrade(&self) -> BoxFuture<'_, Result<(), ReleaseError>> {
+        Box::pin(async {
+            self.hold.set_kind(LockKind::Read);
+            if let Some(end) = self.ended() {
+                return Err(end.into());
+            }
+            // Emit the event before the store update, which admits other readers.
+            let (session, resource) = (&self.session, self.hold.resource());
+            session.announce_all(resource.downgraded(session.id(), self.token()));
+            match self.put(LockKind::Read.share(), &[], "downgrading").await {
+                Ok(Changed::Done) => Ok(()),
+                Ok(Changed::NotHeld { .. } | Changed::SessionEnded(_)) => {
+                    Err(self.not_held().into())
+                }
+                Err(error) => Err(ReleaseError::Unconfirmed(error)),
+            }
+        })
+    }
+
+    /// Updates the entries' value if they are still held. The request compares the revision
+    /// that it replaces, so a delayed duplicate cannot undo a later update.
+    pub(crate) async fn put(
+        &self,
+        permits: PermitRequest,
+        payload: &[u8],
+        doing: &'static str,
+    ) -> Result<Changed, TransactError> {
+        let (value, session) = (encode(permits, payload), self.session.id());
+        let keys = || self.places.iter().map(|place| &place.key);
+        let begun = self.session.runtime().now();
+        loop {
+            let written = Revision(self.written.load(Ordering::Acquire));
+            let mut compares = self.still_held();
+            compares.extend(keys().map(|key| Compare::mod_revision(key, written)));
+            let put = Transaction::when(compares)
+                .then(keys().map(|key| Operation::put_leased(key, &value, session)))
+                .otherwise(keys().map(Operation::read));
+            let (done, in_doubt) = match self.transact(put, doing, begun).await? {
+                Ok(answer) => answer,
+                Err(end) => return Ok(Changed::SessionEnded(end)),
+            };
+            if done.succeeded {
+                self.written.fetch_max(done.revision.0, Ordering::AcqRel);
+                return Ok(Changed::Done);
+            }
+            // Another caller, or an attempt whose response was lost, may have changed the
+            // entries.
+            let found = done.readings().find_map(|reading| reading.entries.first());
+            let Some(found) = found.filter(|found| {
+                (found.create_revision, found.lease) == (self.token().0, Some(session))
+                    && found.mod_revision > written
+            }) else {
+                return Ok(Changed::NotHeld { in_doubt });
+            };
+            self.written
+                .fetch_max(found.mod_revision.0, Ordering::AcqRel);
+            if found.value == value {
+                return Ok(Changed::Done);
+            }
+        }
+    }
+
+    /// Applies a transaction, which must be idempotent and compare
+    /// [`still_held`](Self::still_held). Returns within the store's operation timeout, or
+    /// when the session ends.
+    pub(crate) async fn change(
+        &self,
+        change: Transaction,
+        doing: &'static str,
+    ) -> Result<Changed, TransactError> {
+        let begun = self.session.runtime().now();
+        Ok(match self.transact(change, doing, begun).await? {
+            Ok((done, _)) if done.succeeded => Changed::Done,
+            Ok((_, in_doubt)) => Changed::NotHeld { in_doubt },
+            Err(end) => Changed::SessionEnded(end),
+        })
+    }
+
+    /// Returns the store's response and whether an earlier attempt may have taken effect.
+    /// The store's timeout counts from `begun`.
+    async fn transact(
+        &self,
+        change: Transaction,
+        doing: &'static str,
+        begun: Timestamp,
+    ) -> Result<Result<(Transacted, bool), SessionEnd>, TransactError> {
+        let session = &self.session;
+        let limit = session.store().limit();
+        let (mut retry, mut patience) = (RetryUntilKnown::default(), Patience::new());
+        let changing = retry.transact(session, &mut patience, change, doing);
+        let rest = limit.saturating_sub(session.runtime().now().since(begun));
+        let changing = timeout(session.runtime(), rest, changing);
+        match session.unless_ended(changing).await {
+            Err(end) => Ok(Err(end)),
+            Ok(Ok(Ok(done))) => Ok(Ok((done, retry.in_doubt))),
+            Ok(Ok(Err(error))) => Err(error),
+            Ok(Err(_)) => {
+                let timed_out = Unavailable::TimedOut { limit };
+                Err(retry.last_error.unwrap_or(timed_out.into()))
+            }
+        }
+    }
+
+    /// Returns the removal of the entries, or `None` if it has already begun.
+    fn removal(&self) -> Option<Removal> {
+        // Nothing that can panic runs under this lock.
+        let slot = self
+            .slot
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take()?;
+        let withdrawal = Withdrawal {
+            session: self.session.clone(),
+            keys: self.places.iter().map(|place| place.key.clone()).collect(),
+            token: Some(self.token()),
+            resource: self.hold.resource(),
+        };
+        Some(Removal::new(slot, withdrawal))
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        let held_places = &self.session.coordinator().held_places;
+        held_places.remove(&self.hold, &self.places);
+        self.session.end_if_due();
+        let released = self.session.end_hold(&self.hold, HoldEnd::Released);
+        if released.is_ok() {
+            drop(self.removal());
+        }
+    }
+}
+
+/// Waits for the first future to complete. Never completes if there are none.
+async fn first<F: Future<Output = ()>>(all: Vec<F>) {
+    let mut all: Vec<Pin<Box<F>>> = all.into_iter().map(Box::pin).collect();
+    std::future::poll_fn(|context| {
+        let done = all
+            .iter_mut()
+            .any(|one| one.as_mut().poll(context).is_ready());
+        if done { Poll::Ready(()) } else { Poll::Pending }
+    })
+    .await;
+}
+
+/// The outcome of updating queue entries.
+pub(crate) enum Changed {
+    Done,
+    /// At least one entry is no longer held.
+    NotHeld {
+        /// An earlier attempt may have made the change.
+        in_doubt: bool,
+    },
+    SessionEnded(SessionEnd),
+}
+
+impl From<HoldEnd> for ReleaseError {
+    fn from(end: HoldEnd) -> Self {
+        match end {
+            HoldEnd::Released => Self::NotHeld,
+            HoldEnd::Lost(cause) => Self::Lost { cause },
+        }
+    }
+}

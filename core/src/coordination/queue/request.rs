@@ -1,0 +1,479 @@
+//! Requests on one or several queues: entering, waiting and withdrawing.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tracing::Instrument as _;
+
+use super::entry::{Position, Queue, encode};
+use super::error::QueueError;
+use super::grant::Held;
+use crate::coordination::keyspace::{Keyspace, PlaceKeys};
+use crate::coordination::permits::PermitRequest;
+use crate::coordination::resource::Resource;
+use crate::coordination::retry::Patience;
+use crate::coordination::session::{Claim, Hold, SessionState, Slot, Withdrawal};
+use crate::label::Label;
+use crate::runtime::{Clock as _, Timestamp, timeout};
+use crate::store::{
+    Compare, Entry, Key, KeyRange, Operand, Operation, Order, Read, Reading, Relation,
+    TransactError, Transacted, Transaction,
+};
+use crate::telemetry::spans;
+use crate::types::FencingToken;
+
+/// The keys of the queue of one name.
+#[derive(Debug, Clone)]
+pub(crate) struct QueueKeys {
+    pub(crate) places: Keyspace,
+    /// The keyspace for revocation requests, if they are supported.
+    pub(crate) revocations: Option<Keyspace>,
+}
+
+/// The parameters of a request.
+#[derive(Debug, Clone)]
+pub(crate) struct Terms {
+    /// The permits requested in each queue.
+    pub(crate) permits: PermitRequest,
+    /// The payload of the request's entries.
+    pub(crate) payload: Vec<u8>,
+    /// The key that stores the capacity, if it is configurable.
+    pub(crate) capacity: Option<Key>,
+}
+
+impl Terms {
+    /// Returns `true` if the lock is exclusive, so that an entry depends only on its
+    /// predecessor.
+    fn is_exclusive(&self) -> bool {
+        self.permits.is_all() && self.capacity.is_none()
+    }
+}
+
+/// Whether the entries of a request exist.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Entered {
+    /// They do not exist, and no request in flight can create them.
+    No,
+    /// An unacknowledged request may have created them, or may still do so.
+    Unknown,
+    Yes(FencingToken),
+}
+
+/// The last known state of the stored capacity.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Capacity {
+    /// It is assumed to match the request's.
+    Same,
+    /// It differs or is missing, and the queue was empty, so the request sets it.
+    ToBeSet,
+}
+
+/// The outcome of an attempt to enter.
+enum Attempt {
+    /// The entries exist. Carries the queues if they were read in the same transaction.
+    Entered(FencingToken, Option<Vec<Reading>>),
+    /// The conditions did not hold, or the session's state was stale.
+    Rejected(Vec<Reading>),
+}
+
+/// A request for an entry in one or several queues. All entries are created in one
+/// transaction, so two requests have the same order in every queue that they share and
+/// cannot deadlock.
+///
+/// Dropping it, at any point, withdraws it in the background.
+pub(crate) struct Request {
+    session: Arc<SessionState>,
+    resource: Arc<Resource>,
+    claim: Option<Claim>,
+    attempt: u64,
+    places: Vec<PlaceKeys>,
+    terms: Terms,
+    slot: Option<Slot>,
+    entered: Entered,
+    capacity: Capacity,
+    began: Timestamp,
+}
+
+impl Request {
+    /// Creates a request without sending it.
+    pub(crate) fn new(
+        session: &Arc<SessionState>,
+        resource: Resource,
+        claim: Option<Claim>,
+        queues: &[QueueKeys],
+        terms: Terms,
+    ) -> Result<Self, QueueError> {
+        session.check().map_err(QueueError::Session)?;
+        let reserved = session.withdrawals().reserve();
+        let slot = reserved.map_err(|limit| QueueError::TooMany { limit })?;
+        let (id, attempt) = (session.id(), session.next_attempt());
+        let places = queues.iter().map(|queue| PlaceKeys {
+            queue: queue.places.range(),
+            key: queue.places.place(id, attempt),
+            revocation: queue
+                .revocations
+                .as_ref()
+                .map(|revocations| revocations.place(id, attempt)),
+        });
+        Ok(Self {
+            session: session.clone(),
+            resource: Arc::new(resource),
+            claim,
+            attempt,
+            places: places.collect(),
+            terms,
+            slot: Some(slot),
+            entered: Entered::No,
+            capacity: Capacity::Same,
+            began: session.runtime().now(),
+        })
+    }
+
+    /// Waits until all entries are granted.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future withdraws the request.
+    pub(crate) async fn acquire(mut self, within: Duration) -> Result<Held, QueueError> {
+        let session = self.session.clone();
+        let span = spans::acquire(&self.resource.name(), session.id());
+        let waiting = timeout(session.runtime(), within, self.wait(&session));
+        let waiting = waiting.instrument(span);
+        let outcome = match session.unless_ended(waiting).await {
+            Err(end) => Err(QueueError::Session(end)),
+            Ok(Err(_)) => Err(QueueError::TimedOut { within }),
+            Ok(Ok(outcome)) => outcome,
+        };
+        self.settle(outcome)
+    }
+
+    /// Acquires all entries if they can be granted immediately.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future withdraws the request.
+    pub(crate) async fn try_acquire(mut self) -> Result<Held, QueueError> {
+        let session = self.session.clone();
+        let within = session.store().limit();
+        let trying = timeout(session.runtime(), within, self.enter_if_free(&session));
+        let outcome = match session.unless_ended(trying).await {
+            Err(end) => Err(QueueError::Session(end)),
+            Ok(Err(_)) => Err(QueueError::TimedOut { within }),
+            Ok(Ok(outcome)) => outcome,
+        };
+        self.settle(outcome)
+    }
+
+    /// Converts a grant into a hold and emits the outcome event.
+    fn settle(
+        mut self,
+        outcome: Result<(FencingToken, u64), QueueError>,
+    ) -> Result<Held, QueueError> {
+        let session = self.session.clone();
+        let (id, now) = (session.id(), session.runtime().now());
+        let held = outcome.and_then(|(token, queue)| {
+            let resource = self.resource.clone();
+            let granted = resource.granted(id, token, now.since(self.began), queue);
+            let hold = Hold::new(self.attempt, resource, self.claim.take(), token, now);
+            session.hold(hold, granted).map_err(QueueError::Session)
+        });
+        match held {
+            Ok(hold) => {
+                self.entered = Entered::No;
+                let places = std::mem::take(&mut self.places);
+                Ok(Held::new(session, hold, places, self.slot.take()))
+            }
+            Err(error) => {
+                let why = Label::from(format!("{error}"));
+                session.announce_all(self.resource.refused(id, &why));
+                Err(error)
+            }
+        }
+    }
+
+    /// Enters all queues and waits until all entries are granted. Returns the token and the
+    /// length of the longest queue.
+    async fn wait(&mut self, session: &SessionState) -> Result<(FencingToken, u64), QueueError> {
+        session.announce_all(self.resource.requested(session.id()));
+        let mut patience = Patience::new();
+        let (token, mut queues) = loop {
+            match self.enter(session, &mut patience, Vec::new()).await? {
+                Attempt::Entered(token, queues) => break (token, queues),
+                Attempt::Rejected(_) => {}
+            }
+        };
+        let ahead = queues.iter().flatten().map(|queue| queue.count as u64 - 1);
+        let ahead = ahead.max().unwrap_or(0);
+        session.announce_all(self.resource.queued(session.id(), token, ahead));
+        let mut longest = 0;
+        for place in &self.places {
+            let known = queues.as_mut().map(|queues| queues.remove(0));
+            let len = self.wait_for_grant(session, place, token, known).await?;
+            longest = longest.max(len);
+        }
+        Ok((token, longest))
+    }
+
+    /// Enters all queues if all entries would be granted immediately.
+    async fn enter_if_free(
+        &mut self,
+        session: &SessionState,
+    ) -> Result<(FencingToken, u64), QueueError> {
+        session.announce_all(self.resource.requested(session.id()));
+        let mut patience = Patience::new();
+        let empty = |place: &PlaceKeys| Compare::empty(place.queue.clone());
+        let mut conditions: Vec<_> = self.places.iter().map(empty).collect();
+        let permits = self.terms.permits;
+        loop {
+            let queues = match self.enter(session, &mut patience, conditions).await? {
+                Attempt::Entered(token, queues) => {
+                    session.announce_all(self.resource.queued(session.id(), token, 0));
+                    for (place, queue) in self.places.iter().zip(queues.iter().flatten()) {
+                        end_earlier_holds(session, place, queue, token);
+                    }
+                    let longest = queues.iter().flatten().map(|queue| queue.count as u64);
+                    return Ok((token, longest.max().unwrap_or(1)));
+                }
+                Attempt::Rejected(queues) => queues,
+            };
+            // The request may still fit alongside the current holders.
+            for reading in &queues {
+                let sum = self.queue(reading)?.units().checked_add(permits.units);
+                if sum.is_none_or(|sum| sum > permits.capacity) {
+                    let ahead = reading.count as u64;
+                    return Err(QueueError::Taken { ahead });
+                }
+            }
+            // It still fits if nothing was put since.
+            let unchanged = |(place, reading): (&PlaceKeys, &Reading)| {
+                let next = Operand::ModRevision(reading.revision.next());
+                Compare::new(place.queue.clone(), Relation::Less, next)
+            };
+            conditions = self.places.iter().zip(&queues).map(unchanged).collect();
+        }
+    }
+
+    /// Waits until an entry is granted. Returns the queue length at the last read.
+    async fn wait_for_grant(
+        &self,
+        session: &SessionState,
+        place: &PlaceKeys,
+        token: FencingToken,
+        mut known: Option<Reading>,
+    ) -> Result<u64, QueueError> {
+        let mut patience = Patience::new();
+        loop {
+            let reading = match known.take() {
+                Some(reading) => reading,
+                None => {
+                    let read = self.read_queue(place, Some(token));
+                    let reading = patience.read(session, "reading a queue", read).await;
+                    reading.map_err(QueueError::Read)?
+                }
+            };
+            let blocker = match self.queue(&reading)?.position(&place.key) {
+                Position::Granted => {
+                    end_earlier_holds(session, place, &reading, token);
+                    return Ok(reading.count as u64);
+                }
+                Position::Missing => return Err(QueueError::Removed),
+                Position::Waiting(blocker) => blocker,
+            };
+            let range = blocker.range(place.queue.clone());
+            let (doing, after) = ("watching a queue", reading.revision);
+            patience
+                .wait_for_change(session, doing, range, after, |_| true)
+                .await;
+        }
+    }
+
+    /// Returns a read of the part of a queue that determines an entry's status.
+    fn read_queue(&self, place: &PlaceKeys, until: Option<FencingToken>) -> Read {
+        let mut read = Read::new(place.queue.clone()).order(Order::CreateRevision);
+        if let Some(until) = until {
+            read = read.created_until(until.0);
+        }
+        if self.terms.is_exclusive() {
+            read = read.descending().limit(2);
+        }
+        read
+    }
+
+    fn queue(&self, reading: &Reading) -> Result<Queue, QueueError> {
+        if reading.more && !self.terms.is_exclusive() {
+            let limit = reading.entries.len();
+            return Err(QueueError::TooLong { limit });
+        }
+        Ok(Queue::of(reading))
+    }
+
+    /// Enters all queues in one transaction, if the conditions hold.
+    ///
+    /// An attempt with an unknown outcome is fenced before the next one, which then finds
+    /// or creates the entries. No request still in flight can create them later.
+    async fn enter(
+        &mut self,
+        session: &SessionState,
+        patience: &mut Patience,
+        conditions: Vec<Compare>,
+    ) -> Result<Attempt, QueueError> {
+        loop {
+            let enter = self.enter_transaction(session, conditions.clone());
+            // An earlier attempt may have succeeded, regardless of this one's outcome.
+            let before = std::mem::replace(&mut self.entered, Entered::Unknown);
+            let error = match session.store().transact(enter).await {
+                Ok(done) => return self.read_answer(session, &done),
+                Err(error) => error,
+            };
+            self.entered = match &error {
+                TransactError::Unknown(_) => Entered::Unknown,
+                TransactError::LeaseNotFound { .. } => Entered::No,
+                TransactError::Invalid(_)
+                | TransactError::Full { .. }
+                | TransactError::Unavailable(_) => before,
+            };
+            if matches!(&error, TransactError::Unknown(unknown) if unknown.is_settled()) {
+                return self.find_place(session, patience, error).await;
+            }
+            patience.after(session, "entering a queue", error).await?;
+        }
+    }
+
+    /// Reads whether the last attempt succeeded. No request is in flight, so either all of
+    /// its entries exist or none do.
+    async fn find_place(
+        &mut self,
+        session: &SessionState,
+        patience: &mut Patience,
+        error: TransactError,
+    ) -> Result<Attempt, QueueError> {
+        let own = self.places.first();
+        let own = own.map_or_else(KeyRange::all, |place| KeyRange::key(&place.key));
+        let reading = patience.read(session, "reading a queue entry", Read::new(own));
+        let Some(own) = reading.await.map_err(QueueError::Read)?.into_first() else {
+            self.entered = Entered::No;
+            return Err(QueueError::Transact(error));
+        };
+        let token = FencingToken(own.create_revision);
+        self.entered = Entered::Yes(token);
+        Ok(Attempt::Entered(token, None))
+    }
+
+    /// Returns a transaction that creates the entries and reads the queues if all
+    /// comparisons hold. Otherwise it reads the possible causes: the fence, the request's
+    /// entry, the capacity and the queues.
+    fn enter_transaction(&self, session: &SessionState, conditions: Vec<Compare>) -> Transaction {
+        let value = encode(self.terms.permits, &self.terms.payload);
+        let put = |place: &PlaceKeys| Operation::put_leased(&place.key, &value, session.id());
+        let read = |place: &PlaceKeys| Operation::Read(self.read_queue(place, None));
+        let mut compares = vec![session.fence()];
+        compares.extend(self.places.iter().map(|place| Compare::missing(&place.key)));
+        compares.extend(conditions);
+        let mut first = Vec::new();
+        if let Some(key) = &self.terms.capacity {
+            let capacity = self.terms.permits.capacity.to_string();
+            match self.capacity {
+                Capacity::Same => compares.push(Compare::value(key, capacity)),
+                Capacity::ToBeSet => {
+                    let queues = self.places.iter().map(|place| place.queue.clone());
+                    compares.extend(queues.map(Compare::empty));
+                    first.push(Operation::put(key, capacity));
+                }
+            }
+        }
+        let own = self.places.iter().map(|place| &place.key).take(1);
+        let found = own.chain(&self.terms.capacity).map(Operation::read);
+        Transaction::when(compares)
+            .then(first)
+            .then(self.places.iter().map(put))
+            .then(self.places.iter().map(read))
+            .otherwise([Operation::read(session.fence_key())])
+            .otherwise(found)
+            .otherwise(self.places.iter().map(read))
+    }
+
+    /// Interprets the response to [`enter_transaction`](Self::enter_transaction).
+    fn read_answer(
+        &mut self,
+        session: &SessionState,
+        done: &Transacted,
+    ) -> Result<Attempt, QueueError> {
+        let mut readings: Vec<_> = done.readings().cloned().collect();
+        if done.succeeded {
+            let token = FencingToken(done.revision);
+            self.entered = Entered::Yes(token);
+            return Ok(Attempt::Entered(token, Some(readings)));
+        }
+        let singles = 2 + usize::from(self.terms.capacity.is_some());
+        let queues = readings.split_off(singles.min(readings.len()));
+        let mut found = readings.into_iter().map(Reading::into_first);
+        let (fence, own) = (found.next().flatten(), found.next().flatten());
+        if let Some(own) = own {
+            // Created by an earlier attempt with an unknown outcome.
+            let token = FencingToken(own.create_revision);
+            self.entered = Entered::Yes(token);
+            return Ok(Attempt::Entered(token, None));
+        }
+        self.entered = Entered::No;
+        let Some(fence) = fence else {
+            return Err(QueueError::Session(session.gone()));
+        };
+        session.fence_found(fence.mod_revision);
+        self.check_capacity(found.next().flatten().as_ref(), &queues)?;
+        Ok(Attempt::Rejected(queues))
+    }
+
+    fn check_capacity(
+        &mut self,
+        found: Option<&Entry>,
+        queues: &[Reading],
+    ) -> Result<(), QueueError> {
+        let wanted = self.terms.permits.capacity;
+        let found = found.map(|found| found.value.to_string());
+        if self.terms.capacity.is_none() || found == Some(wanted.to_string()) {
+            self.capacity = Capacity::Same;
+            return Ok(());
+        }
+        if queues.iter().all(|queue| queue.count == 0) {
+            self.capacity = Capacity::ToBeSet;
+            return Ok(());
+        }
+        let found = found.and_then(|found| found.parse().ok()).unwrap_or(0);
+        Err(QueueError::Capacity { found })
+    }
+}
+
+/// Ends this coordinator's holds that are missing from a queue, before the new holder is
+/// notified of its grant.
+fn end_earlier_holds(
+    session: &SessionState,
+    place: &PlaceKeys,
+    queue: &Reading,
+    token: FencingToken,
+) {
+    // Entries omitted from the read are behind this one.
+    let held = &session.coordinator().held_places;
+    held.compare(&place.queue, &queue.entries, token.0);
+}
+
+impl Drop for Request {
+    fn drop(&mut self) {
+        let token = match self.entered {
+            Entered::No => return,
+            Entered::Unknown => None,
+            Entered::Yes(token) => Some(token),
+        };
+        let session = self.session.clone();
+        if let Some(slot) = self.slot.take() {
+            session.announce_all(self.resource.withdrawn(session.id(), token));
+            let keys = self.places.drain(..).map(|place| place.key).collect();
+            let resource = self.resource.clone();
+            slot.withdraw(Withdrawal {
+                session,
+                keys,
+                token,
+                resource,
+            });
+        }
+    }
+}

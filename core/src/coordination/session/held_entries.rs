@@ -1,0 +1,108 @@
+//! The queue entries held by the sessions of one coordinator.
+//!
+//! If a session's lease is revoked or its keys are deleted externally, the next waiter is
+//! granted immediately. If that waiter uses the same coordinator, its read of the queue
+//! shows that the preceding entry is gone, and the old holder is notified before the new
+//! one proceeds.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use super::hold::{Hold, HoldEnd};
+use super::state::SessionState;
+use crate::coordination::keyspace::PlaceKeys;
+use crate::store::{Entry, Key, KeyRange, LeaseId, Revision};
+use crate::types::LossCause;
+
+/// The holder of a queue entry.
+#[derive(Clone)]
+struct Holder {
+    lease: LeaseId,
+    /// The revision since which the entry has this lease.
+    since: Revision,
+    session: Weak<SessionState>,
+    hold: Arc<Hold>,
+}
+
+impl Holder {
+    /// Marks the hold as lost, unless it has already ended.
+    fn lose(self) {
+        if let Some(session) = self.session.upgrade() {
+            session.end_if_due();
+            let removed = HoldEnd::Lost(LossCause::Removed);
+            session.end_hold(&self.hold, removed).unwrap_or(());
+        }
+    }
+}
+
+/// The currently held queue entries, by key.
+#[derive(Default)]
+pub(crate) struct HeldPlaces(Mutex<BTreeMap<Key, Holder>>);
+
+impl HeldPlaces {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, Holder>> {
+        // Nothing that can panic runs under this lock.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds the entries of a hold, ending any earlier hold of the same entries.
+    pub(crate) fn add(
+        &self,
+        session: &Arc<SessionState>,
+        hold: &Arc<Hold>,
+        places: &[PlaceKeys],
+        since: Revision,
+    ) {
+        for place in places {
+            let holder = Holder {
+                lease: session.id(),
+                since,
+                session: Arc::downgrade(session),
+                hold: hold.clone(),
+            };
+            let before = self.lock().insert(place.key.clone(), holder);
+            if let Some(before) = before {
+                before.lose();
+            }
+        }
+    }
+
+    /// Removes the entries of a hold, except those taken over by another hold.
+    pub(crate) fn remove(&self, hold: &Arc<Hold>, places: &[PlaceKeys]) {
+        let mut held = self.lock();
+        for place in places {
+            if let Some(holder) = held.get(&place.key)
+                && Arc::ptr_eq(&holder.hold, hold)
+            {
+                held.remove(&place.key);
+            }
+        }
+    }
+
+    /// Ends the holds whose entries are missing from `shown`, which must contain all keys
+    /// in `range` created up to `until`.
+    pub(crate) fn compare(&self, range: &KeyRange, shown: &[Entry], until: Revision) {
+        let Some(bounds) = range.bounds() else { return };
+        let lost: Vec<_> = {
+            let places = self.lock();
+            let mut held = places.range::<Key, _>(bounds).peekable();
+            if held.peek().is_none() {
+                return;
+            }
+            let shown: BTreeMap<_, _> = shown
+                .iter()
+                .map(|entry| ((&entry.key, entry.create_revision), entry))
+                .collect();
+            let lost = held.filter(|(key, holder)| {
+                let created = holder.hold.token().0;
+                // An entry read before a takeover still has the previous session's lease.
+                let is_held = |entry: &&Entry| {
+                    entry.lease == Some(holder.lease) || entry.mod_revision < holder.since
+                };
+                created <= until && !shown.get(&(*key, created)).is_some_and(is_held)
+            });
+            lost.map(|(_, holder)| holder.clone()).collect()
+        };
+        lost.into_iter().for_each(Holder::lose);
+    }
+}

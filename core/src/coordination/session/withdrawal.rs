@@ -1,0 +1,270 @@
+//! Background removal of withdrawn queue entries.
+
+use std::collections::VecDeque;
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Poll, Waker};
+
+use super::coordinator_state::{CoordinatorState, watch_sessions};
+use super::state::SessionState;
+use crate::coordination::resource::Resource;
+use crate::coordination::retry::Patience;
+use crate::failure::Severity;
+use crate::process::{Context, ExitReason};
+use crate::store::{
+    Compare, Key, KeyRange, LeaseId, Operand, Operation, Relation, TransactError, Transaction,
+};
+use crate::types::FencingToken;
+
+/// The entries of one request, to be removed from the store.
+#[derive(Clone)]
+pub(crate) struct Withdrawal {
+    /// The session that owns the entries.
+    pub(crate) session: Arc<SessionState>,
+    pub(crate) keys: Vec<Key>,
+    /// The entries' token, or `None` if it is unknown whether they exist or will exist.
+    pub(crate) token: Option<FencingToken>,
+    pub(crate) resource: Arc<Resource>,
+}
+
+struct State {
+    /// The number of slots in use, by live entries and by pending withdrawals.
+    taken: usize,
+    /// One for each [`Lane`].
+    queues: [VecDeque<Withdrawal>; 2],
+    driver: Option<Waker>,
+}
+
+/// A withdrawal queue. Each lane is processed sequentially, and the lanes run concurrently.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Lane {
+    /// Entries that exist and can be deleted immediately.
+    Entered,
+    /// Entries that a delayed request may still create, which must be fenced first. That
+    /// can block until the store accepts writes again.
+    Uncertain,
+}
+
+/// The withdrawals of one coordinator.
+///
+/// A request reserves a [`Slot`] before creating an entry, so there is always room for its
+/// withdrawal: entering can be rejected, withdrawing cannot.
+pub(crate) struct Withdrawals {
+    limit: usize,
+    state: Mutex<State>,
+}
+
+impl Withdrawals {
+    pub(crate) fn new(limit: usize) -> Arc<Self> {
+        Arc::new(Self {
+            limit,
+            state: Mutex::new(State {
+                taken: 0,
+                queues: [VecDeque::new(), VecDeque::new()],
+                driver: None,
+            }),
+        })
+    }
+
+    /// Reserves a slot for one withdrawal. Returns the limit as the error if none is free.
+    pub(crate) fn reserve(self: &Arc<Self>) -> Result<Slot, usize> {
+        let mut state = self.lock();
+        if state.taken >= self.limit {
+            return Err(self.limit);
+        }
+        state.taken += 1;
+        drop(state);
+        Ok(Slot(Some(self.clone())))
+    }
+
+    /// Waits for the next withdrawal of a lane. It stays in the queue until it is
+    /// [done](Self::done), so that a restarted process finds it again.
+    async fn next(&self, lane: Lane) -> Withdrawal {
+        std::future::poll_fn(|context| {
+            let mut state = self.lock();
+            if let Some(first) = state.queues[lane as usize].front() {
+                return Poll::Ready(first.clone());
+            }
+            state.driver = Some(context.waker().clone());
+            Poll::Pending
+        })
+        .await
+    }
+
+    /// Removes the first withdrawal of a lane.
+    fn done(&self, lane: Lane) {
+        let done = {
+            let mut state = self.lock();
+            let done = state.queues[lane as usize].pop_front();
+            state.taken -= usize::from(done.is_some());
+            done
+        };
+        drop(done);
+    }
+
+    /// Returns `true` if a withdrawal of this session's key is pending.
+    pub(crate) fn is_pending(&self, session: LeaseId, key: &Key) -> bool {
+        let state = self.lock();
+        let mut all = state.queues.iter().flatten();
+        all.any(|it| it.session.id() == session && it.keys.contains(key))
+    }
+
+    fn push(&self, withdrawal: Withdrawal) {
+        let driver = {
+            let mut state = self.lock();
+            let lane = match withdrawal.token {
+                Some(_) => Lane::Entered,
+                None => Lane::Uncertain,
+            };
+            state.queues[lane as usize].push_back(withdrawal);
+            state.driver.take()
+        };
+        if let Some(driver) = driver {
+            driver.wake();
+        }
+    }
+
+    fn release(&self) {
+        self.lock().taken -= 1;
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        // Nothing that can panic runs under this lock.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A reservation for one withdrawal. Dropping it frees the slot.
+pub(crate) struct Slot(Option<Arc<Withdrawals>>);
+
+impl Slot {
+    /// Removes the entries in the background.
+    pub(crate) fn withdraw(mut self, withdrawal: Withdrawal) {
+        if let Some(withdrawals) = self.0.take() {
+            withdrawals.push(withdrawal);
+        }
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        if let Some(withdrawals) = self.0.take() {
+            withdrawals.release();
+        }
+    }
+}
+
+/// Runs the withdrawal process until it receives an exit signal. The coordinator's sessions
+/// stop afterwards, which deletes any remaining entries. Also watches the store for revoked
+/// sessions.
+pub(crate) async fn run_withdrawals(
+    context: Context,
+    coordinator: Arc<CoordinatorState>,
+) -> ExitReason {
+    let withdrawals = &coordinator.withdrawals;
+    let mut exit = pin!(context.exit_requested());
+    let work = async |lane| -> ExitReason {
+        loop {
+            let withdrawal = withdrawals.next(lane).await;
+            remove(&withdrawal).await;
+            withdrawals.done(lane);
+        }
+    };
+    let mut entered = pin!(work(Lane::Entered));
+    let mut uncertain = pin!(work(Lane::Uncertain));
+    let mut watching = pin!(watch_sessions(&coordinator));
+    std::future::poll_fn(|task| {
+        if let Poll::Ready(reason) = exit.as_mut().poll(task) {
+            return Poll::Ready(reason);
+        }
+        if let Poll::Ready(never) = watching.as_mut().poll(task) {
+            match never {}
+        }
+        if let Poll::Ready(reason) = entered.as_mut().poll(task) {
+            return Poll::Ready(reason);
+        }
+        uncertain.as_mut().poll(task)
+    })
+    .await
+}
+
+/// Removes the entries of one request, or returns when their session ends, which also
+/// removes them.
+async fn remove(withdrawal: &Withdrawal) {
+    let session = &withdrawal.session;
+    let removing = async {
+        if withdrawal.token.is_none() {
+            // Otherwise a delayed request could create the entries after they were deleted.
+            session.fence_late_requests().await;
+        }
+        delete(session, withdrawal).await
+    };
+    if let Ok(true) = session.unless_ended(removing).await {
+        let (id, token) = (session.id(), withdrawal.token);
+        session.announce_all(withdrawal.resource.removed(id, token));
+    }
+}
+
+/// Deletes the entries that still belong to the session. Returns `false` on a permanent
+/// error.
+async fn delete(session: &SessionState, withdrawal: &Withdrawal) -> bool {
+    let mut patience = Patience::new();
+    for key in &withdrawal.keys {
+        // Another session may have taken over the entry.
+        let own = Operand::Lease(Some(session.id()));
+        let own = Compare::new(KeyRange::key(key), Relation::Equal, own);
+
+        let compares = [
+            own,
+            match withdrawal.token {
+                Some(token) => Compare::create_revision(key, token.0),
+                // A delayed duplicate of this request must not delete an entry that the
+                // session later resumes.
+                None => session.unchanged_since_fence(key),
+            },
+        ];
+        let delete = Transaction::when(compares).then([Operation::delete(key)]);
+        loop {
+            match session.store().transact(delete.clone()).await {
+                // Deleted by this or an earlier attempt, or never created.
+                Ok(_) => break,
+                Err(
+                    error @ (TransactError::Invalid(_)
+                    | TransactError::LeaseNotFound { .. }
+                    | TransactError::Full { .. }),
+                ) => {
+                    session.report(Severity::Error, "removing a queue entry", error);
+                    return false;
+                }
+                Err(error) => {
+                    patience
+                        .pause(session, "removing a queue entry", error)
+                        .await;
+                }
+            }
+        }
+    }
+    true
+}
+
+/// A guard that removes queue entries in the background when dropped.
+pub(crate) struct Removal(Option<(Slot, Withdrawal)>);
+
+impl Removal {
+    pub(crate) const fn new(slot: Slot, withdrawal: Withdrawal) -> Self {
+        Self(Some((slot, withdrawal)))
+    }
+
+    /// Cancels the removal and returns the reserved slot.
+    pub(crate) fn cancel(&mut self) -> Option<Slot> {
+        self.0.take().map(|(slot, _)| slot)
+    }
+}
+
+impl Drop for Removal {
+    fn drop(&mut self) {
+        if let Some((slot, withdrawal)) = self.0.take() {
+            slot.withdraw(withdrawal);
+        }
+    }
+}
