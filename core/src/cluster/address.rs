@@ -10,14 +10,12 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 
-use super::endpoint::rejection;
+use super::deadline::Deadline;
 use super::error::{Interruption, ReceiverError, Rejection, RemoteError};
-use super::frame::{Envelope, Lane, Mode};
 use super::handle::Cluster;
-use super::hub::Request;
 use super::jobs::Jobs;
 use super::message::{self, Message};
-use super::wait::Deadline;
+use super::messaging::{Envelope, Lane, Mode, Request, rejection};
 use crate::process::{ProcessId, Reply};
 use crate::registry::RegistryError;
 use crate::runtime::{Identity as _, NodeId};

@@ -10,16 +10,13 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::address::ClusterAddress;
-use super::endpoint::Endpoint;
+use super::deadline::Deadline;
 use super::error::{ChildError, ReceiverError, Rejection, RemoteError};
-use super::frame::Lane;
-use super::hub::{Counts, Hub, Request};
+use super::lock;
 use super::message::{self, Message};
+use super::messaging::{Counts, Endpoint, Hub, Lane, Request, Task, TaskType, run_driver};
 use super::monitor::Monitor;
 use super::supervisor::{self, ChildType, ClusterChild, Directory, Settings};
-use super::task::{Task, TaskType};
-use super::wait::Deadline;
-use super::{driver, lock};
 use crate::coordination::Coordinator;
 use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, Node, ProcessId};
@@ -113,7 +110,7 @@ impl Cluster {
         let hub = self.0.hub.clone();
         let links = ChildSpec::worker("messaging", move |context| {
             let _owner = &owner;
-            driver::run(context, hub.clone(), spec.tasks.clone())
+            run_driver(context, hub.clone(), spec.tasks.clone())
         });
         let links = links.trap_exit(true).system(true).acknowledged(stop_limit);
         let mut tree = SupervisorSpec::new(Strategy::OneForOne)

@@ -49,39 +49,30 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `handle.rs`, `address.rs`, `monitor.rs`, `task.rs`, `error.rs` | the public API |
-//! | `message.rs`, `frame.rs` | the encoding of users' values, and the frames that carry them |
-//! | `link.rs` | an ordered, windowed byte stream between two nodes, without I/O |
-//! | `hub.rs`, `peer.rs` | requests to other nodes, and their flow control |
-//! | `incoming.rs`, `endpoint.rs`, `jobs.rs` | requests from other nodes, and their receivers |
-//! | `driver.rs` | the process that connects the links to the network |
+//! | `handle.rs`, `address.rs`, `monitor.rs`, `error.rs` | the public API |
+//! | `message.rs` | message types and the encoding of users' values |
+//! | `deadline.rs`, `jobs.rs` | lazy timers, and a set of futures that one task polls |
+//! | `messaging/` | links, flow control and delivery between nodes |
 //! | `supervisor/` | the cluster supervisor |
 
 mod address;
-mod driver;
-mod endpoint;
+mod deadline;
 mod error;
-mod frame;
 mod handle;
-mod hub;
-mod incoming;
 mod jobs;
-mod link;
 mod message;
+mod messaging;
 mod monitor;
-mod peer;
 mod supervisor;
-mod task;
-mod wait;
 
 pub use address::ClusterAddress;
 pub use error::{ChildError, Interruption, ReceiverError, Rejection, RemoteError};
 pub use handle::Cluster;
 pub(crate) use handle::ClusterSpec;
 pub use message::Message;
+pub use messaging::Task;
 pub use monitor::{Down, Monitor};
 pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild};
-pub use task::Task;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use super::error::{ReceiverError, RemoteError};
-use super::hub::Hub;
+use super::messaging::Hub;
 use crate::process::{ExitReason, ProcessId};
 use crate::runtime::{BoxFuture, Identity as _};
 

@@ -10,8 +10,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::record::encode_state;
-use crate::cluster::endpoint::Inlet;
 use crate::cluster::message::{self, Message};
+use crate::cluster::messaging::Inlet;
 use crate::label::Label;
 use crate::process::{Context, ExitReason, FullPolicy, Mailbox};
 use crate::runtime::{BoxFuture, NodeId};

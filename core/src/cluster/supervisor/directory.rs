@@ -74,7 +74,7 @@ pub(super) struct Changed {
 
 /// The supervisor's keys at one revision of the store.
 #[derive(Default)]
-pub(in crate::cluster) struct View {
+pub(crate) struct View {
     pub(super) children: BTreeMap<Key, Stored>,
     /// A host with an unreadable record still owns its children.
     pub(super) hosts: BTreeMap<LeaseId, Option<HostRecord>>,
@@ -94,7 +94,7 @@ impl View {
         }
     }
 
-    pub(in crate::cluster) fn list(&self) -> Vec<ClusterChild> {
+    pub(crate) fn list(&self) -> Vec<ClusterChild> {
         let children = self.children.iter().map(|(key, stored)| ClusterChild {
             child_type: key.scope.clone(),
             name: key.name.clone(),
@@ -145,15 +145,15 @@ enum DirectoryError {
 }
 
 /// The cluster's children as seen by one node.
-pub(in crate::cluster) struct Directory {
+pub(crate) struct Directory {
     pub(super) coordinator: Coordinator,
     /// The types that this node can run.
     pub(super) child_types: BTreeMap<Label, ChildType>,
-    pub(in crate::cluster) view: Mutex<View>,
+    pub(crate) view: Mutex<View>,
 }
 
 impl Directory {
-    pub(in crate::cluster) fn new(coordinator: Coordinator, types: Vec<ChildType>) -> Arc<Self> {
+    pub(crate) fn new(coordinator: Coordinator, types: Vec<ChildType>) -> Arc<Self> {
         let types = types.into_iter().map(|it| (it.name().clone(), it));
         Arc::new(Self {
             coordinator,
@@ -167,7 +167,7 @@ impl Directory {
     }
 
     /// Returns the node of a child and the revision of its record.
-    pub(in crate::cluster) fn locate(&self, key: &Key) -> Result<(NodeId, Revision), Rejection> {
+    pub(crate) fn locate(&self, key: &Key) -> Result<(NodeId, Revision), Rejection> {
         let view = lock(&self.view);
         let stored = view.children.get(key);
         match stored.map(|it| (view.location(&it.record), it.modified)) {
@@ -178,7 +178,7 @@ impl Directory {
     }
 
     /// Validates a new child and encodes its state.
-    pub(in crate::cluster) fn initial_state<S: Serialize + 'static>(
+    pub(crate) fn initial_state<S: Serialize + 'static>(
         &self,
         key: &Key,
         state: &S,
@@ -283,7 +283,7 @@ impl Directory {
 }
 
 /// The body of the process that keeps the view up to date.
-pub(in crate::cluster) async fn follow(context: Context, directory: Arc<Directory>) {
+pub(crate) async fn follow(context: Context, directory: Arc<Directory>) {
     let (mut next, mut reported) = (None, None);
     loop {
         let Err(error) = directory.watch(&mut next).await;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::pin;
 use std::sync::Arc;
@@ -15,9 +15,9 @@ use super::instances::Instances;
 use super::plan::{self, Situation, Step};
 use super::record::{self, HostRecord, Phase, Record};
 use super::writes::Writes;
-use crate::cluster::hub::Hub;
+use crate::cluster::deadline::Alarm;
 use crate::cluster::lock;
-use crate::cluster::wait::Alarm;
+use crate::cluster::messaging::Hub;
 use crate::coordination::{Session, SessionOptions};
 use crate::failure::Severity;
 use crate::label::Label;
@@ -36,12 +36,12 @@ const WAVE_INTERVAL: Duration = Duration::from_millis(20);
 const WAVE_LEN_MIN: usize = 127;
 const WAVES_MAX: usize = 50;
 
-pub(in crate::cluster) struct Settings {
-    pub(in crate::cluster) hub: Arc<Hub>,
-    pub(in crate::cluster) directory: Arc<Directory>,
-    pub(in crate::cluster) session_ttl: Duration,
+pub(crate) struct Settings {
+    pub(crate) hub: Arc<Hub>,
+    pub(crate) directory: Arc<Directory>,
+    pub(crate) session_ttl: Duration,
     /// The time within which a child must return its state.
-    pub(in crate::cluster) handover_limit: Duration,
+    pub(crate) handover_limit: Duration,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -59,7 +59,7 @@ enum HostError {
 }
 
 /// The body of the process, which must trap exits.
-pub(in crate::cluster) async fn host(context: Context, settings: Arc<Settings>) -> ExitReason {
+pub(crate) async fn host(context: Context, settings: Arc<Settings>) -> ExitReason {
     let directory = &settings.directory;
     for child_type in directory.child_types.keys() {
         settings.hub.attest(|_| ClusterEvidence::Hosts {

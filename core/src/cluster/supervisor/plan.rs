@@ -1,7 +1,7 @@
 //! The decision of one host about one child. Performs no I/O.
 
 use super::record::{Phase, Record};
-use crate::cluster::frame::hash;
+use crate::cluster::messaging::hash;
 use crate::label::Label;
 use crate::runtime::NodeId;
 use crate::store::{LeaseId, Value};

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use super::directory::Directory;
 use super::record::{self, HostRecord, Phase, Record};
+use crate::cluster::deadline::Deadline;
 use crate::cluster::error::ChildError;
 use crate::cluster::lock;
-use crate::cluster::wait::Deadline;
 use crate::store::{Compare, KeyRange, Operation, Read, Revision, Transaction, Value};
 use crate::types::Key;
 
-pub(in crate::cluster) async fn start_child(
+pub(crate) async fn start_child(
     directory: &Directory,
     key: &Key,
     state: Value,
@@ -53,7 +53,7 @@ pub(in crate::cluster) async fn start_child(
     }
 }
 
-pub(in crate::cluster) async fn stop_child(
+pub(crate) async fn stop_child(
     directory: &Directory,
     key: &Key,
     limit: Duration,

@@ -4,23 +4,23 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use super::error::Rejection;
 use super::frame::{Envelope, Lane, Mode};
-use super::lock;
-use super::message::{self, Message};
+use crate::cluster::error::Rejection;
+use crate::cluster::lock;
+use crate::cluster::message::{self, Message};
 use crate::process::{Address, DeliveryError, EncodedReply, ExitHook, ProcessId};
 use crate::runtime::BoxFuture;
 use crate::types::Key;
 
 /// A decoded message that was offered to a mailbox.
-pub(super) struct Offered {
+pub(crate) struct Offered {
     /// The remainder of the send, if the mailbox was full.
-    pub(super) waiting: Option<BoxFuture<'static, Result<(), Rejection>>>,
-    pub(super) reply: Option<EncodedReply>,
+    pub(crate) waiting: Option<BoxFuture<'static, Result<(), Rejection>>>,
+    pub(crate) reply: Option<EncodedReply>,
 }
 
 /// A mailbox address with its message type erased.
-pub(super) trait Inlet: Any + Send + Sync {
+pub(crate) trait Inlet: Any + Send + Sync {
     fn offer(&self, envelope: &Envelope<'_>, body: &[u8]) -> Result<Offered, Rejection>;
 
     /// Rejects further messages. The receiver can still drain the mailbox.
@@ -50,7 +50,7 @@ impl<M: Message> Inlet for Address<M> {
     }
 }
 
-pub(super) const fn rejection<M>(error: &DeliveryError<M>) -> Rejection {
+pub(crate) const fn rejection<M>(error: &DeliveryError<M>) -> Rejection {
     match error {
         DeliveryError::Full(_) => Rejection::Full,
         DeliveryError::Closed(_) => Rejection::NoReceiver,
@@ -58,14 +58,14 @@ pub(super) const fn rejection<M>(error: &DeliveryError<M>) -> Rejection {
 }
 
 /// A mailbox that a process serves under a name.
-pub(super) struct Endpoint {
-    pub(super) key: Key,
-    pub(super) process: ProcessId,
-    pub(super) inlet: Box<dyn Inlet>,
+pub(crate) struct Endpoint {
+    pub(crate) key: Key,
+    pub(crate) process: ProcessId,
+    pub(crate) inlet: Box<dyn Inlet>,
 }
 
 impl Endpoint {
-    pub(super) fn address<M: Message>(&self) -> Result<&Address<M>, Rejection> {
+    pub(crate) fn address<M: Message>(&self) -> Result<&Address<M>, Rejection> {
         let inlet: &dyn Any = &*self.inlet;
         let address = inlet.downcast_ref();
         address.ok_or_else(|| Rejection::UnknownType(M::NAME.into()))
@@ -74,16 +74,16 @@ impl Endpoint {
 
 /// The endpoints of a node.
 #[derive(Default)]
-pub(super) struct Endpoints(Mutex<BTreeMap<Lane, Vec<Arc<Endpoint>>>>);
+pub(crate) struct Endpoints(Mutex<BTreeMap<Lane, Vec<Arc<Endpoint>>>>);
 
 impl Endpoints {
     /// Adds an endpoint, which replaces any other with the same lane and name.
-    pub(super) fn insert(&self, lane: Lane, endpoint: Arc<Endpoint>) {
+    pub(crate) fn insert(&self, lane: Lane, endpoint: Arc<Endpoint>) {
         self.remove(lane, &endpoint.key);
         lock(&self.0).entry(lane).or_default().push(endpoint);
     }
 
-    pub(super) fn remove(&self, lane: Lane, key: &Key) {
+    pub(crate) fn remove(&self, lane: Lane, key: &Key) {
         let mut lanes = lock(&self.0);
         if let Some(endpoints) = lanes.get_mut(&lane) {
             endpoints.retain(|endpoint| endpoint.key != *key);
@@ -94,7 +94,7 @@ impl Endpoints {
     }
 
     /// Returns the endpoint that a message is addressed to.
-    pub(super) fn find(&self, to: &Envelope<'_>) -> Result<Arc<Endpoint>, Rejection> {
+    pub(crate) fn find(&self, to: &Envelope<'_>) -> Result<Arc<Endpoint>, Rejection> {
         let lanes = lock(&self.0);
         let found = lanes.get(&to.lane).into_iter().flatten().find(|endpoint| {
             to.process.is_none_or(|process| process == endpoint.process)

@@ -1,20 +1,20 @@
 //! The process that connects the links to the network and serves other nodes' requests.
 
 use std::collections::BTreeMap;
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use super::error::{ReceiverError, RemoteError};
 use super::frame::{Frame, Lane, Malformed};
 use super::hub::Hub;
 use super::incoming::Incoming;
 use super::link::{self, Packet};
 use super::peer::{Effects, Peer};
 use super::task::{TaskType, Tasks};
-use super::wait::Alarm;
+use crate::cluster::deadline::Alarm;
+use crate::cluster::error::{ReceiverError, RemoteError};
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason, Signal};
 use crate::runtime::audit::ClusterEvidence;
@@ -73,7 +73,7 @@ struct Driver {
 }
 
 /// The body of the process, which must trap exits.
-pub(super) async fn run(
+pub(crate) async fn run_driver(
     context: Context,
     hub: Arc<Hub>,
     tasks: Vec<TaskType>,

@@ -7,12 +7,12 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 
 use super::endpoint::Endpoints;
-use super::error::{Interruption, Rejection, RemoteError};
 use super::frame::{Envelope, Frame, Lane, Mode};
 use super::link::{Epoch, Link};
-use super::lock;
 use super::peer::{Outcome, PENDING_MAX, Peer};
-use super::wait::Deadline;
+use crate::cluster::deadline::Deadline;
+use crate::cluster::error::{Interruption, Rejection, RemoteError};
+use crate::cluster::lock;
 use crate::process::reply::{ReplyReceiver, reply};
 use crate::process::{Node, ProcessId};
 use crate::runtime::audit::{ClusterEvidence, Evidence};
@@ -24,7 +24,7 @@ const MONITOR_QUEUED_MAX: usize = 16 << 20;
 
 /// A request, before it has an ID.
 #[derive(Clone, Copy)]
-pub(super) enum Request<'a> {
+pub(crate) enum Request<'a> {
     Message(Envelope<'a>),
     Task(&'a str, u32),
     Monitor(ProcessId),
@@ -57,12 +57,12 @@ pub(crate) struct Counts {
 }
 
 #[derive(Default)]
-pub(super) struct State {
-    pub(super) peers: BTreeMap<NodeId, Peer>,
+pub(crate) struct State {
+    pub(crate) peers: BTreeMap<NodeId, Peer>,
     /// Whether the driver accepts requests.
-    pub(super) is_open: bool,
-    pub(super) driver: Option<Waker>,
-    pub(super) counts: Counts,
+    pub(crate) is_open: bool,
+    pub(crate) driver: Option<Waker>,
+    pub(crate) counts: Counts,
     /// The last number used for a request, a waiter or an epoch.
     last_number: u64,
 }
@@ -74,7 +74,7 @@ impl State {
     }
 
     /// Returns the peer, and starts a link to it if there is none.
-    pub(super) fn peer(&mut self, runtime: &AnyRuntime, node: NodeId) -> &mut Peer {
+    pub(crate) fn peer(&mut self, runtime: &AnyRuntime, node: NodeId) -> &mut Peer {
         self.peers.entry(node).or_insert_with(|| {
             self.last_number += 1;
             let epoch = Epoch(runtime.incarnation(), self.last_number);
@@ -84,14 +84,14 @@ impl State {
 }
 
 /// The messaging state of a node.
-pub(super) struct Hub {
-    pub(super) node: Node,
-    pub(super) endpoints: Arc<Endpoints>,
+pub(crate) struct Hub {
+    pub(crate) node: Node,
+    pub(crate) endpoints: Arc<Endpoints>,
     state: Mutex<State>,
 }
 
 impl Hub {
-    pub(super) fn new(node: Node) -> Arc<Self> {
+    pub(crate) fn new(node: Node) -> Arc<Self> {
         let endpoints = Arc::new(Endpoints::default());
         node.on_exit(Arc::<Endpoints>::downgrade(&endpoints));
         Arc::new(Self {
@@ -101,16 +101,16 @@ impl Hub {
         })
     }
 
-    pub(super) fn runtime(&self) -> &AnyRuntime {
+    pub(crate) fn runtime(&self) -> &AnyRuntime {
         self.node.runtime()
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
         lock(&self.state)
     }
 
     /// Emits evidence about this node, if the runtime is audited.
-    pub(super) fn attest(&self, evidence: impl FnOnce(Member) -> ClusterEvidence) {
+    pub(crate) fn attest(&self, evidence: impl FnOnce(Member) -> ClusterEvidence) {
         let runtime = self.runtime();
         runtime.attest(|| {
             Evidence::Cluster(evidence(Member {
@@ -122,7 +122,7 @@ impl Hub {
 
     /// Sends a request once there is credit for it, and waits for its outcome. The outcome
     /// of a cast is empty, and is returned as soon as the message is queued.
-    pub(super) async fn request(
+    pub(crate) async fn request(
         self: &Arc<Self>,
         to: NodeId,
         request: Request<'_>,
@@ -147,7 +147,7 @@ impl Hub {
     }
 
     /// Queues a monitor without waiting, so that it precedes the caller's later messages.
-    pub(super) fn monitor(self: &Arc<Self>, process: ProcessId) -> Option<Ticket> {
+    pub(crate) fn monitor(self: &Arc<Self>, process: ProcessId) -> Option<Ticket> {
         let mut state = self.lock();
         if !state.is_open {
             return None;
@@ -249,7 +249,7 @@ impl Drop for Waiter<'_> {
 }
 
 /// A request that awaits its response. Dropping it cancels the request on the other node.
-pub(super) struct Ticket {
+pub(crate) struct Ticket {
     hub: Arc<Hub>,
     to: NodeId,
     id: u64,

@@ -17,11 +17,11 @@ use serde::{Deserialize, Serialize};
 use crate::runtime::{Incarnation, Timestamp};
 
 /// The time within which the peer must acknowledge a segment or the handshake.
-pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(3);
 /// The longest interval between two segments.
 const HEARTBEAT: Duration = Duration::from_millis(500);
 /// The time for which an acknowledgement waits for a segment to travel with.
-pub(super) const ACK_DELAY: Duration = Duration::from_millis(20);
+pub(crate) const ACK_DELAY: Duration = Duration::from_millis(20);
 const RETRY_MIN: Duration = Duration::from_millis(100);
 const RETRY_MAX: Duration = Duration::from_millis(800);
 /// The maximum number of unacknowledged bytes. Raft shares the connection, so this bounds
@@ -35,7 +35,7 @@ const VERSION: u8 = 1;
 
 /// The identity of one end of one link. A node's epochs increase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Epoch(pub(super) Incarnation, pub(super) u64);
+pub(crate) struct Epoch(pub(crate) Incarnation, pub(crate) u64);
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Header {
@@ -50,11 +50,11 @@ struct Header {
 }
 
 /// A received packet.
-pub(super) struct Packet<'a>(Header, &'a [u8]);
+pub(crate) struct Packet<'a>(Header, &'a [u8]);
 
 impl<'a> Packet<'a> {
     /// Returns `None` if the packet is malformed or has another protocol version.
-    pub(super) fn parse(bytes: &'a [u8]) -> Option<Self> {
+    pub(crate) fn parse(bytes: &'a [u8]) -> Option<Self> {
         let (header, data) = postcard::take_from_bytes(bytes.strip_prefix(&[VERSION])?).ok()?;
         (data.len() <= SEGMENT_LEN_MAX).then_some(Self(header, data))
     }
@@ -67,7 +67,7 @@ struct Segment {
 }
 
 /// One end of a link.
-pub(super) struct Link {
+pub(crate) struct Link {
     own: Epoch,
     peer: Option<Epoch>,
     is_established: bool,
@@ -92,7 +92,7 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub(super) const fn new(own: Epoch, now: Timestamp) -> Self {
+    pub(crate) const fn new(own: Epoch, now: Timestamp) -> Self {
         Self {
             own,
             peer: None,
@@ -114,33 +114,33 @@ impl Link {
         }
     }
 
-    pub(super) const fn epoch(&self) -> Epoch {
+    pub(crate) const fn epoch(&self) -> Epoch {
         self.own
     }
 
     /// Returns the peer's incarnation if the link is established. Until then, no byte of
     /// the stream has been sent.
-    pub(super) fn established(&self) -> Option<Incarnation> {
+    pub(crate) fn established(&self) -> Option<Incarnation> {
         self.peer.filter(|_| self.is_established).map(|peer| peer.0)
     }
 
     /// Returns the outgoing stream, to which the caller may only append.
-    pub(super) const fn queue(&mut self) -> &mut Vec<u8> {
+    pub(crate) const fn queue(&mut self) -> &mut Vec<u8> {
         &mut self.queue
     }
 
     /// Returns the number of bytes that are unsent or unacknowledged.
-    pub(super) const fn queued(&self) -> usize {
+    pub(crate) const fn queued(&self) -> usize {
         self.queue.len() - self.taken + self.flight_len
     }
 
     /// Returns `true` if the packet shows that the peer has abandoned this link.
-    pub(super) fn is_superseded_by(&self, packet: &Packet<'_>) -> bool {
+    pub(crate) fn is_superseded_by(&self, packet: &Packet<'_>) -> bool {
         self.is_established && Some(packet.0.from) > self.peer
     }
 
     /// Handles a packet that does not supersede the link. Appends new bytes to `stream`.
-    pub(super) fn receive(&mut self, now: Timestamp, packet: &Packet<'_>, stream: &mut Vec<u8>) {
+    pub(crate) fn receive(&mut self, now: Timestamp, packet: &Packet<'_>, stream: &mut Vec<u8>) {
         let Packet(header, data) = *packet;
         if Some(header.from) < self.peer {
             return;
@@ -175,7 +175,7 @@ impl Link {
     }
 
     /// Schedules an acknowledgement for `at` at the latest.
-    pub(super) fn acknowledge(&mut self, at: Timestamp) {
+    pub(crate) fn acknowledge(&mut self, at: Timestamp) {
         self.ack_at = self.ack_at.min(at);
     }
 
@@ -199,7 +199,7 @@ impl Link {
     }
 
     /// Returns the time at which the link fails unless the peer responds.
-    pub(super) fn expiry(&self) -> Timestamp {
+    pub(crate) fn expiry(&self) -> Timestamp {
         match self.flight.front() {
             _ if !self.is_established => self.created + TIMEOUT,
             Some(oldest) => oldest.sent + TIMEOUT,
@@ -208,7 +208,7 @@ impl Link {
     }
 
     /// Returns the time of the next call to [`transmit`](Self::transmit).
-    pub(super) fn deadline(&self) -> Timestamp {
+    pub(crate) fn deadline(&self) -> Timestamp {
         let next = match (self.is_established, self.flight.is_empty()) {
             (false, _) => self.retry_at,
             (true, false) => self.retry_at.min(self.heartbeat_at),
@@ -218,7 +218,7 @@ impl Link {
     }
 
     /// Passes the packets that are due to `send`.
-    pub(super) fn transmit(&mut self, now: Timestamp, mut send: impl FnMut(Vec<u8>)) {
+    pub(crate) fn transmit(&mut self, now: Timestamp, mut send: impl FnMut(Vec<u8>)) {
         let mut has_sent = false;
         if now >= self.retry_at && !(self.is_established && self.flight.is_empty()) {
             for (number, segment) in (self.acked..).zip(&self.flight) {

@@ -3,19 +3,19 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::task::Waker;
 
-use super::error::{Interruption, Rejection, RemoteError};
 use super::frame::{Frame, Lane, Mode};
 use super::link::Link;
+use crate::cluster::error::{Interruption, Rejection, RemoteError};
 use crate::process::reply::ReplySender;
 use crate::runtime::NodeId;
 
 /// The number of queued bytes at which new requests wait.
 const QUEUED_MAX: usize = 256 << 10;
 /// The number of requests awaiting a response at which new requests wait.
-pub(super) const PENDING_MAX: usize = 65_536;
+pub(crate) const PENDING_MAX: usize = 65_536;
 
 /// The encoded result of a request.
-pub(super) type Outcome = Result<Vec<u8>, RemoteError>;
+pub(crate) type Outcome = Result<Vec<u8>, RemoteError>;
 
 /// The messages of a lane that the peer has neither accepted nor rejected.
 #[derive(Default)]
@@ -28,24 +28,24 @@ struct Unsettled {
 /// Casts that were lost and have yet to be reported.
 #[derive(Debug, thiserror::Error)]
 #[error("{count} cast messages to {node} failed")]
-pub(super) struct LostCasts {
-    pub(super) node: NodeId,
-    pub(super) count: u64,
+pub(crate) struct LostCasts {
+    pub(crate) node: NodeId,
+    pub(crate) count: u64,
     /// The error of the last one.
-    pub(super) source: RemoteError,
+    pub(crate) source: RemoteError,
 }
 
 /// Work that is deferred until the hub's lock is released.
 #[derive(Default)]
-pub(super) struct Effects {
+pub(crate) struct Effects {
     wakers: Vec<Waker>,
     outcomes: Vec<(ReplySender<Outcome>, Outcome)>,
-    pub(super) lost: BTreeMap<NodeId, LostCasts>,
+    pub(crate) lost: BTreeMap<NodeId, LostCasts>,
 }
 
 impl Effects {
     /// Wakes the waiting senders and completes the settled requests.
-    pub(super) fn notify(&mut self) {
+    pub(crate) fn notify(&mut self) {
         self.wakers.drain(..).for_each(Waker::wake);
         for (requester, outcome) in self.outcomes.drain(..) {
             // A requester that has timed out has already returned an error.
@@ -65,17 +65,17 @@ impl Effects {
 }
 
 /// A link, and the requests that were sent over it.
-pub(super) struct Peer {
+pub(crate) struct Peer {
     node: NodeId,
-    pub(super) link: Link,
+    pub(crate) link: Link,
     lanes: BTreeMap<Lane, Unsettled>,
-    pub(super) pending: BTreeMap<u64, ReplySender<Outcome>>,
+    pub(crate) pending: BTreeMap<u64, ReplySender<Outcome>>,
     /// Senders that wait for a lane's credit, or under [`Lane::NONE`] for the link.
-    pub(super) waiters: BTreeMap<(Lane, u64), Waker>,
+    pub(crate) waiters: BTreeMap<(Lane, u64), Waker>,
 }
 
 impl Peer {
-    pub(super) const fn new(node: NodeId, link: Link) -> Self {
+    pub(crate) const fn new(node: NodeId, link: Link) -> Self {
         Self {
             node,
             link,
@@ -92,7 +92,7 @@ impl Peer {
     }
 
     /// Returns the lane to wait under, or `None` if a request can be sent.
-    pub(super) fn obstacle(&self, lane: Lane) -> Option<Lane> {
+    pub(crate) fn obstacle(&self, lane: Lane) -> Option<Lane> {
         match self.lanes.get(&lane) {
             Some(it) if it.messages.len() >= Lane::MESSAGES_MAX || it.len >= Lane::BYTES_MAX => {
                 Some(lane)
@@ -102,7 +102,7 @@ impl Peer {
     }
 
     /// Queues a request, and charges a message to its lane's credit.
-    pub(super) fn write(&mut self, frame: &Frame<'_>, body: &[u8]) {
+    pub(crate) fn write(&mut self, frame: &Frame<'_>, body: &[u8]) {
         frame.write(body, self.link.queue());
         if let Frame::Message(id, envelope) = frame {
             let lane = self.lanes.entry(envelope.lane).or_default();
@@ -112,12 +112,12 @@ impl Peer {
     }
 
     /// Returns the number of unsettled messages.
-    pub(super) fn unsettled(&self) -> usize {
+    pub(crate) fn unsettled(&self) -> usize {
         self.lanes.values().map(|lane| lane.messages.len()).sum()
     }
 
     /// Wakes the senders that wait for the link, if it has room.
-    pub(super) fn wake_if_room(&mut self, effects: &mut Effects) {
+    pub(crate) fn wake_if_room(&mut self, effects: &mut Effects) {
         if self.has_room() {
             self.wake(Lane::NONE, effects);
         }
@@ -130,14 +130,14 @@ impl Peer {
         effects.wakers.extend(waiters.map(|(_, waker)| waker));
     }
 
-    pub(super) fn complete(&mut self, id: u64, outcome: Outcome, effects: &mut Effects) {
+    pub(crate) fn complete(&mut self, id: u64, outcome: Outcome, effects: &mut Effects) {
         if let Some(requester) = self.pending.remove(&id) {
             effects.outcomes.push((requester, outcome));
         }
     }
 
     /// Settles the lane's messages up to `last`, which was rejected if there is a cause.
-    pub(super) fn settle(
+    pub(crate) fn settle(
         &mut self,
         lane: Lane,
         last: u64,
@@ -164,7 +164,7 @@ impl Peer {
     }
 
     /// Fails all requests. The peer is known to have ignored those after `last_seen`.
-    pub(super) fn close(self, last_seen: u64, effects: &mut Effects) {
+    pub(crate) fn close(self, last_seen: u64, effects: &mut Effects) {
         let error = |id| match id > last_seen {
             true => RemoteError::NotDelivered(Rejection::Unreachable(self.node)),
             false => RemoteError::Unknown(Interruption::Disconnected(self.node)),

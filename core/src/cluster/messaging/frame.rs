@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::error::{ReceiverError, Rejection};
-use super::message;
+use crate::cluster::error::{ReceiverError, Rejection};
+use crate::cluster::message;
 use crate::process::ProcessId;
 use crate::types::Key;
 
@@ -12,35 +12,35 @@ const LEN_MAX: usize = message::LEN_MAX + (64 << 10);
 
 /// The unit of ordering and flow control: one receiving process, or one cluster child.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Lane(u64);
+pub(crate) struct Lane(u64);
 
 impl Lane {
     /// The lane of requests that need no credit. No process has the number 0.
-    pub(super) const NONE: Self = Self(0);
+    pub(crate) const NONE: Self = Self(0);
     /// The number of unsettled messages at which a sender waits.
-    pub(super) const MESSAGES_MAX: usize = 2_048;
+    pub(crate) const MESSAGES_MAX: usize = 2_048;
     /// The size of the unsettled messages at which a sender waits.
-    pub(super) const BYTES_MAX: usize = 256 << 10;
+    pub(crate) const BYTES_MAX: usize = 256 << 10;
 
-    pub(super) const fn of_process(process: ProcessId) -> Self {
+    pub(crate) const fn of_process(process: ProcessId) -> Self {
         Self(process.local)
     }
 
     /// Children whose hashes collide share their credit, which is harmless.
-    pub(super) fn of_child(key: &Key) -> Self {
+    pub(crate) fn of_child(key: &Key) -> Self {
         Self(hash(key, 0) | (1 << 63))
     }
 }
 
 /// Returns a hash of the key that is the same on every node and in every release.
-pub(super) fn hash(key: &Key, seed: u64) -> u64 {
+pub(crate) fn hash(key: &Key, seed: u64) -> u64 {
     use xxhash_rust::xxh3::xxh3_64_with_seed as xxh3;
     xxh3(key.name.as_bytes(), xxh3(key.scope.as_bytes(), seed))
 }
 
 /// The response that the sender of a message waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Mode {
+pub(crate) enum Mode {
     /// None.
     Cast,
     /// The message is in the mailbox.
@@ -53,21 +53,21 @@ pub(super) enum Mode {
 
 /// The header of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Envelope<'a> {
-    pub(super) lane: Lane,
-    pub(super) mode: Mode,
+pub(crate) struct Envelope<'a> {
+    pub(crate) lane: Lane,
+    pub(crate) mode: Mode,
     /// The receiver, or `None` for the current instance of a cluster child.
-    pub(super) process: Option<ProcessId>,
-    pub(super) scope: &'a str,
-    pub(super) name: &'a str,
-    pub(super) type_name: &'a str,
-    pub(super) version: u32,
+    pub(crate) process: Option<ProcessId>,
+    pub(crate) scope: &'a str,
+    pub(crate) name: &'a str,
+    pub(crate) type_name: &'a str,
+    pub(crate) version: u32,
 }
 
 /// The header of a frame. The number is the ID of a request; a node's IDs increase in
 /// stream order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Frame<'a> {
+pub(crate) enum Frame<'a> {
     /// The body is a message.
     Message(u64, #[serde(borrow)] Envelope<'a>),
     /// The body is the input of the task with this name and version.
@@ -90,11 +90,11 @@ pub(super) enum Frame<'a> {
 
 /// The stream violates the protocol.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Malformed;
+pub(crate) struct Malformed;
 
 impl<'a> Frame<'a> {
     /// Appends the frame to `stream`.
-    pub(super) fn write(&self, body: &[u8], stream: &mut Vec<u8>) {
+    pub(crate) fn write(&self, body: &[u8], stream: &mut Vec<u8>) {
         let start = stream.len();
         stream.extend_from_slice(&[0; 4]);
         let written = postcard::to_io(self, &mut *stream);
@@ -106,7 +106,7 @@ impl<'a> Frame<'a> {
 
     /// Removes the first frame from `stream`, if it is complete, and returns its header and
     /// body.
-    pub(super) fn read(stream: &mut &'a [u8]) -> Result<Option<(Self, &'a [u8])>, Malformed> {
+    pub(crate) fn read(stream: &mut &'a [u8]) -> Result<Option<(Self, &'a [u8])>, Malformed> {
         let Some((len, rest)) = stream.split_first_chunk() else {
             return Ok(None);
         };

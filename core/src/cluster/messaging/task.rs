@@ -7,16 +7,16 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::error::{ReceiverError, Rejection};
 use super::incoming::{Response, invalid_result};
-use super::message::{self, Message, truncated};
+use crate::cluster::error::{ReceiverError, Rejection};
+use crate::cluster::message::{self, Message, truncated};
 use crate::failure::Severity;
 use crate::process::reply::{ReplySender, reply};
 use crate::process::{Context, ExitReason, Node, ProcessId, ProcessSpec};
 use crate::runtime::BoxFuture;
 use crate::types::Member;
 
-/// The input of a task that any node can [run](super::Cluster::run) on a node that has
+/// The input of a task that any node can [run](crate::cluster::Cluster::run) on a node that has
 /// [added](crate::SystemBuilder::task) its body.
 pub trait Task: Message {
     /// The result of the task.
@@ -30,13 +30,13 @@ type Prepare = dyn Fn(u32, &[u8]) -> Result<Prepared, Rejection> + Send + Sync;
 
 /// The body of a task type, with its types erased.
 #[derive(Clone)]
-pub(super) struct TaskType {
-    pub(super) name: &'static str,
+pub(crate) struct TaskType {
+    pub(crate) name: &'static str,
     prepare: Arc<Prepare>,
 }
 
 impl TaskType {
-    pub(super) fn new<T, B, F, E>(body: B) -> Self
+    pub(crate) fn new<T, B, F, E>(body: B) -> Self
     where
         T: Task,
         B: Fn(Context, T) -> F + Send + Sync + 'static,
@@ -81,20 +81,20 @@ impl Drop for KillOnDrop {
 }
 
 /// The tasks that run as children of the driver.
-pub(super) struct Tasks {
+pub(crate) struct Tasks {
     types: Vec<TaskType>,
     running: BTreeMap<ProcessId, (Member, ReplySender<ExitReason>)>,
 }
 
 impl Tasks {
-    pub(super) const fn new(types: Vec<TaskType>) -> Self {
+    pub(crate) const fn new(types: Vec<TaskType>) -> Self {
         let running = BTreeMap::new();
         Self { types, running }
     }
 
     /// Starts a task, and returns its process and its response. Dropping the response kills
     /// the task.
-    pub(super) fn start(
+    pub(crate) fn start(
         &mut self,
         context: &Context,
         caller: Member,
@@ -123,7 +123,7 @@ impl Tasks {
         Ok((process, Box::pin(response)))
     }
 
-    pub(super) fn exited(&mut self, node: &Node, process: ProcessId, reason: ExitReason) {
+    pub(crate) fn exited(&mut self, node: &Node, process: ProcessId, reason: ExitReason) {
         let Some((caller, exited)) = self.running.remove(&process) else {
             return;
         };

@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::task::Waker;
 
-use super::error::{ReceiverError, Rejection};
 use super::frame::{Envelope, Frame, Lane, Malformed, Mode};
 use super::hub::Hub;
-use super::jobs::Jobs;
 use super::link::ACK_DELAY;
-use super::message::{self, truncated};
+use crate::cluster::error::{ReceiverError, Rejection};
+use crate::cluster::jobs::Jobs;
+use crate::cluster::message::{self, truncated};
 use crate::process::{EncodedReply, ExitReason, ProcessId};
 use crate::runtime::audit::ClusterEvidence;
 use crate::runtime::{BoxFuture, Timestamp};
