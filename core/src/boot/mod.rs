@@ -51,11 +51,7 @@ mod error;
 mod handle;
 mod health;
 mod plan;
-#[cfg(test)]
-mod plan_tests;
 mod service_table;
-#[cfg(test)]
-mod service_table_tests;
 mod shared_state;
 mod spec;
 mod start;

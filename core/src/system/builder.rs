@@ -12,10 +12,10 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::components::{Parts, Started};
 use super::config::{StartMode, StoreSettings, SystemConfig};
 use super::error::SystemError;
 use super::handle::System;
-use super::parts::Parts;
 use crate::cluster::{Child, ChildType, Cluster, ClusterSpec, Message, Task};
 use crate::label::Label;
 use crate::process::{Context, ExitReason, IntoExit, Node};
@@ -24,7 +24,7 @@ use crate::runtime::{BoxFuture, Clock as _, Identity as _, Runtime};
 #[cfg(all(feature = "tokio", feature = "raft"))]
 use crate::store::ClusterId;
 use crate::store::Store;
-use crate::supervision::{ChildSpec, Supervisor, SupervisorRef, SupervisorSpec};
+use crate::supervision::{ChildSpec, Supervisor, SupervisorSpec};
 use crate::types::{Keys, NodeId, Strategy};
 
 type MakeStore = Arc<dyn Fn(&Node) -> Store + Send + Sync>;
@@ -356,22 +356,5 @@ impl fmt::Debug for SystemBuilder {
             .field("config", &self.config)
             .field("children", &self.children)
             .finish_non_exhaustive()
-    }
-}
-
-/// A guard that kills the system supervisor if the start is cancelled.
-pub(super) struct Started(Node, Option<SupervisorRef>);
-
-impl Started {
-    pub(super) fn add(&mut self, supervisor: SupervisorRef) {
-        self.1 = Some(supervisor);
-    }
-}
-
-impl Drop for Started {
-    fn drop(&mut self) {
-        if let Some(supervisor) = &self.1 {
-            self.0.kill(supervisor.id());
-        }
     }
 }

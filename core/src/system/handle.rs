@@ -1,7 +1,6 @@
 //! The handle to a running node and its components.
 
 use std::fmt;
-use std::future::Future;
 #[cfg(all(feature = "tokio", feature = "raft"))]
 use std::path::Path;
 use std::pin::pin;
@@ -10,9 +9,9 @@ use std::task::Poll;
 use std::time::Duration;
 
 use super::builder::{APPLICATION, SystemBuilder};
+use super::components::{Parts, SYSTEM};
 use super::config::SystemConfig;
 use super::error::SystemError;
-use super::parts::{Parts, SYSTEM};
 use crate::cluster::{Cluster, ClusterSpec, Message};
 use crate::coordination::{Coordinator, LockGuard, Mutex, Session, SessionOptions};
 use crate::event::SupervisionEvent;

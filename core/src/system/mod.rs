@@ -29,14 +29,14 @@
 //! [`System::node`], [`System::registry`], [`System::store`] and [`System::coordinator`].
 
 mod builder;
+mod components;
 mod config;
-#[cfg(feature = "raft")]
-mod directory;
 mod error;
 mod handle;
+#[cfg(feature = "raft")]
+mod identity;
 #[cfg(all(feature = "tokio", feature = "raft"))]
 mod offline;
-mod parts;
 #[cfg(feature = "tokio")]
 mod production;
 mod status;

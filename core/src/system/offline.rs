@@ -8,8 +8,8 @@ use tokio::fs;
 use tokio::runtime::Handle;
 
 use super::config::{StoreSettings, SystemConfig};
-use super::directory;
 use super::error::SystemError;
+use super::identity;
 use crate::runtime::AnyRuntime;
 use crate::runtime::tokio::TokioRuntime;
 use crate::store::{Backup, BackupError, ClusterId, RaftOptions, RaftStore};
@@ -38,7 +38,7 @@ pub(super) async fn found(
     let runtime = open(config, directory)?;
     let founded = async {
         let files = AnyRuntime::new(runtime.clone());
-        let claimed = directory::claim(&files, config).await;
+        let claimed = identity::claim(&files, config).await;
         claimed.map_err(|error| SystemError::start("store", error))?;
         let options = RaftOptions::new([config.id]);
         let founded = match &backup {

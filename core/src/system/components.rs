@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::builder::Started;
 use super::config::{StartMode, StoreSettings, SystemConfig};
-#[cfg(feature = "raft")]
-use super::directory;
 use super::error::SystemError;
+#[cfg(feature = "raft")]
+use super::identity;
 use super::status;
 use crate::coordination::{Coordinator, CoordinatorOptions};
 use crate::membership::MembershipConfig;
@@ -208,7 +207,7 @@ impl Parts {
             }
             #[cfg(feature = "raft")]
             StoreSettings::Raft { voters, election } => {
-                let claimed = directory::claim(node.runtime(), config).await;
+                let claimed = identity::claim(node.runtime(), config).await;
                 if let Some(repaired) =
                     claimed.map_err(|error| SystemError::start("store", error))?
                 {
@@ -315,4 +314,21 @@ fn registry_config(
         .scopes
         .extend(scopes.map(|(scope, keys)| (scope.clone(), *keys)));
     registry
+}
+
+/// A guard that kills the system supervisor if the start is cancelled.
+pub(super) struct Started(pub(super) Node, pub(super) Option<SupervisorRef>);
+
+impl Started {
+    pub(super) fn add(&mut self, supervisor: SupervisorRef) {
+        self.1 = Some(supervisor);
+    }
+}
+
+impl Drop for Started {
+    fn drop(&mut self) {
+        if let Some(supervisor) = &self.1 {
+            self.0.kill(supervisor.id());
+        }
+    }
 }

@@ -2,8 +2,8 @@
 
 use proptest::prelude::*;
 
-use super::error::PlanError;
-use super::plan::{BootPlan, PlannedService};
+use crate::boot::error::PlanError;
+use crate::boot::plan::{BootPlan, PlannedService};
 use crate::label::Label;
 
 fn labels(names: &[&str]) -> Vec<Label> {

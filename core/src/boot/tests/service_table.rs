@@ -1,8 +1,8 @@
 //! Tests of how the service table handles individual events.
 
-use super::health::{Observation, Thresholds};
-use super::plan::{BootPlan, PlannedService};
-use super::service_table::{ServiceRules, ServiceTable};
+use crate::boot::health::{Observation, Thresholds};
+use crate::boot::plan::{BootPlan, PlannedService};
+use crate::boot::service_table::{ServiceRules, ServiceTable};
 use crate::event::{BootEvent, HealthStatus, SupervisionEvent};
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
