@@ -1,7 +1,6 @@
 //! Service health checks, and the derivation of a status from their results.
 
 use std::fmt;
-use std::future::Future;
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;

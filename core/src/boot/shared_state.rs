@@ -1,6 +1,6 @@
 //! State shared between a boot's processes and its handles.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use super::health::Observation;
 use super::service_table::ServiceTable;
@@ -10,8 +10,10 @@ use crate::label::Label;
 use crate::process::{Context, Node, ProcessId};
 use crate::runtime::{Clock, Timestamp};
 use crate::supervision::{Listener, SupervisorRef};
+use crate::sync::Mutex;
 
 /// The supervisors of the current start, and their node.
+#[derive(Default)]
 struct Parts {
     node: Option<Node>,
     top: Option<SupervisorRef>,
@@ -28,32 +30,28 @@ impl SharedState {
     pub(super) fn new(table: ServiceTable) -> Arc<Self> {
         Arc::new(Self {
             table: Mutex::new(table),
-            parts: Mutex::new(Parts {
-                node: None,
-                top: None,
-                services: None,
-            }),
+            parts: Mutex::default(),
         })
     }
 
     /// Returns the boot's top supervisor.
     pub(super) fn top(&self) -> Option<SupervisorRef> {
-        self.parts().top.clone()
+        self.parts.lock().top.clone()
     }
 
     /// Returns the supervisor of the services.
     pub(super) fn services(&self) -> Option<SupervisorRef> {
-        self.parts().services.clone()
+        self.parts.lock().services.clone()
     }
 
     pub(super) fn node(&self) -> Option<Node> {
-        self.parts().node.clone()
+        self.parts.lock().node.clone()
     }
 
     /// Reads the state of the services.
     pub(super) fn with_table<T>(&self, ask: impl FnOnce(&ServiceTable) -> T) -> T {
         self.notice_end();
-        ask(&self.table())
+        ask(&self.table.lock())
     }
 
     pub(super) fn status(&self) -> BootStatus {
@@ -79,7 +77,7 @@ impl SharedState {
 
     /// Updates the service table and emits the resulting events.
     fn change(&self, context: &Context, change: impl FnOnce(&mut ServiceTable) -> Vec<BootEvent>) {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         for fact in change(&mut table) {
             // Emit under the lock, so that events are ordered like the updates.
             context.announce(&Event::Boot(fact));
@@ -90,13 +88,13 @@ impl SharedState {
     /// event.
     fn notice_end(&self) {
         let (node, services) = {
-            let parts = self.parts();
+            let parts = self.parts.lock();
             (parts.node.clone(), parts.services.clone())
         };
         if let (Some(node), Some(services)) = (node, services)
             && !node.is_alive(services.id())
         {
-            let mut table = self.table();
+            let mut table = self.table.lock();
             if table.state() != BootState::Stopped {
                 table.close();
             }
@@ -107,16 +105,6 @@ impl SharedState {
         let node = self.node();
         node.map_or(Timestamp::ZERO, |node| node.runtime().now())
     }
-
-    fn table(&self) -> MutexGuard<'_, ServiceTable> {
-        // Observers must not panic, and nothing else under this lock can.
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn parts(&self) -> MutexGuard<'_, Parts> {
-        // Nothing that can panic runs under this lock.
-        self.parts.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// A listener that records the top supervisor.
@@ -124,7 +112,7 @@ pub(super) struct TopFollower(pub(super) Arc<SharedState>);
 
 impl Listener for TopFollower {
     fn begun(&self, context: &Context, supervisor: &SupervisorRef) {
-        let mut parts = self.0.parts();
+        let mut parts = self.0.parts.lock();
         parts.node = Some(context.node().clone());
         parts.top = Some(supervisor.clone());
     }
@@ -137,7 +125,7 @@ pub(super) struct ServicesFollower(pub(super) Arc<SharedState>);
 
 impl Listener for ServicesFollower {
     fn begun(&self, context: &Context, supervisor: &SupervisorRef) {
-        self.0.parts().services = Some(supervisor.clone());
+        self.0.parts.lock().services = Some(supervisor.clone());
         self.0.change(context, ServiceTable::begin);
     }
 

@@ -1,6 +1,6 @@
 //! Deadlines and timers that cost nothing until they are needed.
 
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::pin::pin;
 use std::task::{Context, Poll};
 use std::time::Duration;

@@ -3,7 +3,6 @@
 use std::any::Any;
 use std::collections::BTreeSet;
 use std::fmt;
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +11,6 @@ use serde::Serialize;
 use super::address::ClusterAddress;
 use super::deadline::Deadline;
 use super::error::{ChildError, ReceiverError, Rejection, RemoteError};
-use super::lock;
 use super::message::{self, Message};
 use super::messaging::{Counts, Endpoint, Hub, Lane, Request, Task, TaskType, run_driver};
 use super::monitor::Monitor;
@@ -274,7 +272,7 @@ impl Cluster {
     #[must_use]
     pub fn children(&self) -> Vec<ClusterChild> {
         let directory = self.0.directory.as_ref();
-        directory.map_or_else(Vec::new, |directory| lock(&directory.view).list())
+        directory.map_or_else(Vec::new, |directory| directory.view.lock().list())
     }
 
     /// Returns the message counts and the established links.

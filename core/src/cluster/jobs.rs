@@ -1,11 +1,11 @@
 //! A set of futures that one task polls, each only when it has been woken.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
-use super::lock;
 use crate::runtime::BoxFuture;
+use crate::sync::Mutex;
 
 #[derive(Default)]
 struct Woken {
@@ -18,7 +18,7 @@ struct JobWaker(u64, Arc<Mutex<Woken>>);
 impl Wake for JobWaker {
     fn wake(self: Arc<Self>) {
         let task = {
-            let mut woken = lock(&self.1);
+            let mut woken = self.1.lock();
             woken.ids.push_back(self.0);
             woken.task.take()
         };
@@ -48,7 +48,7 @@ impl<T> Jobs<T> {
     pub(super) fn insert(&mut self, id: u64, job: BoxFuture<'static, T>) {
         let waker = Waker::from(Arc::new(JobWaker(id, self.woken.clone())));
         self.jobs.insert(id, (job, waker));
-        lock(&self.woken).ids.push_back(id);
+        self.woken.lock().ids.push_back(id);
     }
 
     pub(super) fn remove(&mut self, id: u64) {
@@ -59,7 +59,7 @@ impl<T> Jobs<T> {
     pub(super) fn next(&mut self, task: &Waker) -> Option<(u64, T)> {
         loop {
             let id = {
-                let mut woken = lock(&self.woken);
+                let mut woken = self.woken.lock();
                 let Some(id) = woken.ids.pop_front() else {
                     woken
                         .task

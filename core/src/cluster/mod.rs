@@ -73,10 +73,3 @@ pub use message::Message;
 pub use messaging::Task;
 pub use monitor::{Down, Monitor};
 pub use supervisor::{Child, ChildLocation, ChildType, ClusterChild};
-
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
-/// Locks a mutex of this module. No user code runs under them, so poisoning is ignored.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

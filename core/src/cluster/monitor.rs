@@ -1,7 +1,6 @@
 //! Monitors of processes on any node.
 
 use std::fmt;
-use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};

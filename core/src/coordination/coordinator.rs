@@ -1,8 +1,8 @@
 //! A node's coordinator, which opens sessions and supervises their renewal and cleanup.
 
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use super::session::{
@@ -18,6 +18,7 @@ use crate::supervision::{
     ChildSpec, DynamicSupervisorSpec, Listener, Restart, ShutdownPolicy, StartChildError,
     StartError, Strategy, Supervisor, SupervisorRef, SupervisorSpec,
 };
+use crate::sync::Mutex;
 use crate::types::Member;
 
 /// Options for a coordinator.
@@ -232,13 +233,6 @@ impl Shared {
         }
     }
 
-    fn supervisor(&self) -> MutexGuard<'_, Option<SupervisorRef>> {
-        // Nothing that can panic runs under this lock.
-        self.supervisor
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn start(self: &Arc<Self>) -> BoxFuture<'_, Result<(), StartError>> {
         Box::pin(async {
             let (node, name) = (&self.state.node, self.state.name.clone());
@@ -277,7 +271,7 @@ impl Shared {
                 incarnation: node.runtime().incarnation(),
             };
             let owner = owner(member, node.caller_path().as_ref());
-            let supervisor = self.supervisor().clone();
+            let supervisor = self.supervisor.lock().clone();
             let supervisor = supervisor.ok_or(SessionError::NotRunning)?;
             let sessions = supervisor.child_dynamic_supervisor(SESSIONS).await;
             let sessions = sessions.map_err(|_| SessionError::NotRunning)?;
@@ -297,11 +291,7 @@ impl Shared {
                 .acknowledged(limit);
             let sessions = sessions.with_limit(limit.saturating_mul(2));
             let started = sessions.start_child(spec).await;
-            // Nothing that can panic runs under this lock.
-            let opened = outcome
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .take();
+            let opened = outcome.lock().take();
             match (opened, started) {
                 (Some(result), _) => result,
                 (None, Err(error)) => Err(error.into()),
@@ -313,7 +303,7 @@ impl Shared {
 
 impl Listener for Shared {
     fn begun(&self, _context: &Context, supervisor: &SupervisorRef) {
-        *self.supervisor() = Some(supervisor.clone());
+        *self.supervisor.lock() = Some(supervisor.clone());
     }
 
     fn heard(&self, _context: &Context, _event: &SupervisionEvent) {}

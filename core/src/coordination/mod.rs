@@ -32,7 +32,6 @@ mod crdt;
 mod election;
 mod excerpt;
 mod keyspace;
-mod latch;
 mod lock;
 mod overview;
 mod permits;

@@ -1,6 +1,5 @@
 //! Readiness and liveness probes.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use super::report::ProbeResult;
@@ -10,6 +9,7 @@ use crate::event::HealthStatus;
 use crate::label::Label;
 use crate::process::{Node, ProcessSpec};
 use crate::runtime::{Clock as _, Timestamp, timeout};
+use crate::sync::Mutex;
 use crate::types::ProcessId;
 
 /// Time that the liveness probe waits for a process to run before reporting the node as
@@ -98,7 +98,7 @@ impl Pulse {
     /// Returns the pending probe or starts a new one. Returns `None` if the node rejects
     /// new processes.
     fn begin(&self, node: &Node) -> Option<(Timestamp, ProcessId)> {
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.0.lock();
         if let Some((_, process)) = *last
             && node.is_alive(process)
         {

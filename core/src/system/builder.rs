@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::future::Future;
 #[cfg(all(feature = "tokio", feature = "raft"))]
 use std::path::Path;
 use std::path::PathBuf;

@@ -3,9 +3,7 @@
 use std::fmt;
 #[cfg(all(feature = "tokio", feature = "raft"))]
 use std::path::Path;
-use std::pin::pin;
 use std::sync::{Arc, OnceLock, Weak};
-use std::task::Poll;
 use std::time::Duration;
 
 use super::builder::{APPLICATION, SystemBuilder};
@@ -23,6 +21,7 @@ use crate::runtime::{Clock as _, Runtime};
 use crate::store::RaftStore;
 use crate::store::Store;
 use crate::supervision::{Listener, SupervisorRef};
+use crate::sync::{Either, either};
 use crate::telemetry;
 #[cfg(feature = "raft")]
 use crate::types::NodeId;
@@ -267,15 +266,10 @@ impl System {
         let Some(application) = self.0.application.get() else {
             return ended(SYSTEM, system_ended.await);
         };
-        let (mut system_ended, mut application) = (pin!(system_ended), pin!(application.ended()));
-        std::future::poll_fn(|context| {
-            if let Poll::Ready(reason) = application.as_mut().poll(context) {
-                return Poll::Ready(ended(APPLICATION, reason));
-            }
-            let system_ended = system_ended.as_mut().poll(context);
-            system_ended.map(|reason| ended(SYSTEM, reason))
-        })
-        .await
+        match either(application.ended(), system_ended).await {
+            Either::Left(reason) => ended(APPLICATION, reason),
+            Either::Right(reason) => ended(SYSTEM, reason),
+        }
     }
 
     /// Stops all components in reverse start order: application, registry, coordination and

@@ -1,9 +1,7 @@
 //! Running a node on tokio, with files, a TCP network and termination signals.
 
-use std::future::Future;
 use std::io;
 use std::pin::pin;
-use std::task::Poll;
 
 use super::builder::SystemBuilder;
 use super::config::SystemConfig;
@@ -13,6 +11,7 @@ use super::tls::TlsSettings;
 use crate::process::Node;
 use crate::runtime::TlsFiles;
 use crate::runtime::tokio::{AddressError, TcpNetwork, TokioRuntime, termination_requested};
+use crate::sync::{Either, either};
 
 impl SystemBuilder {
     /// Enables mutual TLS on connections to the other nodes of the cluster. Requires the
@@ -63,18 +62,14 @@ impl SystemBuilder {
 
 /// Returns the output of `work`, or `None` if a termination signal arrives first.
 async fn unless<T>(
-    mut asked: impl Future<Output = io::Result<()>> + Unpin,
+    asked: impl Future<Output = io::Result<()>>,
     work: impl Future<Output = T>,
 ) -> Result<Option<T>, SystemError> {
-    let mut work = pin!(work);
-    std::future::poll_fn(|context| {
-        if let Poll::Ready(asked) = std::pin::Pin::new(&mut asked).poll(context) {
-            let signals = |error| SystemError::start("signal handler", error);
-            return Poll::Ready(asked.map(|()| None).map_err(signals));
-        }
-        work.as_mut().poll(context).map(|done| Ok(Some(done)))
-    })
-    .await
+    match either(asked, pin!(work)).await {
+        Either::Left(Ok(())) => Ok(None),
+        Either::Left(Err(error)) => Err(SystemError::start("signal handler", error)),
+        Either::Right(output) => Ok(Some(output)),
+    }
 }
 
 async fn node(config: &SystemConfig) -> Result<Node, SystemError> {

@@ -1,7 +1,6 @@
 //! Test-controlled services and helpers that summarize their events.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 

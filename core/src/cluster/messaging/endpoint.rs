@@ -2,14 +2,14 @@
 
 use std::any::Any;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use super::frame::{Envelope, Lane, Mode};
 use crate::cluster::error::Rejection;
-use crate::cluster::lock;
 use crate::cluster::message::{self, Message};
 use crate::process::{Address, DeliveryError, EncodedReply, ExitHook, ProcessId};
 use crate::runtime::BoxFuture;
+use crate::sync::Mutex;
 use crate::types::Key;
 
 /// A decoded message that was offered to a mailbox.
@@ -80,11 +80,11 @@ impl Endpoints {
     /// Adds an endpoint, which replaces any other with the same lane and name.
     pub(crate) fn insert(&self, lane: Lane, endpoint: Arc<Endpoint>) {
         self.remove(lane, &endpoint.key);
-        lock(&self.0).entry(lane).or_default().push(endpoint);
+        self.0.lock().entry(lane).or_default().push(endpoint);
     }
 
     pub(crate) fn remove(&self, lane: Lane, key: &Key) {
-        let mut lanes = lock(&self.0);
+        let mut lanes = self.0.lock();
         if let Some(endpoints) = lanes.get_mut(&lane) {
             endpoints.retain(|endpoint| endpoint.key != *key);
             if endpoints.is_empty() {
@@ -95,7 +95,7 @@ impl Endpoints {
 
     /// Returns the endpoint that a message is addressed to.
     pub(crate) fn find(&self, to: &Envelope<'_>) -> Result<Arc<Endpoint>, Rejection> {
-        let lanes = lock(&self.0);
+        let lanes = self.0.lock();
         let found = lanes.get(&to.lane).into_iter().flatten().find(|endpoint| {
             to.process.is_none_or(|process| process == endpoint.process)
                 && endpoint.key.name == to.name
@@ -107,7 +107,7 @@ impl Endpoints {
 
 impl ExitHook for Endpoints {
     fn process_exited(&self, process: ProcessId) {
-        let removed = lock(&self.0).remove(&Lane::of_process(process));
+        let removed = self.0.lock().remove(&Lane::of_process(process));
         drop(removed);
     }
 }

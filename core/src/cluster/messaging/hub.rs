@@ -1,9 +1,9 @@
 //! The state that senders share with the driver, and the sending half of a request.
 
 use std::collections::BTreeMap;
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, Waker};
 
 use super::endpoint::Endpoints;
@@ -12,11 +12,11 @@ use super::link::{Epoch, Link};
 use super::peer::{Outcome, PENDING_MAX, Peer};
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::{Interruption, Rejection, RemoteError};
-use crate::cluster::lock;
 use crate::process::reply::{ReplyReceiver, reply};
 use crate::process::{Node, ProcessId};
 use crate::runtime::audit::{ClusterEvidence, Evidence};
 use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId};
+use crate::sync::Mutex;
 use crate::types::Member;
 
 /// The number of queued bytes at which a monitor, which cannot wait, is refused.
@@ -106,7 +106,7 @@ impl Hub {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
-        lock(&self.state)
+        self.state.lock()
     }
 
     /// Emits evidence about this node, if the runtime is audited.

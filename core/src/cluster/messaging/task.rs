@@ -1,7 +1,6 @@
 //! Tasks that run on behalf of another node.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::sync::Arc;
 
 use serde::Serialize;

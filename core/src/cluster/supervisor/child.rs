@@ -2,7 +2,6 @@
 
 use std::any::{TypeId, type_name};
 use std::fmt;
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 

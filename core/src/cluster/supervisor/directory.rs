@@ -3,7 +3,7 @@
 use std::any::TypeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
 
@@ -12,7 +12,6 @@ use serde::Serialize;
 use super::child::ChildType;
 use super::record::{self, HostRecord, Phase, Record};
 use crate::cluster::error::{ChildError, Rejection};
-use crate::cluster::lock;
 use crate::coordination::Coordinator;
 use crate::failure::Severity;
 use crate::label::Label;
@@ -22,6 +21,7 @@ use crate::runtime::audit::{ClusterEvidence, Evidence};
 use crate::store::{
     Change, Entry, KeyRange, LeaseId, Read, ReadError, Revision, Store, Value, WatchError,
 };
+use crate::sync::Mutex;
 use crate::types::Key;
 
 /// The number of records per read.
@@ -168,7 +168,7 @@ impl Directory {
 
     /// Returns the node of a child and the revision of its record.
     pub(crate) fn locate(&self, key: &Key) -> Result<(NodeId, Revision), Rejection> {
-        let view = lock(&self.view);
+        let view = self.view.lock();
         let stored = view.children.get(key);
         match stored.map(|it| (view.location(&it.record), it.modified)) {
             Some((ChildLocation::Node(node), revision)) => Ok((node, revision)),
@@ -208,7 +208,7 @@ impl Directory {
 
     /// Changes the view atomically, and reports the children that cannot run.
     fn update(&self, change: impl FnOnce(&mut View) -> Vec<(Key, Stored)>) {
-        let mut view = lock(&self.view);
+        let mut view = self.view.lock();
         let put = change(&mut view);
         let host = view.changed.as_mut().and_then(|it| it.waker.take());
         drop(view);

@@ -16,7 +16,6 @@ use super::plan::{self, Situation, Step};
 use super::record::{self, HostRecord, Phase, Record};
 use super::writes::Writes;
 use crate::cluster::deadline::Alarm;
-use crate::cluster::lock;
 use crate::cluster::messaging::Hub;
 use crate::coordination::{Session, SessionOptions};
 use crate::failure::Severity;
@@ -25,6 +24,7 @@ use crate::process::{Context, ExitReason, Signal};
 use crate::runtime::audit::ClusterEvidence;
 use crate::runtime::{Clock as _, Identity as _, NodeId, Timestamp};
 use crate::store::{LeaseId, Operation, Revision, Transaction};
+use crate::sync::{Either, either};
 use crate::types::Key;
 
 /// The time after which a host claims a child that is placed elsewhere but not started.
@@ -71,14 +71,9 @@ pub(crate) async fn host(context: Context, settings: Arc<Settings>) -> ExitReaso
     let types = directory.child_types.values();
     let mut revivable = types.filter_map(ChildType::singleton_key).collect();
     loop {
-        let (mut exit, mut joining) = (pin!(context.exit_requested()), pin!(join(&settings)));
-        let joined = poll_fn(|task| match exit.as_mut().poll(task) {
-            Poll::Ready(reason) => Poll::Ready(Err(reason)),
-            Poll::Pending => joining.as_mut().poll(task).map(Ok),
-        });
-        let session = match joined.await {
-            Ok(session) => session,
-            Err(reason) => return reason,
+        let session = match either(context.exit_requested(), join(&settings)).await {
+            Either::Left(reason) => return reason,
+            Either::Right(session) => session,
         };
         if let Some(reason) = Host::run(&context, &settings, session, &mut revivable).await {
             return reason;
@@ -164,7 +159,7 @@ impl<'a> Host<'a> {
         session: Session,
         revivable: &'a mut BTreeSet<Key>,
     ) -> Option<ExitReason> {
-        lock(&settings.directory.view).changed = Some(Changed {
+        settings.directory.view.lock().changed = Some(Changed {
             hosts: true,
             ..Changed::default()
         });
@@ -191,7 +186,7 @@ impl<'a> Host<'a> {
             Poll::Pending | Poll::Ready(_) => Poll::Ready(()),
         })
         .await;
-        lock(&settings.directory.view).changed = None;
+        settings.directory.view.lock().changed = None;
         match (host.instances.kill_all(), &host.leaving) {
             (0, _) => {}
             (count, Some(_)) => host.report(HostError::Handover(count), Severity::Error),
@@ -238,7 +233,7 @@ impl<'a> Host<'a> {
         }
         let mut deadline = self.timers.first().map_or(Timestamp::MAX, |(at, _)| *at);
         // A host that can renew its lease but not follow the store cannot restart children.
-        let seen = lock(&self.settings.directory.view).revision;
+        let seen = self.settings.directory.view.lock().revision;
         if let Some(since) = self.writes.lagging_since(seen) {
             deadline = deadline.min(since + self.settings.session_ttl);
             if now >= since + self.settings.session_ttl {
@@ -314,7 +309,7 @@ impl<'a> Host<'a> {
     /// Takes the changes of the view. Returns `false` if this host's key has been deleted.
     fn take_changes(&mut self, task: &Waker) -> bool {
         let directory = &self.settings.directory;
-        let mut view = lock(&directory.view);
+        let mut view = directory.view.lock();
         let next = Changed {
             waker: Some(task.clone()),
             ..Changed::default()
@@ -345,7 +340,7 @@ impl<'a> Host<'a> {
         let Some(child_type) = directory.child_types.get(&key.scope) else {
             return;
         };
-        let view = lock(&directory.view);
+        let view = directory.view.lock();
         let stored = view.children.get(key).cloned();
         let owner = stored.as_ref().and_then(|it| it.record.owner);
         let is_owner_alive = owner.is_some_and(|owner| view.hosts.contains_key(&owner));

@@ -6,7 +6,6 @@ use super::directory::Directory;
 use super::record::{self, HostRecord, Phase, Record};
 use crate::cluster::deadline::Deadline;
 use crate::cluster::error::ChildError;
-use crate::cluster::lock;
 use crate::store::{Compare, KeyRange, Operation, Read, Revision, Transaction, Value};
 use crate::types::Key;
 
@@ -36,7 +35,7 @@ pub(crate) async fn start_child(
             directory.attest(key, done.revision, true);
             // The caller's next message must not see an earlier record.
             let mut deadline = Deadline::new(directory.coordinator.node().runtime(), limit);
-            while lock(&directory.view).revision < Some(done.revision) {
+            while directory.view.lock().revision < Some(done.revision) {
                 if !deadline.back_off().await {
                     return Err(ChildError::TimedOut(limit));
                 }

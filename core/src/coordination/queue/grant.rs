@@ -1,9 +1,8 @@
 //! A granted request: held until it is released or lost.
 
-use std::future::Future;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 
 use super::entry::encode;
@@ -18,6 +17,7 @@ use crate::store::{
     Change, Compare, Entry, Key, KeyRange, Operand, Operation, Read, Relation, Revision,
     TransactError, Transacted, Transaction, Unavailable, WatchError,
 };
+use crate::sync::{Mutex, first};
 use crate::types::{FencingToken, LockKind, LossCause, SessionEnd};
 
 /// A granted request. Dropping it releases it in the background.
@@ -112,16 +112,11 @@ impl Held {
     /// Waits until the hold is lost. Never completes if it is released.
     pub(crate) fn lost(&self) -> BoxFuture<'_, LossCause> {
         Box::pin(async {
-            let mut ended = pin!(self.hold.ended.wait());
-            let mut removed = pin!(self.removed());
-            let end = std::future::poll_fn(|context| {
-                if let Poll::Ready(end) = ended.as_mut().poll(context) {
-                    return Poll::Ready(end);
-                }
-                removed.as_mut().poll(context).map(|()| self.not_held())
-            })
-            .await;
-            match end {
+            let removed = async {
+                self.removed().await;
+                self.not_held()
+            };
+            match first(self.hold.ended.wait(), removed).await {
                 HoldEnd::Lost(cause) => cause,
                 HoldEnd::Released => std::future::pending().await,
             }
@@ -133,7 +128,7 @@ impl Held {
         let session = self.session.id();
         let lost = |found: Option<&Entry>| found.is_none_or(|found| found.lease != Some(session));
         let places = self.places.iter();
-        first(places.map(|place| self.until(&place.key, lost)).collect()).await;
+        any(places.map(|place| self.until(&place.key, lost)).collect()).await;
     }
 
     fn revocations(&self) -> impl Iterator<Item = &Key> {
@@ -146,7 +141,7 @@ impl Held {
         Box::pin(async {
             let put = |found: Option<&Entry>| found.is_some();
             let asked = self.revocations().map(|key| self.until(key, put));
-            first(asked.collect()).await;
+            any(asked.collect()).await;
             // If the hold has ended meanwhile, there is nothing to release.
             if self.ended().is_none() {
                 let (session, resource) = (&self.session, self.hold.resource());
@@ -344,12 +339,7 @@ impl Held {
 
     /// Returns the removal of the entries, or `None` if it has already begun.
     fn removal(&self) -> Option<Removal> {
-        // Nothing that can panic runs under this lock.
-        let slot = self
-            .slot
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take()?;
+        let slot = self.slot.lock().take()?;
         let withdrawal = Withdrawal {
             session: self.session.clone(),
             keys: self.places.iter().map(|place| place.key.clone()).collect(),
@@ -373,7 +363,7 @@ impl Drop for Held {
 }
 
 /// Waits for the first future to complete. Never completes if there are none.
-async fn first<F: Future<Output = ()>>(all: Vec<F>) {
+async fn any<F: Future<Output = ()>>(all: Vec<F>) {
     let mut all: Vec<Pin<Box<F>>> = all.into_iter().map(Box::pin).collect();
     std::future::poll_fn(|context| {
         let done = all

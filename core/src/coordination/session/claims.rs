@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use crate::label::Label;
+use crate::sync::Mutex;
 use crate::types::LockKind;
 
 /// The recipe and the name.
@@ -23,7 +24,7 @@ impl Claims {
         names: &[Label],
         kind: LockKind,
     ) -> Result<Claim, Claimed> {
-        let mut claims = self.lock();
+        let mut claims = self.0.lock();
         let mut own = Vec::new();
         for name in names {
             match claims.entry((recipe, name.clone())) {
@@ -45,11 +46,6 @@ impl Claims {
         let claims = self.clone();
         Ok(Claim { claims, names: own })
     }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Name, LockKind>> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// A name that the session holds or waits for already.
@@ -68,7 +64,7 @@ pub(crate) struct Claim {
 impl Claim {
     /// Changes the kind of the claimed locks.
     pub(crate) fn set_kind(&self, kind: LockKind) {
-        let mut claims = self.claims.lock();
+        let mut claims = self.claims.0.lock();
         for name in &self.names {
             claims.insert(name.clone(), kind);
         }
@@ -77,7 +73,7 @@ impl Claim {
 
 impl Drop for Claim {
     fn drop(&mut self) {
-        let mut claims = self.claims.lock();
+        let mut claims = self.claims.0.lock();
         for name in &self.names {
             claims.remove(name);
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::error::Error;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use super::held_entries::HeldPlaces;
@@ -16,6 +16,7 @@ use crate::label::Label;
 use crate::process::Node;
 use crate::runtime::Clock as _;
 use crate::store::{Change, Key, KeyRange, Store};
+use crate::sync::Mutex;
 
 /// A store error and the operation that caused it.
 #[derive(Debug, thiserror::Error)]
@@ -67,22 +68,17 @@ impl CoordinatorState {
 pub(crate) struct Sessions(Mutex<BTreeMap<Key, Weak<SessionState>>>);
 
 impl Sessions {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, Weak<SessionState>>> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn add(&self, session: &Arc<SessionState>) {
         let key = session.fence_key().clone();
-        self.lock().insert(key, Arc::downgrade(session));
+        self.0.lock().insert(key, Arc::downgrade(session));
     }
 
     pub(super) fn remove(&self, session: &SessionState) {
-        self.lock().remove(session.fence_key());
+        self.0.lock().remove(session.fence_key());
     }
 
     fn get(&self, key: &Key) -> Option<Arc<SessionState>> {
-        self.lock().get(key)?.upgrade()
+        self.0.lock().get(key)?.upgrade()
     }
 }
 

@@ -1,7 +1,7 @@
 //! The process that renews and closes a session.
 
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::Poll;
 
 use super::coordinator_state::CoordinatorState;
@@ -14,6 +14,7 @@ use crate::process::{Context, ExitReason, Signal};
 use crate::runtime::audit::{Evidence, WorkEvidence};
 use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, Timestamp, timeout};
 use crate::store::{KeepAlive, LeaseError, Operation, TransactError, Transaction, Unknown, Value};
+use crate::sync::{Either, Mutex, either, first};
 use crate::types::SessionEnd;
 
 /// The slot in which the process stores the opened session or the error.
@@ -39,30 +40,20 @@ pub(crate) async fn run_session(
     owner: Value,
     outcome: Outcome,
 ) -> ExitReason {
-    let opened = {
-        let mut opening = pin!(open(&context, &coordinator, options, owner));
-        let mut exit = pin!(context.exit_requested());
-        std::future::poll_fn(|task| {
-            if let Poll::Ready(reason) = exit.as_mut().poll(task) {
-                return Poll::Ready(Err(reason));
-            }
-            opening.as_mut().poll(task).map(Ok)
-        })
-        .await
-    };
-    let (session, keep_alive) = match opened {
-        Err(reason) => return reason,
-        Ok(Err(error)) => {
-            put(&outcome, Err(error));
+    let opening = open(&context, &coordinator, options, owner);
+    let (session, keep_alive) = match either(context.exit_requested(), opening).await {
+        Either::Left(reason) => return reason,
+        Either::Right(Err(error)) => {
+            *outcome.lock() = Some(Err(error));
             // The caller receives the error through `outcome`; the supervisor does not need
             // it.
             return context.ignore();
         }
-        Ok(Ok(opened)) => opened,
+        Either::Right(Ok(opened)) => opened,
     };
     coordinator.sessions.add(&session);
     let end_on_drop = EndOnDrop(session.clone());
-    put(&outcome, Ok(Session::new(session.clone(), context.id())));
+    *outcome.lock() = Some(Ok(Session::new(session.clone(), context.id())));
     drop(outcome);
     context.ready();
     let ended = renew(&context, &session, keep_alive).await;
@@ -75,15 +66,6 @@ pub(crate) async fn run_session(
     }
     drop(end_on_drop);
     ended.exit.unwrap_or(ExitReason::Normal)
-}
-
-fn put(outcome: &Outcome, result: Result<Session, SessionError>) {
-    // Nothing that can panic runs under this lock.
-    let before = outcome
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .replace(result);
-    drop(before);
 }
 
 /// Grants a lease and writes the fence key that all requests of the session compare.
@@ -215,7 +197,7 @@ async fn revoke(
     let revoking = async {
         loop {
             match session.store().revoke(session.id()).await {
-                Ok(_) | Err(LeaseError::NotFound { .. }) => return,
+                Ok(_) | Err(LeaseError::NotFound { .. }) => return true,
                 Err(error) => {
                     last = Some(error.clone());
                     patience.pause(session, "closing a session", error).await;
@@ -229,19 +211,10 @@ async fn revoke(
             drop(context.exit_requested().await);
         }
         runtime.sleep(session.delay()).await;
-    };
-    let first = async {
-        let (mut revoking, mut exiting) = (pin!(revoking), pin!(exiting));
-        std::future::poll_fn(|task| {
-            if revoking.as_mut().poll(task).is_ready() {
-                return Poll::Ready(true);
-            }
-            exiting.as_mut().poll(task).map(|()| false)
-        })
-        .await
+        false
     };
     let rest = ended.deadline.since(began);
-    if timeout(runtime, rest, first).await == Ok(true) {
+    if timeout(runtime, rest, first(revoking, exiting)).await == Ok(true) {
         let id = session.id();
         session.announce(SessionEvent::Removed { session: id });
         return Ok(());

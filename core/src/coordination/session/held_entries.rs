@@ -6,12 +6,13 @@
 //! one proceeds.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use super::hold::{Hold, HoldEnd};
 use super::state::SessionState;
 use crate::coordination::keyspace::PlaceKeys;
 use crate::store::{Entry, Key, KeyRange, LeaseId, Revision};
+use crate::sync::Mutex;
 use crate::types::LossCause;
 
 /// The holder of a queue entry.
@@ -40,11 +41,6 @@ impl Holder {
 pub(crate) struct HeldPlaces(Mutex<BTreeMap<Key, Holder>>);
 
 impl HeldPlaces {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, Holder>> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds the entries of a hold, ending any earlier hold of the same entries.
     pub(crate) fn add(
         &self,
@@ -60,7 +56,7 @@ impl HeldPlaces {
                 session: Arc::downgrade(session),
                 hold: hold.clone(),
             };
-            let before = self.lock().insert(place.key.clone(), holder);
+            let before = self.0.lock().insert(place.key.clone(), holder);
             if let Some(before) = before {
                 before.lose();
             }
@@ -69,7 +65,7 @@ impl HeldPlaces {
 
     /// Removes the entries of a hold, except those taken over by another hold.
     pub(crate) fn remove(&self, hold: &Arc<Hold>, places: &[PlaceKeys]) {
-        let mut held = self.lock();
+        let mut held = self.0.lock();
         for place in places {
             if let Some(holder) = held.get(&place.key)
                 && Arc::ptr_eq(&holder.hold, hold)
@@ -84,7 +80,7 @@ impl HeldPlaces {
     pub(crate) fn compare(&self, range: &KeyRange, shown: &[Entry], until: Revision) {
         let Some(bounds) = range.bounds() else { return };
         let lost: Vec<_> = {
-            let places = self.lock();
+            let places = self.0.lock();
             let mut held = places.range::<Key, _>(bounds).peekable();
             if held.peek().is_none() {
                 return;

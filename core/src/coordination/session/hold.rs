@@ -1,15 +1,15 @@
 //! A lock, leadership or barrier held under a session.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tracing::Span;
 
 use super::claims::Claim;
-use crate::coordination::latch::Latch;
 use crate::coordination::resource::Resource;
 use crate::runtime::Timestamp;
 use crate::store::LeaseId;
+use crate::sync::{Latch, Mutex};
 use crate::telemetry::spans;
 use crate::types::{FencingToken, LockKind, LossCause};
 
@@ -73,49 +73,37 @@ impl Hold {
     }
 
     pub(crate) fn resource(&self) -> Arc<Resource> {
-        self.lock_resource().clone()
+        self.resource.lock().clone()
     }
 
     /// Changes the kind of held locks.
     pub(crate) fn set_kind(&self, kind: LockKind) {
-        let mut resource = self.lock_resource();
+        let mut resource = self.resource.lock();
         if let Resource::Locks(names, _) = &**resource {
             *resource = Arc::new(Resource::Locks(names.clone(), kind));
         }
         drop(resource);
-        if let Some(claim) = &*self.lock_claim() {
+        if let Some(claim) = &*self.claim.lock() {
             claim.set_kind(kind);
         }
     }
 
     /// Sets the resource that later events of this hold refer to.
     pub(crate) fn set_resource(&self, resource: Resource) {
-        *self.lock_resource() = Arc::new(resource);
+        *self.resource.lock() = Arc::new(resource);
     }
 
     /// Ends the hold, releasing the claimed names before notifying any waiter.
     pub(super) fn end(&self, end: HoldEnd) {
-        let claim = self.lock_claim().take();
+        let claim = self.claim.lock().take();
         drop(claim);
         self.replace_span(Span::none());
         self.ended.set(end);
     }
 
     fn replace_span(&self, span: Span) {
-        let mut known = self.span.lock().unwrap_or_else(PoisonError::into_inner);
-        let before = std::mem::replace(&mut *known, span);
-        drop(known);
+        let before = std::mem::replace(&mut *self.span.lock(), span);
         // Close the span outside the lock, because that calls the subscriber.
         drop(before);
-    }
-
-    fn lock_claim(&self) -> MutexGuard<'_, Option<Claim>> {
-        // Nothing that can panic runs under this lock.
-        self.claim.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn lock_resource(&self) -> MutexGuard<'_, Arc<Resource>> {
-        // Nothing that can panic runs under this lock.
-        self.resource.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -3,11 +3,9 @@
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::future::Future;
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::task::Poll;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use super::claims::Claims;
@@ -16,7 +14,6 @@ use super::error::CloseError;
 use super::hold::{Hold, HoldEnd};
 use super::withdrawal::Withdrawals;
 use crate::coordination::keyspace::Keyspace;
-use crate::coordination::latch::Latch;
 use crate::coordination::retry::Patience;
 use crate::event::{CoordinationEvent, SessionEvent};
 use crate::failure::Severity;
@@ -27,6 +24,7 @@ use crate::store::{
     Compare, Key, KeyRange, LeaseEnd, LeaseError, LeaseHandle, LeaseId, LeaseState, Operand,
     Operation, Relation, Revision, Store, TransactError, Transaction, Value,
 };
+use crate::sync::{Either, Latch, Mutex, either};
 use crate::types::{LossCause, SessionEnd};
 
 /// The requested way to end a session.
@@ -198,7 +196,7 @@ impl SessionState {
     /// any task is notified.
     pub(crate) fn end(&self, end: SessionEnd) {
         let holds = {
-            let mut holds = self.holds();
+            let mut holds = self.holds.lock();
             if self.ended.get().is_some() {
                 return;
             }
@@ -231,7 +229,7 @@ impl SessionState {
         granted: Vec<CoordinationEvent>,
     ) -> Result<Arc<Hold>, SessionEnd> {
         self.check()?;
-        let mut holds = self.holds();
+        let mut holds = self.holds.lock();
         if let Some(end) = self.ended.get() {
             return Err(end);
         }
@@ -244,7 +242,7 @@ impl SessionState {
 
     /// Ends one hold. If it has already ended, returns that earlier end as the error.
     pub(crate) fn end_hold(&self, hold: &Arc<Hold>, end: HoldEnd) -> Result<(), HoldEnd> {
-        let mut holds = self.holds();
+        let mut holds = self.holds.lock();
         if holds.remove(&hold.key()).is_none() {
             drop(holds);
             // The task that removed the hold may not have set its end yet.
@@ -264,18 +262,13 @@ impl SessionState {
         Ok(())
     }
 
-    fn holds(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Hold>>> {
-        // Observers must not panic, and nothing else under this lock can.
-        self.holds.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Shares a value among the handles of a recipe and name, replacing any earlier one.
     pub(crate) fn share<T>(&self, recipe: &'static str, name: &Label, value: &Arc<T>)
     where
         T: Send + Sync + 'static,
     {
         let value: Weak<T> = Arc::downgrade(value);
-        let mut shared = self.lock_shared();
+        let mut shared = self.shared.lock();
         shared.retain(|_, value| value.strong_count() > 0);
         shared.insert((recipe, name.clone()), value);
     }
@@ -286,26 +279,16 @@ impl SessionState {
         T: Send + Sync + 'static,
     {
         let key = (recipe, name.clone());
-        let value = self.lock_shared().get(&key)?.upgrade()?;
+        let value = self.shared.lock().get(&key)?.upgrade()?;
         value.downcast().ok()
-    }
-
-    fn lock_shared(&self) -> MutexGuard<'_, SharedValues> {
-        // Nothing that can panic runs under this lock.
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the output of `work`, or an error if the session ends first.
     pub(crate) async fn unless_ended<F: Future>(&self, work: F) -> Result<F::Output, SessionEnd> {
-        let mut work = pin!(work);
-        let mut ended = pin!(self.ended.wait());
-        std::future::poll_fn(|context| {
-            if let Poll::Ready(end) = ended.as_mut().poll(context) {
-                return Poll::Ready(Err(end));
-            }
-            work.as_mut().poll(context).map(Ok)
-        })
-        .await
+        match either(self.ended.wait(), pin!(work)).await {
+            Either::Left(end) => Err(end),
+            Either::Right(output) => Ok(output),
+        }
     }
 
     /// Returns the fence comparison that every request of the session includes.

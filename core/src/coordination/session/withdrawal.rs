@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 use super::coordinator_state::{CoordinatorState, watch_sessions};
@@ -14,6 +14,7 @@ use crate::process::{Context, ExitReason};
 use crate::store::{
     Compare, Key, KeyRange, LeaseId, Operand, Operation, Relation, TransactError, Transaction,
 };
+use crate::sync::{Mutex, first};
 use crate::types::FencingToken;
 
 /// The entries of one request, to be removed from the store.
@@ -68,7 +69,7 @@ impl Withdrawals {
 
     /// Reserves a slot for one withdrawal. Returns the limit as the error if none is free.
     pub(crate) fn reserve(self: &Arc<Self>) -> Result<Slot, usize> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.taken >= self.limit {
             return Err(self.limit);
         }
@@ -81,7 +82,7 @@ impl Withdrawals {
     /// [done](Self::done), so that a restarted process finds it again.
     async fn next(&self, lane: Lane) -> Withdrawal {
         std::future::poll_fn(|context| {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             if let Some(first) = state.queues[lane as usize].front() {
                 return Poll::Ready(first.clone());
             }
@@ -94,7 +95,7 @@ impl Withdrawals {
     /// Removes the first withdrawal of a lane.
     fn done(&self, lane: Lane) {
         let done = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             let done = state.queues[lane as usize].pop_front();
             state.taken -= usize::from(done.is_some());
             done
@@ -104,14 +105,14 @@ impl Withdrawals {
 
     /// Returns `true` if a withdrawal of this session's key is pending.
     pub(crate) fn is_pending(&self, session: LeaseId, key: &Key) -> bool {
-        let state = self.lock();
+        let state = self.state.lock();
         let mut all = state.queues.iter().flatten();
         all.any(|it| it.session.id() == session && it.keys.contains(key))
     }
 
     fn push(&self, withdrawal: Withdrawal) {
         let driver = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             let lane = match withdrawal.token {
                 Some(_) => Lane::Entered,
                 None => Lane::Uncertain,
@@ -125,12 +126,7 @@ impl Withdrawals {
     }
 
     fn release(&self) {
-        self.lock().taken -= 1;
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing that can panic runs under this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().taken -= 1;
     }
 }
 
@@ -162,7 +158,6 @@ pub(crate) async fn run_withdrawals(
     coordinator: Arc<CoordinatorState>,
 ) -> ExitReason {
     let withdrawals = &coordinator.withdrawals;
-    let mut exit = pin!(context.exit_requested());
     let work = async |lane| -> ExitReason {
         loop {
             let withdrawal = withdrawals.next(lane).await;
@@ -170,22 +165,9 @@ pub(crate) async fn run_withdrawals(
             withdrawals.done(lane);
         }
     };
-    let mut entered = pin!(work(Lane::Entered));
-    let mut uncertain = pin!(work(Lane::Uncertain));
-    let mut watching = pin!(watch_sessions(&coordinator));
-    std::future::poll_fn(|task| {
-        if let Poll::Ready(reason) = exit.as_mut().poll(task) {
-            return Poll::Ready(reason);
-        }
-        if let Poll::Ready(never) = watching.as_mut().poll(task) {
-            match never {}
-        }
-        if let Poll::Ready(reason) = entered.as_mut().poll(task) {
-            return Poll::Ready(reason);
-        }
-        uncertain.as_mut().poll(task)
-    })
-    .await
+    let lanes = pin!(first(work(Lane::Entered), work(Lane::Uncertain)));
+    let watching = pin!(async { match watch_sessions(&coordinator).await {} });
+    first(context.exit_requested(), first(watching, lanes)).await
 }
 
 /// Removes the entries of one request, or returns when their session ends, which also

@@ -1,7 +1,6 @@
 //! Request routing and responses.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Mutex, PoisonError};
 
 use http_body_util::Full;
 use hyper::body::Bytes;
@@ -16,6 +15,7 @@ use super::exposition::{self, Format};
 use crate::runtime::{Entropy as _, EntropyStream, OneLine};
 use crate::status::report::ProbeResult;
 use crate::status::sources::Sources;
+use crate::sync::Mutex;
 
 /// The status page. `NONCE` is replaced in each response with a fresh Content Security
 /// Policy nonce.
@@ -101,8 +101,7 @@ impl Responder {
 
     fn page(&self) -> Answer {
         let nonce = {
-            // Nothing that can panic runs under this lock.
-            let mut entropy = self.entropy.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut entropy = self.entropy.lock();
             format!("{:016x}{:016x}", entropy.next_u64(), entropy.next_u64())
         };
         let policy = format!(
