@@ -5,17 +5,16 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::client::{StoreClient, first_entry};
 use super::coordinator::Coordinator;
 use super::excerpt::excerpt;
-use super::keyspace::Keyspace;
 use super::retry::{Attempts, may_pass};
-use super::session::CoordinatorState;
 use crate::event::{ConsensusEvent, CoordinationEvent};
 use crate::label::Label;
 use crate::process::ends_a_process;
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
 use crate::store::{
-    Compare, Consistency, Entry, Key, KeyRange, Operation, Read, ReadError, Reading, Revision,
+    Compare, Consistency, Entry, Key, KeyRange, Operation, Read, ReadError, Revision,
     TransactError, Transaction, Unavailable, Value,
 };
 
@@ -82,7 +81,7 @@ pub struct Consensus<R: Runtime = AnyRuntime> {
 impl<R: Runtime> Consensus<R> {
     /// Creates a handle to the named instance.
     pub fn new(coordinator: &Coordinator<R>, instance: impl Into<Label>) -> Self {
-        let instance = Instance::new(coordinator.state(), instance.into());
+        let instance = Instance::new(coordinator.client(), instance.into());
         let runtime = PhantomData;
         Self { instance, runtime }
     }
@@ -144,16 +143,16 @@ impl<R: Runtime> fmt::Debug for Consensus<R> {
 /// The runtime-independent part of an instance.
 #[derive(Clone)]
 struct Instance {
-    coordinator: Arc<CoordinatorState>,
+    client: Arc<StoreClient>,
     name: Label,
     key: Key,
 }
 
 impl Instance {
-    fn new(coordinator: &Arc<CoordinatorState>, name: Label) -> Self {
+    fn new(client: &Arc<StoreClient>, name: Label) -> Self {
         Self {
-            coordinator: coordinator.clone(),
-            key: Keyspace::new(&coordinator.root, "consensus", &name).key("decision"),
+            client: client.clone(),
+            key: client.keyspace("consensus", &name).key("decision"),
             name,
         }
     }
@@ -164,7 +163,7 @@ impl Instance {
         within: Duration,
     ) -> BoxFuture<'_, Result<Decision, ConsensusError>> {
         Box::pin(async move {
-            let attempts = Attempts::begin(&self.coordinator, within);
+            let attempts = Attempts::begin(&self.client, within);
             self.announce(ConsensusEvent::Proposed {
                 instance: self.name.clone(),
                 value: excerpt(&value),
@@ -193,7 +192,7 @@ impl Instance {
 
     fn learn(&self, within: Duration) -> BoxFuture<'_, Result<Option<Decision>, ConsensusError>> {
         Box::pin(async move {
-            let mut attempts = Attempts::begin(&self.coordinator, within);
+            let mut attempts = Attempts::begin(&self.client, within);
             let reading = attempts.read("reading a decision", &self.key).await;
             let reading = reading.map_err(|source| ConsensusError::Unreadable {
                 instance: self.name.clone(),
@@ -217,8 +216,7 @@ impl Instance {
     }
 
     fn announce(&self, event: ConsensusEvent) {
-        self.coordinator
-            .announce(CoordinationEvent::Consensus(event));
+        self.client.announce(CoordinationEvent::Consensus(event));
     }
 }
 
@@ -249,12 +247,7 @@ impl Proposal<'_> {
                     let index = done.revision;
                     return Ok(Decision { value, index });
                 }
-                Ok(done) => match done
-                    .readings()
-                    .next()
-                    .cloned()
-                    .and_then(Reading::into_first)
-                {
+                Ok(done) => match first_entry(&done) {
                     Some(entry) => return Ok(Decision::of(entry)),
                     None => contradiction(key),
                 },

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use super::client::StoreClient;
 use super::session::{
     CoordinatorState, HeldPlaces, Outcome, Session, SessionError, SessionOptions, Sessions,
     Withdrawals, run_session, run_withdrawals,
@@ -152,13 +153,13 @@ impl<R: Runtime> Coordinator<R> {
     /// Returns the name of the coordinator.
     #[must_use]
     pub fn name(&self) -> &Label {
-        &self.state().name
+        &self.client().name
     }
 
     /// Returns the underlying store.
     #[must_use]
     pub fn store(&self) -> &Store {
-        &self.state().store
+        &self.client().store
     }
 
     /// Returns the node that the coordinator runs on.
@@ -167,8 +168,8 @@ impl<R: Runtime> Coordinator<R> {
         &self.node
     }
 
-    pub(super) fn state(&self) -> &Arc<CoordinatorState> {
-        &self.shared.state
+    pub(super) fn client(&self) -> &Arc<StoreClient> {
+        &self.shared.state.client
     }
 
     /// Opens a session.
@@ -215,16 +216,19 @@ struct Shared {
 
 impl Shared {
     fn new(node: Node, name: Label, store: Store, options: CoordinatorOptions) -> Self {
-        let state = CoordinatorState {
+        let client = StoreClient {
             node,
             store,
             name,
             root: options.root.clone(),
+            counter_updates: AtomicU64::new(0),
+        };
+        let state = CoordinatorState {
+            client: Arc::new(client),
             withdrawals: Withdrawals::new(options.requests_max),
             sessions: Sessions::default(),
             held_places: HeldPlaces::default(),
             observers: AtomicU64::new(0),
-            changes: AtomicU64::new(0),
         };
         Self {
             state: Arc::new(state),
@@ -235,7 +239,7 @@ impl Shared {
 
     fn start(self: &Arc<Self>) -> BoxFuture<'_, Result<(), StartError>> {
         Box::pin(async {
-            let (node, name) = (&self.state.node, self.state.name.clone());
+            let (node, name) = (&self.state.client.node, self.state.client.name.clone());
             Supervisor::start(node, name, self.spec()).await?;
             Ok(())
         })
@@ -243,7 +247,7 @@ impl Shared {
 
     fn child_spec(self: &Arc<Self>) -> ChildSpec {
         let shared = self.clone();
-        ChildSpec::supervisor_with(&self.state.name, move || shared.spec().into())
+        ChildSpec::supervisor_with(&self.state.client.name, move || shared.spec().into())
     }
 
     fn spec(self: &Arc<Self>) -> SupervisorSpec {
@@ -265,7 +269,7 @@ impl Shared {
             if ttl.is_zero() || delay > ttl {
                 return Err(SessionError::Options { ttl, delay });
             }
-            let node = &self.state.node;
+            let node = &self.state.client.node;
             let member = Member {
                 node: node.runtime().node(),
                 incarnation: node.runtime().incarnation(),
@@ -282,7 +286,7 @@ impl Shared {
                 run_session(context, state, options, owner.clone(), inside)
             };
             // Allows for a grant, a put and their retries.
-            let limit = self.state.store.limit().saturating_mul(4);
+            let limit = self.state.client.store.limit().saturating_mul(4);
             let limit = limit.saturating_add(START_LIMIT);
             let spec = ChildSpec::worker("session", body)
                 .restart(Restart::Temporary)

@@ -16,7 +16,7 @@
 //! |---|---|
 //! | `keyspace.rs`, `permits.rs`, `excerpt.rs` | store keys; the permits of each kind of lock; stored bytes as text |
 //! | `resource.rs` | the events of a lock, election or barrier request |
-//! | `retry.rs` | retries with backoff |
+//! | `client.rs`, `retry.rs` | access to the store, and retries with backoff |
 //! | `session/` | [`Session`], and the cleanup of everything held under one |
 //! | `coordinator.rs` | [`Coordinator`] |
 //! | `queue/` | the FIFO queue that locks, elections and barriers share |
@@ -25,6 +25,7 @@
 //! | `overview.rs` | a listing of sessions, holders and waiters for operators |
 
 mod barrier;
+mod client;
 mod consensus;
 mod coordinator;
 mod counter;

@@ -65,7 +65,7 @@ fn session(entry: &Entry) -> Option<SessionView> {
 impl Overview {
     /// Reads from this node's store, which may be stale. Needs no quorum.
     pub(crate) async fn read(coordinator: &Coordinator) -> Result<Self, ReadError> {
-        let (store, root) = (coordinator.store(), &coordinator.state().root);
+        let (store, root) = (coordinator.store(), &coordinator.client().root);
         let mut overview = Self::default();
         let sessions = read(store, format!("{root}/session/")).await?;
         overview.more |= sessions.more;

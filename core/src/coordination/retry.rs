@@ -3,8 +3,7 @@
 use std::error::Error;
 use std::time::Duration;
 
-use super::queue::QueueError;
-use super::session::{CoordinatorState, SessionState};
+use super::client::StoreClient;
 use crate::failure::Severity;
 use crate::runtime::{Clock as _, Timestamp};
 use crate::store::{
@@ -13,17 +12,19 @@ use crate::store::{
 };
 
 /// The backoff state of one call, and whether an error has been reported.
-pub(crate) struct Patience {
+pub(crate) struct Patience<'a> {
+    client: &'a StoreClient,
     next: Duration,
     reported: bool,
 }
 
-impl Patience {
+impl<'a> Patience<'a> {
     const FIRST: Duration = Duration::from_millis(10);
     const LONGEST: Duration = Duration::from_millis(500);
 
-    pub(crate) const fn new() -> Self {
+    pub(crate) const fn new(client: &'a StoreClient) -> Self {
         Self {
+            client,
             next: Self::FIRST,
             reported: false,
         }
@@ -31,44 +32,31 @@ impl Patience {
 
     /// Waits before the next attempt. Only the first error of a call is reported, as a
     /// warning; the others are most likely the same.
-    pub(crate) async fn pause<E>(&mut self, session: &SessionState, doing: &'static str, error: E)
-    where
-        E: Error + Send + 'static,
-    {
-        let pause = self.next_pause(session.coordinator(), doing, error);
-        session.runtime().sleep(pause).await;
+    pub(crate) async fn pause(&mut self, doing: &'static str, error: impl Error + Send + 'static) {
+        let delay = self.next_pause(doing, error);
+        self.client.runtime().sleep(delay).await;
     }
 
-    /// Like [`pause`](Self::pause), for callers without a session. Returns the delay
-    /// instead of sleeping.
-    pub(crate) fn next_pause<E>(
-        &mut self,
-        coordinator: &CoordinatorState,
-        doing: &'static str,
-        error: E,
-    ) -> Duration
-    where
-        E: Error + Send + 'static,
-    {
-        let pause = self.next;
+    /// Like [`pause`](Self::pause), but returns the delay instead of sleeping.
+    fn next_pause(&mut self, doing: &'static str, error: impl Error + Send + 'static) -> Duration {
+        let delay = self.next;
         self.next = (self.next * 2).min(Self::LONGEST);
         if !std::mem::replace(&mut self.reported, true) {
-            coordinator.report(Severity::Warning, doing, error);
+            self.client.report(Severity::Warning, doing, error);
         }
-        pause
+        delay
     }
 
     /// Retries a read until it succeeds or fails permanently.
     pub(crate) async fn read(
         &mut self,
-        session: &SessionState,
         doing: &'static str,
         read: Read,
     ) -> Result<Reading, ReadError> {
         loop {
-            match session.store().read(read.clone()).await {
+            match self.client.store.read(read.clone()).await {
                 Err(ReadError::Unavailable(unavailable)) if unavailable.may_pass() => {
-                    self.pause(session, doing, unavailable).await;
+                    self.pause(doing, unavailable).await;
                 }
                 answer => return answer,
             }
@@ -83,14 +71,13 @@ impl Patience {
     /// This method is cancel safe.
     pub(crate) async fn wait_for_change(
         &mut self,
-        session: &SessionState,
         doing: &'static str,
         range: KeyRange,
         after: Revision,
         matters: impl Fn(&Change) -> bool + Send,
     ) -> bool {
         let watching = async {
-            let mut watch = session.store().watch_from(range, after.next()).await?;
+            let mut watch = self.client.store.watch_from(range, after.next()).await?;
             loop {
                 let changes = watch.next().await?;
                 if changes.changes.iter().any(&matters) {
@@ -101,32 +88,9 @@ impl Patience {
         match watching.await {
             Ok(()) => return true,
             Err(WatchError::Compacted { .. }) => {}
-            Err(error) => self.pause(session, doing, error).await,
+            Err(error) => self.pause(doing, error).await,
         }
         false
-    }
-
-    /// Handles a failed transaction: backs off if it is retryable, and returns the error
-    /// otherwise. A transaction with an unknown outcome is fenced, so that it cannot take
-    /// effect after the next one.
-    pub(crate) async fn after(
-        &mut self,
-        session: &SessionState,
-        doing: &'static str,
-        error: TransactError,
-    ) -> Result<(), QueueError> {
-        if let TransactError::LeaseNotFound { .. } = error {
-            return Err(QueueError::Session(session.gone()));
-        }
-        if !may_pass(&error) {
-            return Err(QueueError::Transact(error));
-        }
-        let is_unknown = matches!(error, TransactError::Unknown(_));
-        self.pause(session, doing, error).await;
-        if is_unknown {
-            session.fence_late_requests().await;
-        }
-        Ok(())
     }
 }
 
@@ -158,20 +122,19 @@ impl RetryUntilKnown {
     /// If the future is dropped, the change may or may not take effect.
     pub(crate) async fn transact(
         &mut self,
-        session: &SessionState,
-        patience: &mut Patience,
+        patience: &mut Patience<'_>,
         change: Transaction,
         doing: &'static str,
     ) -> Result<Transacted, TransactError> {
         loop {
-            let error = match session.store().transact(change.clone()).await {
+            let error = match patience.client.store.transact(change.clone()).await {
                 Ok(done) => return Ok(done),
                 Err(error) if !may_pass(&error) => return Err(error),
                 Err(error) => error,
             };
             self.in_doubt |= matches!(error, TransactError::Unknown(_));
             self.last_error = Some(error.clone());
-            patience.pause(session, doing, error).await;
+            patience.pause(doing, error).await;
         }
     }
 }
@@ -179,22 +142,22 @@ impl RetryUntilKnown {
 /// Retries until the outcome is known, an error is permanent, or the timeout elapses. The
 /// first attempt is made even with a zero timeout.
 pub(crate) struct Attempts<'a> {
-    coordinator: &'a CoordinatorState,
+    client: &'a StoreClient,
     began: Timestamp,
     within: Duration,
-    patience: Patience,
+    patience: Patience<'a>,
 }
 
 impl<'a> Attempts<'a> {
     /// The minimum timeout of one attempt, if that much time remains.
     const SHORTEST: Duration = Duration::from_millis(50);
 
-    pub(crate) fn begin(coordinator: &'a CoordinatorState, within: Duration) -> Self {
+    pub(crate) fn begin(client: &'a StoreClient, within: Duration) -> Self {
         Self {
-            coordinator,
-            began: coordinator.node.runtime().now(),
+            client,
+            began: client.runtime().now(),
             within,
-            patience: Patience::new(),
+            patience: Patience::new(client),
         }
     }
 
@@ -204,7 +167,7 @@ impl<'a> Attempts<'a> {
 
     /// Returns the time elapsed since the call began.
     pub(crate) fn took(&self) -> Duration {
-        self.coordinator.node.runtime().now().since(self.began)
+        self.client.runtime().now().since(self.began)
     }
 
     pub(crate) fn left(&self) -> Duration {
@@ -214,7 +177,7 @@ impl<'a> Attempts<'a> {
     /// Returns a store handle for one attempt. Its timeout is half of the remaining time,
     /// which leaves the rest to resolve an attempt with an unknown outcome.
     pub(crate) fn store(&self) -> Store {
-        let (store, left) = (&self.coordinator.store, self.left());
+        let (store, left) = (&self.client.store, self.left());
         let limit = (left / 2).max(Self::SHORTEST).min(left);
         store.within(limit.min(store.limit()))
     }
@@ -244,13 +207,9 @@ impl<'a> Attempts<'a> {
     }
 
     /// Backs off before the next attempt. Returns `true` if time remains for it.
-    async fn pause<E>(&mut self, doing: &'static str, error: E) -> bool
-    where
-        E: Error + Send + 'static,
-    {
-        let pause = self.patience.next_pause(self.coordinator, doing, error);
-        let pause = pause.min(self.left());
-        self.coordinator.node.runtime().sleep(pause).await;
+    async fn pause(&mut self, doing: &'static str, error: impl Error + Send + 'static) -> bool {
+        let delay = self.patience.next_pause(doing, error);
+        self.client.runtime().sleep(delay.min(self.left())).await;
         !self.left().is_zero()
     }
 }

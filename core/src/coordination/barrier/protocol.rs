@@ -7,7 +7,7 @@ use super::error::BarrierError;
 use super::keys::{BarrierKeys, Generation, ParticipantId, Phase};
 use super::state::{Admission, BarrierState, Exit, Opening, Progress};
 use crate::coordination::keyspace::PlaceKeys;
-use crate::coordination::queue::{Changed, Held, QueueError, ReleaseError};
+use crate::coordination::queue::{Changed, Held, QueueError, ReleaseError, prepare_retry};
 use crate::coordination::resource::{BarrierRole, Resource};
 use crate::coordination::retry::{Patience, RetryUntilKnown};
 use crate::coordination::session::{Hold, HoldEnd, SessionState, Slot, Withdrawal};
@@ -91,15 +91,15 @@ impl BarrierClient {
 
     async fn end_generation(&self) -> Result<Option<Revision>, BarrierError> {
         let doing = "resetting a barrier";
-        let (session, mut patience) = (&self.session, Patience::new());
+        let mut patience = self.session.backoff();
         let read = Read::new(KeyRange::key(self.keys.generation()));
-        let reading = patience.read(session, doing, read).await;
+        let reading = patience.read(doing, read).await;
         let reading = reading.map_err(|error| self.error(QueueError::Read(error)))?;
         let Some(generation) = reading.into_first().map(|it| it.create_revision) else {
             return Ok(None);
         };
         let (mut retry, end) = (RetryUntilKnown::default(), self.keys.end(generation));
-        let done = retry.transact(session, &mut patience, end, doing).await;
+        let done = retry.transact(&mut patience, end, doing).await;
         let done = done.map_err(|error| self.error(QueueError::Transact(error)))?;
         Ok((done.succeeded || retry.in_doubt).then_some(generation))
     }
@@ -109,16 +109,17 @@ impl BarrierClient {
         let end = self.keys.end_if_empty(generation);
         if let Err(error) = self.session.store().transact(end).await {
             self.session
+                .client()
                 .report(Severity::Warning, "ending a generation", error);
         }
     }
 
-    async fn state(&self, patience: &mut Patience) -> Result<BarrierState, BarrierError> {
-        let (session, range) = (&self.session, self.keys.range());
+    async fn state(&self, patience: &mut Patience<'_>) -> Result<BarrierState, BarrierError> {
+        let range = self.keys.range();
         let read = Read::new(range.clone());
-        let reading = patience.read(session, "reading a barrier", read).await;
+        let reading = patience.read("reading a barrier", read).await;
         let reading = reading.map_err(|error| self.error(QueueError::Read(error)))?;
-        let held_places = &session.coordinator().held_places;
+        let held_places = &self.session.coordinator().held_places;
         held_places.compare(&range, &reading.entries, reading.revision);
         self.state_of(Some(&reading))
     }
@@ -138,7 +139,7 @@ impl BarrierClient {
 
     fn announce(&self, event: BarrierEvent) {
         let event = CoordinationEvent::Barrier(event);
-        self.session.announce_all(vec![event]);
+        self.session.announce(event);
     }
 
     fn announce_error(&self, error: &BarrierError) {
@@ -252,7 +253,7 @@ impl Participation {
     /// Enters and waits until all participants have arrived.
     async fn wait(&mut self, session: &SessionState) -> Result<(), BarrierError> {
         let (Place { generation, key }, state) = self.enter(session).await?;
-        let (mut known, mut patience) = (Some(state), Patience::new());
+        let (mut known, mut patience) = (Some(state), session.backoff());
         loop {
             let state = match known.take() {
                 Some(state) => state,
@@ -266,9 +267,7 @@ impl Participation {
             let range = KeyRange::key(keys.generation());
             let (doing, after) = ("watching a barrier", state.revision);
             let may_end = |change: &_| keys.may_end_gathering(change);
-            patience
-                .wait_for_change(session, doing, range, after, may_end)
-                .await;
+            patience.wait_for_change(doing, range, after, may_end).await;
         }
     }
 
@@ -292,7 +291,7 @@ impl Participation {
         &mut self,
         session: &SessionState,
     ) -> Result<(Place, BarrierState), BarrierError> {
-        let (mut known, mut patience) = (None, Patience::new());
+        let (mut known, mut patience) = (None, session.backoff());
         loop {
             let state = match known.take() {
                 Some(state) => state,
@@ -388,7 +387,7 @@ impl Participation {
     async fn step(
         &mut self,
         session: &SessionState,
-        patience: &mut Patience,
+        patience: &mut Patience<'_>,
         step: Transaction,
     ) -> Result<Option<BarrierState>, BarrierError> {
         let read = Operation::Read(Read::new(self.barrier.keys.range()));
@@ -412,7 +411,7 @@ impl Participation {
             | TransactError::Full { .. }
             | TransactError::Unavailable(_) => self.entered = Entered::No,
         }
-        let waited = patience.after(session, "entering a barrier", error).await;
+        let waited = prepare_retry(session, patience, "entering a barrier", error).await;
         waited.map_err(|error| self.barrier.error(error))?;
         Ok(None)
     }
@@ -461,7 +460,7 @@ impl Participation {
     async fn withdraw(&mut self, session: &SessionState) -> Result<bool, BarrierError> {
         if let Entered::Unknown(_) = self.entered {
             session.fence_late_requests().await;
-            let state = self.barrier.state(&mut Patience::new()).await?;
+            let state = self.barrier.state(&mut session.backoff()).await?;
             if let Admission::Entered(generation, _) = self.take_in(&state) {
                 self.announce_arrival(generation);
             }
@@ -471,8 +470,8 @@ impl Participation {
         };
         let (generation, key, token) = (*generation, key.clone(), *token);
         let remove = self.withdraw_transaction(generation, &key, token);
-        let (mut retry, mut patience) = (RetryUntilKnown::default(), Patience::new());
-        let removing = retry.transact(session, &mut patience, remove, "withdrawing from a barrier");
+        let (mut retry, mut patience) = (RetryUntilKnown::default(), session.backoff());
+        let removing = retry.transact(&mut patience, remove, "withdrawing from a barrier");
         let done = removing.await;
         let done = done.map_err(|error| self.barrier.error(QueueError::Transact(error)))?;
         let state = self.barrier.state_of(done.readings().next())?;
@@ -583,7 +582,9 @@ impl Inside {
                     | ReleaseError::SessionEnded { .. },
                 ) => {}
                 Err(ReleaseError::Unconfirmed(error)) => {
-                    session.report(Severity::Warning, "leaving a barrier", error);
+                    session
+                        .client()
+                        .report(Severity::Warning, "leaving a barrier", error);
                 }
             }
             self.barrier.end_if_empty(self.generation).await;
@@ -608,7 +609,7 @@ impl Inside {
             }
             Err(error) => return Err(self.barrier.error(QueueError::Transact(error))),
         }
-        let (keys, mut patience) = (&self.barrier.keys, Patience::new());
+        let (keys, mut patience) = (&self.barrier.keys, session.backoff());
         loop {
             let state = self.barrier.state(&mut patience).await?;
             let inside = match state.exit(self.generation) {
@@ -619,7 +620,7 @@ impl Inside {
             let (doing, after) = ("watching a barrier", state.revision);
             let may_end = |change: &_| keys.may_end_leaving(change, &inside);
             patience
-                .wait_for_change(session, doing, keys.range(), after, may_end)
+                .wait_for_change(doing, keys.range(), after, may_end)
                 .await;
         }
     }

@@ -9,7 +9,6 @@ use crate::coordination::keyspace::Keyspace;
 use crate::coordination::permits::PermitRequest;
 use crate::coordination::queue::{Held, QueueKeys, ReleaseError, Request, Terms};
 use crate::coordination::resource::{BarrierRole, Resource};
-use crate::coordination::retry::Patience;
 use crate::coordination::session::{Session, SessionState};
 use crate::event::{BarrierEvent, CoordinationEvent};
 use crate::label::Label;
@@ -219,7 +218,7 @@ fn wait<'a>(
                 why: Label::from(format!("{error}")),
             },
         };
-        session.announce_all(vec![CoordinationEvent::Barrier(event)]);
+        session.announce(CoordinationEvent::Barrier(event));
         outcome.map(drop)
     })
 }
@@ -253,10 +252,10 @@ async fn wait_for_release(
 ) -> Result<Revision, BarrierError> {
     let range = keyspace(session, barrier).range();
     let held_places = &session.coordinator().held_places;
-    let (mut waiter, mut patience) = (Waiter::default(), Patience::new());
+    let (mut waiter, mut patience) = (Waiter::default(), session.backoff());
     loop {
         let read = Read::new(range.clone());
-        let reading = patience.read(session, "reading a barrier", read).await;
+        let reading = patience.read("reading a barrier", read).await;
         let reading = reading.map_err(|source| BarrierError::Unreadable {
             barrier: barrier.clone(),
             source,
@@ -267,7 +266,7 @@ async fn wait_for_release(
         }
         let (doing, after) = ("watching a barrier", reading.revision);
         let may_end = |change: &_| waiter.may_end(change);
-        let released = patience.wait_for_change(session, doing, range.clone(), after, may_end);
+        let released = patience.wait_for_change(doing, range.clone(), after, may_end);
         if released.await {
             // Notify a local holder of its loss before any waiter passes.
             held_places.compare(&range, &[], waiter.generation());

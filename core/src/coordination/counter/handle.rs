@@ -8,10 +8,9 @@ use std::time::Duration;
 use super::change::{Change, Found};
 use super::error::CounterError;
 use super::update::{Changed, Changing};
+use crate::coordination::client::StoreClient;
 use crate::coordination::coordinator::Coordinator;
-use crate::coordination::keyspace::Keyspace;
 use crate::coordination::retry::Attempts;
-use crate::coordination::session::CoordinatorState;
 use crate::event::{CoordinationEvent, CounterEvent};
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
@@ -65,7 +64,7 @@ pub struct Counter<R: Runtime = AnyRuntime> {
 impl<R: Runtime> Counter<R> {
     /// Creates a handle to the named counter.
     pub fn new(coordinator: &Coordinator<R>, name: impl Into<Label>) -> Self {
-        let shared = SharedCounter::new(coordinator.state(), name.into());
+        let shared = SharedCounter::new(coordinator.client(), name.into());
         let runtime = PhantomData;
         Self { shared, runtime }
     }
@@ -149,16 +148,16 @@ impl<R: Runtime> fmt::Debug for Counter<R> {
 /// The runtime-independent part of a counter.
 #[derive(Clone)]
 struct SharedCounter {
-    coordinator: Arc<CoordinatorState>,
+    client: Arc<StoreClient>,
     name: Label,
     key: Key,
 }
 
 impl SharedCounter {
-    fn new(coordinator: &Arc<CoordinatorState>, name: Label) -> Self {
+    fn new(client: &Arc<StoreClient>, name: Label) -> Self {
         Self {
-            coordinator: coordinator.clone(),
-            key: Keyspace::new(&coordinator.root, "counter", &name).key("value"),
+            client: client.clone(),
+            key: client.keyspace("counter", &name).key("value"),
             name,
         }
     }
@@ -171,7 +170,7 @@ impl SharedCounter {
     }
 
     async fn read(&self, within: Duration) -> Result<i64, CounterError> {
-        let mut attempts = Attempts::begin(&self.coordinator, within);
+        let mut attempts = Attempts::begin(&self.client, within);
         let counter = self.name.clone();
         let reading = attempts.read("reading a counter", &self.key).await;
         let reading = reading.map_err(|source| CounterError::Unreadable { counter, source });
@@ -191,9 +190,9 @@ impl SharedCounter {
         within: Duration,
     ) -> BoxFuture<'_, Result<Changed, CounterError>> {
         Box::pin(async move {
-            let attempts = Attempts::begin(&self.coordinator, within);
+            let attempts = Attempts::begin(&self.client, within);
             let (name, key) = (&self.name, &self.key);
-            let changed = Changing::new(&self.coordinator, name, key, change, attempts)
+            let changed = Changing::new(&self.client, name, key, change, attempts)
                 .run()
                 .await;
             let changed = changed.inspect_err(|error| self.announce_error(error))?;
@@ -226,6 +225,6 @@ impl SharedCounter {
     }
 
     fn announce(&self, event: CounterEvent) {
-        self.coordinator.announce(CoordinationEvent::Counter(event));
+        self.client.announce(CoordinationEvent::Counter(event));
     }
 }

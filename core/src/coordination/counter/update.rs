@@ -5,13 +5,13 @@ use std::sync::atomic::Ordering;
 use super::change::{Change, Found};
 use super::error::CounterError;
 use super::record::Record;
+use crate::coordination::client::{StoreClient, first_entry};
 use crate::coordination::retry::Attempts;
-use crate::coordination::session::CoordinatorState;
 use crate::event::{CoordinationEvent, CounterEvent};
 use crate::label::Label;
 use crate::runtime::{Entropy as _, timeout};
 use crate::store::{
-    Change as StoreChange, Changes, Compare, Entry, Key, KeyRange, Operation, Reading, Revision,
+    Change as StoreChange, Changes, Compare, Entry, Key, KeyRange, Operation, Revision,
     TransactError, Transaction, Unknown, WatchError,
 };
 
@@ -34,7 +34,7 @@ enum Swap {
 
 /// An update in progress. Emits an event if dropped while its outcome is unknown.
 pub(super) struct Changing<'a> {
-    coordinator: &'a CoordinatorState,
+    client: &'a StoreClient,
     counter: &'a Label,
     key: &'a Key,
     change: Change,
@@ -46,18 +46,18 @@ pub(super) struct Changing<'a> {
 
 impl<'a> Changing<'a> {
     pub(super) fn new(
-        coordinator: &'a CoordinatorState,
+        client: &'a StoreClient,
         counter: &'a Label,
         key: &'a Key,
         change: Change,
         attempts: Attempts<'a>,
     ) -> Self {
-        let number = coordinator.changes.fetch_add(1, Ordering::Relaxed);
-        let label = format!("{} change {number}", coordinator.name);
-        let mut random = coordinator.node.runtime().stream(&label);
+        let number = client.counter_updates.fetch_add(1, Ordering::Relaxed);
+        let label = format!("{} change {number}", client.name);
+        let mut random = client.runtime().stream(&label);
         let (high, low) = (random.next_u64(), random.next_u64());
         Self {
-            coordinator,
+            client,
             counter,
             key,
             change,
@@ -112,11 +112,7 @@ impl<'a> Changing<'a> {
                 Ok(done) => {
                     let now = Found {
                         revision: done.revision,
-                        entry: done
-                            .readings()
-                            .next()
-                            .cloned()
-                            .and_then(Reading::into_first),
+                        entry: first_entry(&done),
                     };
                     return self.lost(found, now, unknown).await;
                 }
@@ -204,12 +200,7 @@ impl<'a> Changing<'a> {
                 .await?;
             watch.next().await
         };
-        let looked = timeout(
-            self.coordinator.node.runtime(),
-            self.attempts.left(),
-            looking,
-        )
-        .await;
+        let looked = timeout(self.client.runtime(), self.attempts.left(), looking).await;
         // After any error, the outcome remains unknown.
         looked
             .ok()
@@ -222,8 +213,7 @@ impl Drop for Changing<'_> {
         if let Some(by) = self.doubt {
             let counter = self.counter.clone();
             let unknown = CounterEvent::Unknown { counter, by };
-            self.coordinator
-                .announce(CoordinationEvent::Counter(unknown));
+            self.client.announce(CoordinationEvent::Counter(unknown));
         }
     }
 }

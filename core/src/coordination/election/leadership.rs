@@ -173,7 +173,7 @@ impl Led {
                         session: session.id(),
                         term: self.held.token(),
                     };
-                    session.announce_all(vec![CoordinationEvent::Election(proclaimed)]);
+                    session.announce(CoordinationEvent::Election(proclaimed));
                     Ok(())
                 }
                 Ok(Changed::NotHeld { .. } | Changed::SessionEnded(_)) => {

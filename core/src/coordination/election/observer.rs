@@ -6,7 +6,6 @@ use super::error::ElectionError;
 use super::leader::LeaderChange;
 use super::view::View;
 use crate::coordination::queue::QueueError;
-use crate::coordination::retry::Patience;
 use crate::coordination::session::{Session, SessionState};
 use crate::event::{CoordinationEvent, ElectionEvent};
 use crate::label::Label;
@@ -87,18 +86,18 @@ impl Follower {
                 term: change.leader.as_ref().map(|leader| leader.term),
                 revision: change.revision,
             };
-            session.announce_all(vec![CoordinationEvent::Election(observed)]);
+            session.announce(CoordinationEvent::Election(observed));
             Ok(change)
         })
     }
 
     async fn advance(&mut self, session: &SessionState) -> Result<LeaderChange, ElectionError> {
         let doing = "observing an election";
-        let mut patience = Patience::new();
+        let mut patience = session.backoff();
         loop {
             if self.stale {
                 let read = Read::new(self.range.clone());
-                let reading = patience.read(session, doing, read).await;
+                let reading = patience.read(doing, read).await;
                 let reading = reading.map_err(|error| self.error(QueueError::Read(error)))?;
                 self.stale = false;
                 self.watch = None;
@@ -114,7 +113,7 @@ impl Follower {
                     self.watch = None;
                     // If the error is permanent, the next read returns it.
                     self.stale |= matches!(&error, WatchError::Unavailable(it) if !it.may_pass());
-                    patience.pause(session, doing, error).await;
+                    patience.pause(doing, error).await;
                 }
             }
         }

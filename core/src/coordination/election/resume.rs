@@ -6,9 +6,8 @@ use std::time::Duration;
 use super::leader::LeaderRecord;
 use crate::coordination::keyspace::PlaceKeys;
 use crate::coordination::permits::PermitRequest;
-use crate::coordination::queue::{Held, QueueError, encode};
+use crate::coordination::queue::{Held, QueueError, encode, prepare_retry};
 use crate::coordination::resource::Resource;
-use crate::coordination::retry::Patience;
 use crate::coordination::session::{Claim, Hold, Removal, SessionState, Withdrawal};
 use crate::event::{CoordinationEvent, ElectionEvent};
 use crate::label::Label;
@@ -82,7 +81,7 @@ impl Resume<'_> {
     /// leadership no longer exists.
     async fn take_over(&self) -> Result<Option<Revision>, QueueError> {
         let session = self.session;
-        let mut patience = Patience::new();
+        let mut patience = session.backoff();
         let (term, key) = (self.record.term, &self.record.key);
         let value = encode(PermitRequest::ALL_OF_ONE, &self.value);
         // A pending removal from an earlier call would also delete the entry that this call
@@ -113,9 +112,7 @@ impl Resume<'_> {
                 },
                 Err(error) => error,
             };
-            patience
-                .after(session, "resuming a leadership", error)
-                .await?;
+            prepare_retry(session, &mut patience, "resuming a leadership", error).await?;
         }
     }
 

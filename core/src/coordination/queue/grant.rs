@@ -10,7 +10,7 @@ use super::error::ReleaseError;
 use crate::coordination::keyspace::PlaceKeys;
 use crate::coordination::permits::PermitRequest;
 use crate::coordination::resource::Resource;
-use crate::coordination::retry::{Patience, RetryUntilKnown};
+use crate::coordination::retry::RetryUntilKnown;
 use crate::coordination::session::{Hold, HoldEnd, Removal, SessionState, Slot, Withdrawal};
 use crate::runtime::{BoxFuture, Clock as _, Timestamp, timeout};
 use crate::store::{
@@ -157,7 +157,7 @@ impl Held {
             Change::Deleted { .. } => condition(None),
         };
         let session = &self.session;
-        let mut patience = Patience::new();
+        let mut patience = session.backoff();
         let mut from = self.since.next();
         loop {
             let error = match session.store().watch_from(KeyRange::key(key), from).await {
@@ -171,13 +171,13 @@ impl Held {
                 },
             };
             let WatchError::Compacted { .. } = error else {
-                patience.pause(session, "watching a key", error).await;
+                patience.pause("watching a key", error).await;
                 continue;
             };
             match session.store().read(Read::new(KeyRange::key(key))).await {
                 Ok(reading) if condition(reading.entries.first()) => return,
                 Ok(reading) => from = reading.revision.next(),
-                Err(error) => patience.pause(session, "reading a key", error).await,
+                Err(error) => patience.pause("reading a key", error).await,
             }
         }
     }
@@ -322,8 +322,8 @@ impl Held {
     ) -> Result<Result<(Transacted, bool), SessionEnd>, TransactError> {
         let session = &self.session;
         let limit = session.store().limit();
-        let (mut retry, mut patience) = (RetryUntilKnown::default(), Patience::new());
-        let changing = retry.transact(session, &mut patience, change, doing);
+        let (mut retry, mut patience) = (RetryUntilKnown::default(), session.backoff());
+        let changing = retry.transact(&mut patience, change, doing);
         let rest = limit.saturating_sub(session.runtime().now().since(begun));
         let changing = timeout(session.runtime(), rest, changing);
         match session.unless_ended(changing).await {

@@ -11,7 +11,7 @@ use super::grant::Held;
 use crate::coordination::keyspace::{Keyspace, PlaceKeys};
 use crate::coordination::permits::PermitRequest;
 use crate::coordination::resource::Resource;
-use crate::coordination::retry::Patience;
+use crate::coordination::retry::{Patience, may_pass};
 use crate::coordination::session::{Claim, Hold, SessionState, Slot, Withdrawal};
 use crate::label::Label;
 use crate::runtime::{Clock as _, Timestamp, timeout};
@@ -195,7 +195,7 @@ impl Request {
     /// length of the longest queue.
     async fn wait(&mut self, session: &SessionState) -> Result<(FencingToken, u64), QueueError> {
         session.announce_all(self.resource.requested(session.id()));
-        let mut patience = Patience::new();
+        let mut patience = session.backoff();
         let (token, mut queues) = loop {
             match self.enter(session, &mut patience, Vec::new()).await? {
                 Attempt::Entered(token, queues) => break (token, queues),
@@ -220,7 +220,7 @@ impl Request {
         session: &SessionState,
     ) -> Result<(FencingToken, u64), QueueError> {
         session.announce_all(self.resource.requested(session.id()));
-        let mut patience = Patience::new();
+        let mut patience = session.backoff();
         let empty = |place: &PlaceKeys| Compare::empty(place.queue.clone());
         let mut conditions: Vec<_> = self.places.iter().map(empty).collect();
         let permits = self.terms.permits;
@@ -261,13 +261,13 @@ impl Request {
         token: FencingToken,
         mut known: Option<Reading>,
     ) -> Result<u64, QueueError> {
-        let mut patience = Patience::new();
+        let mut patience = session.backoff();
         loop {
             let reading = match known.take() {
                 Some(reading) => reading,
                 None => {
                     let read = self.read_queue(place, Some(token));
-                    let reading = patience.read(session, "reading a queue", read).await;
+                    let reading = patience.read("reading a queue", read).await;
                     reading.map_err(QueueError::Read)?
                 }
             };
@@ -282,7 +282,7 @@ impl Request {
             let range = blocker.range(place.queue.clone());
             let (doing, after) = ("watching a queue", reading.revision);
             patience
-                .wait_for_change(session, doing, range, after, |_| true)
+                .wait_for_change(doing, range, after, |_| true)
                 .await;
         }
     }
@@ -314,7 +314,7 @@ impl Request {
     async fn enter(
         &mut self,
         session: &SessionState,
-        patience: &mut Patience,
+        patience: &mut Patience<'_>,
         conditions: Vec<Compare>,
     ) -> Result<Attempt, QueueError> {
         loop {
@@ -333,9 +333,9 @@ impl Request {
                 | TransactError::Unavailable(_) => before,
             };
             if matches!(&error, TransactError::Unknown(unknown) if unknown.is_settled()) {
-                return self.find_place(session, patience, error).await;
+                return self.find_place(patience, error).await;
             }
-            patience.after(session, "entering a queue", error).await?;
+            prepare_retry(session, patience, "entering a queue", error).await?;
         }
     }
 
@@ -343,13 +343,12 @@ impl Request {
     /// its entries exist or none do.
     async fn find_place(
         &mut self,
-        session: &SessionState,
-        patience: &mut Patience,
+        patience: &mut Patience<'_>,
         error: TransactError,
     ) -> Result<Attempt, QueueError> {
         let own = self.places.first();
         let own = own.map_or_else(KeyRange::all, |place| KeyRange::key(&place.key));
-        let reading = patience.read(session, "reading a queue entry", Read::new(own));
+        let reading = patience.read("reading a queue entry", Read::new(own));
         let Some(own) = reading.await.map_err(QueueError::Read)?.into_first() else {
             self.entered = Entered::No;
             return Err(QueueError::Transact(error));
@@ -476,4 +475,27 @@ impl Drop for Request {
             });
         }
     }
+}
+
+/// Handles a failed transaction: backs off if it is retryable, and returns the error
+/// otherwise. A transaction with an unknown outcome is fenced, so that it cannot take
+/// effect after the next one.
+pub(crate) async fn prepare_retry(
+    session: &SessionState,
+    patience: &mut Patience<'_>,
+    doing: &'static str,
+    error: TransactError,
+) -> Result<(), QueueError> {
+    if let TransactError::LeaseNotFound { .. } = error {
+        return Err(QueueError::Session(session.gone()));
+    }
+    if !may_pass(&error) {
+        return Err(QueueError::Transact(error));
+    }
+    let is_unknown = matches!(error, TransactError::Unknown(_));
+    patience.pause(doing, error).await;
+    if is_unknown {
+        session.fence_late_requests().await;
+    }
+    Ok(())
 }

@@ -8,8 +8,7 @@ use super::coordinator_state::CoordinatorState;
 use super::error::SessionError;
 use super::handle::{Session, SessionOptions};
 use super::state::{CloseRequest, SessionState};
-use crate::coordination::retry::Patience;
-use crate::event::SessionEvent;
+use crate::event::{CoordinationEvent, SessionEvent};
 use crate::process::{Context, ExitReason, Signal};
 use crate::runtime::audit::{Evidence, WorkEvidence};
 use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, Timestamp, timeout};
@@ -77,16 +76,16 @@ async fn open(
 ) -> Result<(Arc<SessionState>, KeepAlive<AnyRuntime>), SessionError> {
     let clock = context.runtime().clone();
     let SessionOptions { ttl, delay } = options;
-    let keep_alive = KeepAlive::grant_beyond(&coordinator.store, clock, ttl, delay).await?;
+    let keep_alive = KeepAlive::grant_beyond(&coordinator.client.store, clock, ttl, delay).await?;
     let lease = keep_alive.handle();
     let id = lease.lease();
-    let key = format!("{}/session/{:016x}", coordinator.root, id.0);
+    let key = format!("{}/session/{:016x}", coordinator.client.root, id.0);
     let put = Operation::put_leased(key.as_str(), &owner, id);
     let put = Transaction::of([put]);
     let mut attempts = 0;
     let revision = loop {
         attempts += 1;
-        match coordinator.store.transact(put.clone()).await {
+        match coordinator.client.store.transact(put.clone()).await {
             Ok(done) => break done.revision,
             // The put is idempotent.
             Err(TransactError::Unknown(_)) if attempts < 3 => {}
@@ -104,12 +103,12 @@ async fn open(
         (key.into(), owner),
         revision,
     );
-    session.announce(SessionEvent::Opened {
+    session.announce(CoordinationEvent::Session(SessionEvent::Opened {
         session: id,
         process: context.id(),
-        coordinator: coordinator.name.clone(),
+        coordinator: coordinator.client.name.clone(),
         ttl,
-    });
+    }));
     Ok((Arc::new(session), keep_alive))
 }
 
@@ -192,7 +191,7 @@ async fn revoke(
     ended: &Ended,
 ) -> Result<(), LeaseError> {
     let (runtime, began) = (session.runtime(), session.runtime().now());
-    let mut patience = Patience::new();
+    let mut patience = session.backoff();
     let mut last = None;
     let revoking = async {
         loop {
@@ -200,7 +199,7 @@ async fn revoke(
                 Ok(_) | Err(LeaseError::NotFound { .. }) => return true,
                 Err(error) => {
                     last = Some(error.clone());
-                    patience.pause(session, "closing a session", error).await;
+                    patience.pause("closing a session", error).await;
                 }
             }
         }
@@ -216,7 +215,9 @@ async fn revoke(
     let rest = ended.deadline.since(began);
     if timeout(runtime, rest, first(revoking, exiting)).await == Ok(true) {
         let id = session.id();
-        session.announce(SessionEvent::Removed { session: id });
+        session.announce(CoordinationEvent::Session(SessionEvent::Removed {
+            session: id,
+        }));
         return Ok(());
     }
     let limit = runtime.now().since(began);

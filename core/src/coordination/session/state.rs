@@ -2,7 +2,6 @@
 
 use std::any::Any;
 use std::collections::BTreeMap;
-use std::error::Error;
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -13,10 +12,10 @@ use super::coordinator_state::CoordinatorState;
 use super::error::CloseError;
 use super::hold::{Hold, HoldEnd};
 use super::withdrawal::Withdrawals;
+use crate::coordination::client::StoreClient;
 use crate::coordination::keyspace::Keyspace;
 use crate::coordination::retry::Patience;
 use crate::event::{CoordinationEvent, SessionEvent};
-use crate::failure::Severity;
 use crate::label::Label;
 use crate::runtime::audit::{CoordinationEvidence, Evidence, Namespace};
 use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, Timestamp};
@@ -70,7 +69,7 @@ impl SessionState {
         fence_revision: Revision,
     ) -> Self {
         Self {
-            store_id: coordinator.store.audited_id(),
+            store_id: coordinator.client.store.audited_id(),
             coordinator,
             lease,
             delay,
@@ -95,12 +94,21 @@ impl SessionState {
         &self.coordinator
     }
 
+    pub(crate) fn client(&self) -> &StoreClient {
+        &self.coordinator.client
+    }
+
     pub(crate) fn runtime(&self) -> &AnyRuntime {
-        self.coordinator.node.runtime()
+        self.client().runtime()
     }
 
     pub(crate) fn store(&self) -> &Store {
-        &self.coordinator.store
+        &self.client().store
+    }
+
+    /// Returns a new backoff for the store requests of one call.
+    pub(crate) fn backoff(&self) -> Patience<'_> {
+        Patience::new(self.client())
     }
 
     pub(crate) fn withdrawals(&self) -> &Arc<Withdrawals> {
@@ -113,7 +121,7 @@ impl SessionState {
 
     /// Returns the keyspace of a recipe and name.
     pub(crate) fn keyspace(&self, recipe: &str, name: &Label) -> Keyspace {
-        Keyspace::new(&self.coordinator.root, recipe, name)
+        self.client().keyspace(recipe, name)
     }
 
     /// Returns a number that is unique among this session's attempts.
@@ -219,7 +227,10 @@ impl SessionState {
             let resource = hold.resource();
             self.announce_all(resource.lost(session, hold.token(), hold.held(now), cause));
         }
-        self.announce(SessionEvent::Ended { session, end });
+        self.announce(CoordinationEvent::Session(SessionEvent::Ended {
+            session,
+            end,
+        }));
     }
 
     /// Adds a hold, unless the session has ended. Emits the `granted` events first.
@@ -321,7 +332,7 @@ impl SessionState {
     /// Ensures that no earlier request of this session can still take effect. Never
     /// completes if the session has ended.
     pub(crate) async fn fence_late_requests(&self) {
-        let mut patience = Patience::new();
+        let mut patience = self.backoff();
         let raise = Operation::put_leased(&self.fence, &self.owner, self.id());
         let raise = Transaction::when([Compare::exists(&self.fence)]).then([raise]);
         loop {
@@ -331,38 +342,26 @@ impl SessionState {
                     self.end(SessionEnd::Gone);
                     return std::future::pending().await;
                 }
-                Err(error) => patience.pause(self, "fencing late requests", error).await,
+                Err(error) => patience.pause("fencing late requests", error).await,
             }
         }
     }
 
-    pub(crate) fn announce(&self, event: SessionEvent) {
-        self.announce_in_namespace(CoordinationEvent::Session(event));
-    }
-
     pub(crate) fn announce_all(&self, events: Vec<CoordinationEvent>) {
         for event in events {
-            self.announce_in_namespace(event);
+            self.announce(event);
         }
     }
 
-    fn announce_in_namespace(&self, event: CoordinationEvent) {
+    pub(crate) fn announce(&self, event: CoordinationEvent) {
         self.runtime().attest(|| {
             Evidence::Coordination(CoordinationEvidence::Namespace(Namespace {
                 kind: self.store().kind(),
                 store: self.store_id,
-                root: self.coordinator.root.clone(),
+                root: self.client().root.clone(),
             }))
         });
-        self.coordinator.announce(event);
-    }
-
-    /// Reports an error of the store as an incident.
-    pub(crate) fn report<E>(&self, severity: Severity, doing: &'static str, source: E)
-    where
-        E: Error + Send + 'static,
-    {
-        self.coordinator.report(severity, doing, source);
+        self.client().announce(event);
     }
 }
 

@@ -8,7 +8,6 @@ use std::task::{Poll, Waker};
 use super::coordinator_state::{CoordinatorState, watch_sessions};
 use super::state::SessionState;
 use crate::coordination::resource::Resource;
-use crate::coordination::retry::Patience;
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason};
 use crate::store::{
@@ -190,7 +189,7 @@ async fn remove(withdrawal: &Withdrawal) {
 /// Deletes the entries that still belong to the session. Returns `false` on a permanent
 /// error.
 async fn delete(session: &SessionState, withdrawal: &Withdrawal) -> bool {
-    let mut patience = Patience::new();
+    let mut patience = session.backoff();
     for key in &withdrawal.keys {
         // Another session may have taken over the entry.
         let own = Operand::Lease(Some(session.id()));
@@ -215,13 +214,13 @@ async fn delete(session: &SessionState, withdrawal: &Withdrawal) -> bool {
                     | TransactError::LeaseNotFound { .. }
                     | TransactError::Full { .. }),
                 ) => {
-                    session.report(Severity::Error, "removing a queue entry", error);
+                    session
+                        .client()
+                        .report(Severity::Error, "removing a queue entry", error);
                     return false;
                 }
                 Err(error) => {
-                    patience
-                        .pause(session, "removing a queue entry", error)
-                        .await;
+                    patience.pause("removing a queue entry", error).await;
                 }
             }
         }
