@@ -179,7 +179,7 @@ impl Instance {
             proposal.over = true;
             match &outcome {
                 Ok(decision) => self.announce_decision(decision, &proposal.attempts),
-                Err(error) if error.is_timeout() => proposal.over = false,
+                Err(ConsensusError::TimedOut { .. }) => proposal.over = false,
                 Err(error) => self.announce(ConsensusEvent::Aborted {
                     instance: self.name.clone(),
                     value: proposal.excerpt.clone(),
@@ -349,15 +349,6 @@ pub enum ConsensusError {
         /// The store error.
         source: ReadError,
     },
-}
-
-impl ConsensusError {
-    const fn is_timeout(&self) -> bool {
-        match self {
-            Self::TimedOut { .. } => true,
-            Self::Aborted { .. } | Self::Unreadable { .. } => false,
-        }
-    }
 }
 
 ends_a_process!(ConsensusError);

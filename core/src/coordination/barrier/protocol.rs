@@ -7,7 +7,9 @@ use super::error::BarrierError;
 use super::keys::{BarrierKeys, Generation, ParticipantId, Phase};
 use super::state::{Admission, BarrierState, Exit, Opening, Progress};
 use crate::coordination::keyspace::PlaceKeys;
-use crate::coordination::queue::{Changed, Held, QueueError, ReleaseError, prepare_retry};
+use crate::coordination::queue::{
+    Changed, Held, QueueError, ReleaseError, prepare_retry, reserve, with_timeout,
+};
 use crate::coordination::resource::{BarrierRole, Resource};
 use crate::coordination::retry::{Patience, RetryUntilKnown};
 use crate::coordination::session::{Hold, HoldEnd, SessionState, Slot, Withdrawal};
@@ -195,10 +197,7 @@ struct Participation {
 impl Participation {
     fn new(barrier: BarrierClient, expected: u64) -> Result<Self, BarrierError> {
         let session = &barrier.session;
-        let ended = |end| barrier.error(QueueError::Session(end));
-        session.check().map_err(ended)?;
-        let slot = session.withdrawals().reserve();
-        let slot = slot.map_err(|limit| barrier.error(QueueError::TooMany { limit }))?;
+        let slot = reserve(session).map_err(|error| barrier.error(error))?;
         let id = ParticipantId {
             session: session.id(),
             attempt: session.next_attempt(),
@@ -563,29 +562,16 @@ impl Inside {
     pub(super) fn leave(&self, within: Duration) -> BoxFuture<'_, Result<(), BarrierError>> {
         Box::pin(async move {
             let session = &self.barrier.session;
-            let leaving = timeout(session.runtime(), within, self.wait(session));
-            let outcome = match session.unless_ended(leaving).await {
-                Err(end) => Err(self.barrier.error(QueueError::Session(end))),
-                Ok(Err(_)) => Err(self.barrier.error(QueueError::TimedOut { within })),
-                Ok(Ok(outcome)) => outcome,
-            };
+            let outcome = with_timeout(session, within, self.wait(session)).await;
+            let outcome = outcome.map_err(|error| self.barrier.error(error)).flatten();
             outcome.inspect_err(|error| self.barrier.announce_error(error))?;
             let left = self.barrier.resource(self.generation, true);
             self.held.set_resource(left);
-            match self.held.release().await {
-                // All participants are leaving, so it does not matter how the entry is
-                // removed.
-                Ok(())
-                | Err(
-                    ReleaseError::NotHeld
-                    | ReleaseError::Lost { .. }
-                    | ReleaseError::SessionEnded { .. },
-                ) => {}
-                Err(ReleaseError::Unconfirmed(error)) => {
-                    session
-                        .client()
-                        .report(Severity::Warning, "leaving a barrier", error);
-                }
+            // All participants are leaving, so it does not matter how the entry is removed.
+            if let Err(ReleaseError::Unconfirmed(error)) = self.held.release().await {
+                session
+                    .client()
+                    .report(Severity::Warning, "leaving a barrier", error);
             }
             self.barrier.end_if_empty(self.generation).await;
             Ok(())

@@ -6,13 +6,12 @@ use std::time::Duration;
 
 use super::error::BarrierError;
 use crate::coordination::keyspace::Keyspace;
-use crate::coordination::permits::PermitRequest;
-use crate::coordination::queue::{Held, QueueKeys, ReleaseError, Request, Terms};
+use crate::coordination::queue::{Held, QueueError, ReleaseError, Request, with_timeout};
 use crate::coordination::resource::{BarrierRole, Resource};
 use crate::coordination::session::{Session, SessionState};
 use crate::event::{BarrierEvent, CoordinationEvent};
 use crate::label::Label;
-use crate::runtime::{AnyRuntime, BoxFuture, Runtime, timeout};
+use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
 use crate::store::{Change, Key, Read, Reading, Revision};
 use crate::types::LossCause;
 
@@ -181,18 +180,10 @@ fn hold<'a>(
     barrier: &'a Label,
 ) -> BoxFuture<'a, Result<Held, BarrierError>> {
     Box::pin(async move {
-        let queue = QueueKeys {
-            places: keyspace(session, barrier),
-            revocations: None,
-        };
-        let terms = Terms {
-            permits: PermitRequest::ALL_OF_ONE,
-            payload: Vec::new(),
-            capacity: None,
-        };
+        let keyspace = keyspace(session, barrier);
         let resource = Resource::Barrier(BarrierRole::Holder(barrier.clone()));
         let failed = |error| BarrierError::of(error, barrier.clone());
-        let request = Request::new(session, resource, None, &[queue], terms);
+        let request = Request::exclusive(session, resource, None, keyspace, Vec::new());
         let request = request.map_err(failed)?;
         request.try_acquire().await.map_err(failed)
     })
@@ -228,38 +219,24 @@ async fn pass(
     barrier: &Label,
     within: Duration,
 ) -> Result<Revision, BarrierError> {
-    let ended = |end| BarrierError::SessionEnded {
-        barrier: barrier.clone(),
-        end,
-    };
-    session.check().map_err(ended)?;
-    let waiting = timeout(
-        session.runtime(),
-        within,
-        wait_for_release(session, barrier),
-    );
-    let waited = session.unless_ended(waiting).await.map_err(ended)?;
-    waited.map_err(|_| BarrierError::TimedOut {
-        barrier: barrier.clone(),
-        within,
-    })?
+    let failed = |error| BarrierError::of(error, barrier.clone());
+    session
+        .check()
+        .map_err(QueueError::Session)
+        .map_err(failed)?;
+    let waiting = with_timeout(session, within, wait_for_release(session, barrier));
+    waiting.await.flatten().map_err(failed)
 }
 
 /// Waits for the release and returns the generation that was waited for.
-async fn wait_for_release(
-    session: &SessionState,
-    barrier: &Label,
-) -> Result<Revision, BarrierError> {
+async fn wait_for_release(session: &SessionState, barrier: &Label) -> Result<Revision, QueueError> {
     let range = keyspace(session, barrier).range();
     let held_places = &session.coordinator().held_places;
     let (mut waiter, mut patience) = (Waiter::default(), session.backoff());
     loop {
         let read = Read::new(range.clone());
         let reading = patience.read("reading a barrier", read).await;
-        let reading = reading.map_err(|source| BarrierError::Unreadable {
-            barrier: barrier.clone(),
-            source,
-        })?;
+        let reading = reading.map_err(QueueError::Read)?;
         held_places.compare(&range, &reading.entries, reading.revision);
         if waiter.may_pass(&reading) {
             return Ok(waiter.generation());

@@ -12,7 +12,7 @@ use crate::label::Label;
 use crate::runtime::{Entropy as _, timeout};
 use crate::store::{
     Change as StoreChange, Changes, Compare, Entry, Key, KeyRange, Operation, Revision,
-    TransactError, Transaction, Unknown, WatchError,
+    TransactError, Transaction, Unknown,
 };
 
 const DOING: &str = "changing a counter";
@@ -144,11 +144,9 @@ impl<'a> Changing<'a> {
             Some(entry) => Compare::mod_revision(self.key, entry.mod_revision),
             None => Compare::missing(self.key),
         };
+        let record = Record { value, operation }.encode();
         Transaction::when([unchanged])
-            .then([Operation::put(
-                self.key,
-                Record { value, operation }.encode(),
-            )])
+            .then([Operation::put(self.key, record)])
             .otherwise([Operation::read(self.key)])
     }
 
@@ -160,17 +158,13 @@ impl<'a> Changing<'a> {
         now: Found,
         unknown: Option<Unknown>,
     ) -> Result<Swap, CounterError> {
-        let own = |entry: &&Entry| {
-            let record = Record::decode(&entry.value);
-            record.is_some_and(|record| record.operation == self.operation)
+        let own_revision = |entry: &Entry| {
+            let record = Record::decode(&entry.value)?;
+            (record.operation == self.operation).then_some(entry.mod_revision)
         };
         let mut happened = None;
         if let Some(source) = unknown {
-            happened = now
-                .entry
-                .as_ref()
-                .filter(own)
-                .map(|entry| entry.mod_revision);
+            happened = now.entry.as_ref().and_then(own_revision);
             if happened.is_none() {
                 // An earlier attempt can only have been the first change after `found`.
                 let Some(first) = self.first_change(found.revision).await else {
@@ -181,7 +175,7 @@ impl<'a> Changing<'a> {
                     StoreChange::Put { entry, .. } => Some(entry),
                     StoreChange::Deleted { .. } => None,
                 });
-                happened = put.filter(own).map(|entry| entry.mod_revision);
+                happened = put.and_then(own_revision);
             }
         }
         self.doubt = None;
@@ -191,20 +185,11 @@ impl<'a> Changing<'a> {
     /// Returns the first change after a revision, or `None` if it is compacted or the watch
     /// fails or times out.
     async fn first_change(&self, after: Revision) -> Option<Changes> {
-        let range = KeyRange::key(self.key);
-        let looking = async {
-            let mut watch = self
-                .attempts
-                .store()
-                .watch_from(range, after.next())
-                .await?;
-            watch.next().await
-        };
-        let looked = timeout(self.client.runtime(), self.attempts.left(), looking).await;
+        let (store, range) = (self.attempts.store(), KeyRange::key(self.key));
+        let watching = async { store.watch_from(range, after.next()).await?.next().await };
+        let changes = timeout(self.client.runtime(), self.attempts.left(), watching).await;
         // After any error, the outcome remains unknown.
-        looked
-            .ok()
-            .and_then(|changes: Result<_, WatchError>| changes.ok())
+        changes.ok()?.ok()
     }
 }
 

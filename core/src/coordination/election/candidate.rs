@@ -10,8 +10,7 @@ use super::leadership::{Leadership, Led};
 use super::observer::Observer;
 use super::resume::Resume;
 use crate::coordination::keyspace::Keyspace;
-use crate::coordination::permits::PermitRequest;
-use crate::coordination::queue::{Held, Queue, QueueError, QueueKeys, Request, Terms};
+use crate::coordination::queue::{Held, Queue, QueueError, Request};
 use crate::coordination::resource::Resource;
 use crate::coordination::session::{Claim, Session, SessionState};
 use crate::label::Label;
@@ -187,17 +186,10 @@ impl<'a> Candidate<'a> {
                 return Ok(led);
             }
             let claim = self.claim()?;
-            let queue = QueueKeys {
-                places: self.keyspace(),
-                revocations: None,
-            };
-            let terms = Terms {
-                permits: PermitRequest::ALL_OF_ONE,
-                payload: value.to_vec(),
-                capacity: None,
-            };
+            let (keyspace, payload) = (self.keyspace(), value.to_vec());
             let resource = Resource::Election(self.election.clone());
-            let request = Request::new(self.session, resource, Some(claim), &[queue], terms);
+            let request =
+                Request::exclusive(self.session, resource, Some(claim), keyspace, payload);
             let request = request.map_err(|error| self.error(error))?;
             let held = request.acquire(within).await;
             Ok(self.lead(held.map_err(|error| self.error(error))?))

@@ -6,12 +6,12 @@ use std::time::Duration;
 use super::leader::LeaderRecord;
 use crate::coordination::keyspace::PlaceKeys;
 use crate::coordination::permits::PermitRequest;
-use crate::coordination::queue::{Held, QueueError, encode, prepare_retry};
+use crate::coordination::queue::{Held, QueueError, encode, prepare_retry, reserve, with_timeout};
 use crate::coordination::resource::Resource;
 use crate::coordination::session::{Claim, Hold, Removal, SessionState, Withdrawal};
 use crate::event::{CoordinationEvent, ElectionEvent};
 use crate::label::Label;
-use crate::runtime::{Clock as _, timeout};
+use crate::runtime::Clock as _;
 use crate::store::{
     Compare, KeyRange, Operation, Reading, Revision, TransactError, Transacted, Transaction, Value,
 };
@@ -33,9 +33,7 @@ impl Resume<'_> {
     /// dropped after the move, the leadership is removed in the background.
     pub(super) async fn run(self, claim: Claim) -> Result<Option<Held>, QueueError> {
         let session = self.session;
-        session.check().map_err(QueueError::Session)?;
-        let slot = session.withdrawals().reserve();
-        let slot = slot.map_err(|limit| QueueError::TooMany { limit })?;
+        let slot = reserve(session)?;
         let (term, key) = (self.record.term, self.record.key.clone());
         let resource = Arc::new(Resource::Election(self.election.clone()));
         let withdrawal = Withdrawal {
@@ -47,12 +45,7 @@ impl Resume<'_> {
         };
         let mut removal = Removal::new(slot, withdrawal);
         let within = session.store().limit();
-        let moving = timeout(session.runtime(), within, self.take_over());
-        let moved = match session.unless_ended(moving).await {
-            Err(end) => return Err(QueueError::Session(end)),
-            Ok(Err(_)) => return Err(QueueError::TimedOut { within }),
-            Ok(Ok(moved)) => moved?,
-        };
+        let moved = with_timeout(session, within, self.take_over()).await??;
         let Some(since) = moved else {
             drop(removal.cancel());
             return Ok(None);

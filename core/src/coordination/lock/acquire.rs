@@ -70,10 +70,8 @@ fn request(
         }
         LockKind::Mutex | LockKind::Read | LockKind::Write => {
             let claimed = session.claims().claim(recipe, &names, kind);
-            (
-                Some(claimed.map_err(|claimed| refusal(claimed, kind))?),
-                None,
-            )
+            let claim = claimed.map_err(|claimed| refusal(claimed, kind))?;
+            (Some(claim), None)
         }
     };
     let queues = names.iter().map(|name| QueueKeys {
@@ -86,7 +84,8 @@ fn request(
         payload: Vec::new(),
         capacity,
     };
-    let request = Request::new(session, Resource::Locks(names, kind), claim, &queues, terms);
+    let resource = Resource::Locks(names, kind);
+    let request = Request::new(session, resource, claim, &queues, terms);
     request.map_err(|error| LockError::of(error, lock.clone(), kind.share().capacity))
 }
 

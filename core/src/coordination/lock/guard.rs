@@ -2,10 +2,13 @@
 
 use std::fmt;
 
+use super::acquire::{Wait, acquire};
+use super::error::LockError;
 use crate::coordination::queue::{Held, ReleaseError};
 use crate::coordination::session::Session;
+use crate::label::Label;
 use crate::runtime::{AnyRuntime, Runtime};
-use crate::types::{FencingToken, LossCause};
+use crate::types::{FencingToken, LockKind, LossCause};
 
 /// A guard for a lock of any kind. Dropping it releases the lock in the background, so the
 /// next waiter may wait slightly longer than after [`release`](Self::release).
@@ -25,9 +28,16 @@ pub struct LockGuard<R: Runtime = AnyRuntime> {
 }
 
 impl<R: Runtime> LockGuard<R> {
-    pub(super) fn new(held: Held, session: &Session<R>) -> Self {
+    pub(super) async fn acquire(
+        session: &Session<R>,
+        recipe: &'static str,
+        names: Vec<Label>,
+        kind: LockKind,
+        wait: Wait,
+    ) -> Result<Self, LockError> {
+        let held = acquire(session.state(), recipe, names, kind, wait).await?;
         let session = session.clone();
-        Self { held, session }
+        Ok(Self { held, session })
     }
 
     pub(super) const fn held(&self) -> &Held {

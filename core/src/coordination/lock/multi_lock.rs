@@ -4,14 +4,13 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
-use super::acquire::{LOCKS_MAX, Wait, acquire};
+use super::acquire::{LOCKS_MAX, Wait};
 use super::error::LockError;
 use super::guard::LockGuard;
 use super::mutex::RECIPE;
-use crate::coordination::queue::Held;
 use crate::coordination::session::Session;
 use crate::label::Label;
-use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
+use crate::runtime::{AnyRuntime, Runtime};
 use crate::types::LockKind;
 
 /// A set of [mutexes](super::Mutex) that are acquired together, all or none.
@@ -56,8 +55,7 @@ impl<R: Runtime> MultiLock<R> {
     ///
     /// Dropping the future withdraws the request.
     pub async fn lock(&self, within: Duration) -> Result<LockGuard<R>, LockError> {
-        let held = self.acquire(Wait::Within(within)).await?;
-        Ok(LockGuard::new(held, &self.session))
+        self.acquire(Wait::Within(within)).await
     }
 
     /// Acquires the locks if none has a holder or waiter. A failed attempt leaves nothing
@@ -72,13 +70,12 @@ impl<R: Runtime> MultiLock<R> {
     ///
     /// Dropping the future withdraws the request.
     pub async fn try_lock(&self) -> Result<LockGuard<R>, LockError> {
-        let held = self.acquire(Wait::No).await?;
-        Ok(LockGuard::new(held, &self.session))
+        self.acquire(Wait::No).await
     }
 
-    fn acquire(&self, wait: Wait) -> BoxFuture<'_, Result<Held, LockError>> {
+    async fn acquire(&self, wait: Wait) -> Result<LockGuard<R>, LockError> {
         let names = self.names.iter().cloned().collect();
-        acquire(self.session.state(), RECIPE, names, LockKind::Mutex, wait)
+        LockGuard::acquire(&self.session, RECIPE, names, LockKind::Mutex, wait).await
     }
 }
 

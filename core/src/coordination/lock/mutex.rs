@@ -3,13 +3,12 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::acquire::{Wait, acquire, request_revocation};
+use super::acquire::{Wait, request_revocation};
 use super::error::LockError;
 use super::guard::LockGuard;
-use crate::coordination::queue::Held;
 use crate::coordination::session::Session;
 use crate::label::Label;
-use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
+use crate::runtime::{AnyRuntime, Runtime};
 use crate::types::LockKind;
 
 /// The recipe name of mutexes in keys and claims.
@@ -77,8 +76,7 @@ impl<R: Runtime> Mutex<R> {
     /// Dropping the future withdraws the request. Its queue entry is removed immediately
     /// or, if the store is unavailable, when the session ends.
     pub async fn lock(&self, within: Duration) -> Result<LockGuard<R>, LockError> {
-        let held = self.acquire(Wait::Within(within)).await?;
-        Ok(LockGuard::new(held, &self.session))
+        self.acquire(Wait::Within(within)).await
     }
 
     /// Acquires the lock if it has no holder or waiter. A failed attempt leaves nothing in
@@ -94,8 +92,7 @@ impl<R: Runtime> Mutex<R> {
     ///
     /// Dropping the future withdraws the request.
     pub async fn try_lock(&self) -> Result<LockGuard<R>, LockError> {
-        let held = self.acquire(Wait::No).await?;
-        Ok(LockGuard::new(held, &self.session))
+        self.acquire(Wait::No).await
     }
 
     /// Requests that all current holders release the lock, notifying them through
@@ -114,9 +111,9 @@ impl<R: Runtime> Mutex<R> {
         request_revocation(self.session.state(), RECIPE, &self.name).await
     }
 
-    fn acquire(&self, wait: Wait) -> BoxFuture<'_, Result<Held, LockError>> {
+    async fn acquire(&self, wait: Wait) -> Result<LockGuard<R>, LockError> {
         let names = vec![self.name.clone()];
-        acquire(self.session.state(), RECIPE, names, LockKind::Mutex, wait)
+        LockGuard::acquire(&self.session, RECIPE, names, LockKind::Mutex, wait).await
     }
 }
 

@@ -4,13 +4,13 @@ use std::fmt;
 use std::ops::Deref;
 use std::time::Duration;
 
-use super::acquire::{Wait, acquire, request_revocation};
+use super::acquire::{Wait, request_revocation};
 use super::error::LockError;
 use super::guard::LockGuard;
-use crate::coordination::queue::{Held, ReleaseError};
+use crate::coordination::queue::ReleaseError;
 use crate::coordination::session::Session;
 use crate::label::Label;
-use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
+use crate::runtime::{AnyRuntime, Runtime};
 use crate::types::LockKind;
 
 /// The recipe name of read-write locks in keys and claims.
@@ -53,9 +53,7 @@ impl<R: Runtime> ReadWriteLock<R> {
     ///
     /// Dropping the future withdraws the request.
     pub async fn read(&self, within: Duration) -> Result<LockGuard<R>, LockError> {
-        let wait = Wait::Within(within);
-        let held = self.acquire(LockKind::Read, wait).await?;
-        Ok(LockGuard::new(held, &self.session))
+        self.acquire(LockKind::Read, Wait::Within(within)).await
     }
 
     /// Acquires a read lock if no writer holds or is waiting for the lock. A failed attempt
@@ -70,8 +68,7 @@ impl<R: Runtime> ReadWriteLock<R> {
     ///
     /// Dropping the future withdraws the request.
     pub async fn try_read(&self) -> Result<LockGuard<R>, LockError> {
-        let held = self.acquire(LockKind::Read, Wait::No).await?;
-        Ok(LockGuard::new(held, &self.session))
+        self.acquire(LockKind::Read, Wait::No).await
     }
 
     /// Acquires the write lock, waiting up to `within`.
@@ -86,8 +83,7 @@ impl<R: Runtime> ReadWriteLock<R> {
     /// Dropping the future withdraws the request.
     pub async fn write(&self, within: Duration) -> Result<WriteGuard<R>, LockError> {
         let wait = Wait::Within(within);
-        let held = self.acquire(LockKind::Write, wait).await?;
-        Ok(WriteGuard(LockGuard::new(held, &self.session)))
+        self.acquire(LockKind::Write, wait).await.map(WriteGuard)
     }
 
     /// Acquires the write lock if the lock has no holder or waiter. A failed attempt leaves
@@ -102,8 +98,9 @@ impl<R: Runtime> ReadWriteLock<R> {
     ///
     /// Dropping the future withdraws the request.
     pub async fn try_write(&self) -> Result<WriteGuard<R>, LockError> {
-        let held = self.acquire(LockKind::Write, Wait::No).await?;
-        Ok(WriteGuard(LockGuard::new(held, &self.session)))
+        self.acquire(LockKind::Write, Wait::No)
+            .await
+            .map(WriteGuard)
     }
 
     /// Requests that all current holders release the lock, notifying them through
@@ -122,9 +119,9 @@ impl<R: Runtime> ReadWriteLock<R> {
         request_revocation(self.session.state(), RECIPE, &self.name).await
     }
 
-    fn acquire(&self, kind: LockKind, wait: Wait) -> BoxFuture<'_, Result<Held, LockError>> {
+    async fn acquire(&self, kind: LockKind, wait: Wait) -> Result<LockGuard<R>, LockError> {
         let names = vec![self.name.clone()];
-        acquire(self.session.state(), RECIPE, names, kind, wait)
+        LockGuard::acquire(&self.session, RECIPE, names, kind, wait).await
     }
 }
 

@@ -3,13 +3,12 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::acquire::{Wait, acquire, request_revocation};
+use super::acquire::{Wait, request_revocation};
 use super::error::LockError;
 use super::guard::LockGuard;
-use crate::coordination::queue::Held;
 use crate::coordination::session::Session;
 use crate::label::Label;
-use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
+use crate::runtime::{AnyRuntime, Runtime};
 use crate::types::LockKind;
 
 /// The recipe name of semaphores in keys.
@@ -61,8 +60,7 @@ impl<R: Runtime> Semaphore<R> {
     ///
     /// Dropping the future withdraws the request.
     pub async fn acquire(&self, permits: u64, within: Duration) -> Result<LockGuard<R>, LockError> {
-        let held = self.ask(permits, Wait::Within(within)).await?;
-        Ok(LockGuard::new(held, &self.session))
+        self.ask(permits, Wait::Within(within)).await
     }
 
     /// Acquires permits if enough are available and there are no waiters. A failed attempt
@@ -77,8 +75,7 @@ impl<R: Runtime> Semaphore<R> {
     ///
     /// Dropping the future withdraws the request.
     pub async fn try_acquire(&self, permits: u64) -> Result<LockGuard<R>, LockError> {
-        let held = self.ask(permits, Wait::No).await?;
-        Ok(LockGuard::new(held, &self.session))
+        self.ask(permits, Wait::No).await
     }
 
     /// Requests that all current holders release their permits, notifying them through
@@ -97,10 +94,10 @@ impl<R: Runtime> Semaphore<R> {
         request_revocation(self.session.state(), RECIPE, &self.name).await
     }
 
-    fn ask(&self, permits: u64, wait: Wait) -> BoxFuture<'_, Result<Held, LockError>> {
+    async fn ask(&self, permits: u64, wait: Wait) -> Result<LockGuard<R>, LockError> {
         let (names, capacity) = (vec![self.name.clone()], self.capacity);
         let kind = LockKind::Semaphore { permits, capacity };
-        acquire(self.session.state(), RECIPE, names, kind, wait)
+        LockGuard::acquire(&self.session, RECIPE, names, kind, wait).await
     }
 }
 

@@ -195,13 +195,8 @@ impl Held {
         let session = &self.session;
         // If the session has ended, the hold counts as lost, not released.
         session.end_if_due();
-        match session.end_hold(&self.hold, HoldEnd::Released) {
-            Ok(()) => {}
-            Err(end) => return Err(end.into()),
-        }
-        let Some(mut removal) = self.removal() else {
-            return Err(ReleaseError::NotHeld);
-        };
+        session.end_hold(&self.hold, HoldEnd::Released)?;
+        let mut removal = self.removal().ok_or(ReleaseError::NotHeld)?;
         let places = self
             .places
             .iter()

@@ -16,4 +16,4 @@ pub(super) use entry::{Place, Position, Queue, encode};
 pub(super) use error::QueueError;
 pub use error::ReleaseError;
 pub(super) use grant::{Changed, Held};
-pub(super) use request::{QueueKeys, Request, Terms, prepare_retry};
+pub(super) use request::{QueueKeys, Request, Terms, prepare_retry, reserve, with_timeout};

@@ -103,9 +103,7 @@ impl Request {
         queues: &[QueueKeys],
         terms: Terms,
     ) -> Result<Self, QueueError> {
-        session.check().map_err(QueueError::Session)?;
-        let reserved = session.withdrawals().reserve();
-        let slot = reserved.map_err(|limit| QueueError::TooMany { limit })?;
+        let slot = reserve(session)?;
         let (id, attempt) = (session.id(), session.next_attempt());
         let places = queues.iter().map(|queue| PlaceKeys {
             queue: queue.places.range(),
@@ -129,6 +127,26 @@ impl Request {
         })
     }
 
+    /// Creates a request for the only permit of one queue, without revocation requests.
+    pub(crate) fn exclusive(
+        session: &Arc<SessionState>,
+        resource: Resource,
+        claim: Option<Claim>,
+        places: Keyspace,
+        payload: Vec<u8>,
+    ) -> Result<Self, QueueError> {
+        let queue = QueueKeys {
+            places,
+            revocations: None,
+        };
+        let terms = Terms {
+            permits: PermitRequest::ALL_OF_ONE,
+            payload,
+            capacity: None,
+        };
+        Self::new(session, resource, claim, &[queue], terms)
+    }
+
     /// Waits until all entries are granted.
     ///
     /// # Cancel safety
@@ -137,14 +155,9 @@ impl Request {
     pub(crate) async fn acquire(mut self, within: Duration) -> Result<Held, QueueError> {
         let session = self.session.clone();
         let span = spans::acquire(&self.resource.name(), session.id());
-        let waiting = timeout(session.runtime(), within, self.wait(&session));
-        let waiting = waiting.instrument(span);
-        let outcome = match session.unless_ended(waiting).await {
-            Err(end) => Err(QueueError::Session(end)),
-            Ok(Err(_)) => Err(QueueError::TimedOut { within }),
-            Ok(Ok(outcome)) => outcome,
-        };
-        self.settle(outcome)
+        let waiting = with_timeout(&session, within, self.wait(&session));
+        let outcome = waiting.instrument(span).await;
+        self.settle(outcome.flatten())
     }
 
     /// Acquires all entries if they can be granted immediately.
@@ -155,13 +168,8 @@ impl Request {
     pub(crate) async fn try_acquire(mut self) -> Result<Held, QueueError> {
         let session = self.session.clone();
         let within = session.store().limit();
-        let trying = timeout(session.runtime(), within, self.enter_if_free(&session));
-        let outcome = match session.unless_ended(trying).await {
-            Err(end) => Err(QueueError::Session(end)),
-            Ok(Err(_)) => Err(QueueError::TimedOut { within }),
-            Ok(Ok(outcome)) => outcome,
-        };
-        self.settle(outcome)
+        let outcome = with_timeout(&session, within, self.enter_if_free(&session)).await;
+        self.settle(outcome.flatten())
     }
 
     /// Converts a grant into a hold and emits the outcome event.
@@ -197,9 +205,9 @@ impl Request {
         session.announce_all(self.resource.requested(session.id()));
         let mut patience = session.backoff();
         let (token, mut queues) = loop {
-            match self.enter(session, &mut patience, Vec::new()).await? {
-                Attempt::Entered(token, queues) => break (token, queues),
-                Attempt::Rejected(_) => {}
+            let attempt = self.enter(session, &mut patience, Vec::new()).await?;
+            if let Attempt::Entered(token, queues) = attempt {
+                break (token, queues);
             }
         };
         let ahead = queues.iter().flatten().map(|queue| queue.count as u64 - 1);
@@ -498,4 +506,24 @@ pub(crate) async fn prepare_retry(
         session.fence_late_requests().await;
     }
     Ok(())
+}
+
+/// Checks that the session is valid, and reserves a slot for withdrawing one request.
+pub(crate) fn reserve(session: &SessionState) -> Result<Slot, QueueError> {
+    session.check().map_err(QueueError::Session)?;
+    let slot = session.withdrawals().reserve();
+    slot.map_err(|limit| QueueError::TooMany { limit })
+}
+
+/// Returns the output of `work`, or an error if the session ends or `within` elapses first.
+pub(crate) async fn with_timeout<F: Future>(
+    session: &SessionState,
+    within: Duration,
+    work: F,
+) -> Result<F::Output, QueueError> {
+    let work = timeout(session.runtime(), within, work);
+    match session.unless_ended(work).await {
+        Ok(output) => output.map_err(|_| QueueError::TimedOut { within }),
+        Err(end) => Err(QueueError::Session(end)),
+    }
 }

@@ -2,7 +2,6 @@
 //! self-deadlock.
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use crate::label::Label;
@@ -17,7 +16,7 @@ type Name = (&'static str, Label);
 pub(crate) struct Claims(Mutex<BTreeMap<Name, LockKind>>);
 
 impl Claims {
-    /// Claims all of the names, or none if one of them is claimed already.
+    /// Claims all of the names, which must be distinct, or none if one is already claimed.
     pub(crate) fn claim(
         self: &Arc<Self>,
         recipe: &'static str,
@@ -25,26 +24,14 @@ impl Claims {
         kind: LockKind,
     ) -> Result<Claim, Claimed> {
         let mut claims = self.0.lock();
-        let mut own = Vec::new();
-        for name in names {
-            match claims.entry((recipe, name.clone())) {
-                Entry::Vacant(free) => {
-                    free.insert(kind);
-                    own.push((recipe, name.clone()));
-                }
-                Entry::Occupied(taken) => {
-                    let kind = *taken.get();
-                    let name = name.clone();
-                    for name in &own {
-                        claims.remove(name);
-                    }
-                    return Err(Claimed { name, kind });
-                }
-            }
+        let names: Vec<_> = names.iter().map(|name| (recipe, name.clone())).collect();
+        if let Some(((_, name), kind)) = names.iter().find_map(|name| claims.get_key_value(name)) {
+            let (name, kind) = (name.clone(), *kind);
+            return Err(Claimed { name, kind });
         }
-        drop(claims);
+        claims.extend(names.iter().map(|name| (name.clone(), kind)));
         let claims = self.clone();
-        Ok(Claim { claims, names: own })
+        Ok(Claim { claims, names })
     }
 }
 

@@ -59,14 +59,8 @@ impl<R: Runtime> Clone for Session<R> {
 impl Session {
     /// Creates the first handle of a session that `process` renews.
     pub(super) fn new(state: Arc<SessionState>, process: ProcessId) -> Self {
-        let owner = Owner::new(state.runtime(), process, "session handle");
-        Self(
-            Arc::new(CloseOnDrop {
-                state,
-                _owner: owner,
-            }),
-            PhantomData,
-        )
+        let _owner = Owner::new(state.runtime(), process, "session handle");
+        Self(Arc::new(CloseOnDrop { state, _owner }), PhantomData)
     }
 }
 

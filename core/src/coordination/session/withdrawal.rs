@@ -27,6 +27,7 @@ pub(crate) struct Withdrawal {
     pub(crate) resource: Arc<Resource>,
 }
 
+#[derive(Default)]
 struct State {
     /// The number of slots in use, by live entries and by pending withdrawals.
     taken: usize,
@@ -56,14 +57,8 @@ pub(crate) struct Withdrawals {
 
 impl Withdrawals {
     pub(crate) fn new(limit: usize) -> Arc<Self> {
-        Arc::new(Self {
-            limit,
-            state: Mutex::new(State {
-                taken: 0,
-                queues: [VecDeque::new(), VecDeque::new()],
-                driver: None,
-            }),
-        })
+        let state = Mutex::default();
+        Arc::new(Self { limit, state })
     }
 
     /// Reserves a slot for one withdrawal. Returns the limit as the error if none is free.
@@ -189,22 +184,19 @@ async fn remove(withdrawal: &Withdrawal) {
 /// Deletes the entries that still belong to the session. Returns `false` on a permanent
 /// error.
 async fn delete(session: &SessionState, withdrawal: &Withdrawal) -> bool {
+    let doing = "removing a queue entry";
     let mut patience = session.backoff();
     for key in &withdrawal.keys {
         // Another session may have taken over the entry.
         let own = Operand::Lease(Some(session.id()));
         let own = Compare::new(KeyRange::key(key), Relation::Equal, own);
-
-        let compares = [
-            own,
-            match withdrawal.token {
-                Some(token) => Compare::create_revision(key, token.0),
-                // A delayed duplicate of this request must not delete an entry that the
-                // session later resumes.
-                None => session.unchanged_since_fence(key),
-            },
-        ];
-        let delete = Transaction::when(compares).then([Operation::delete(key)]);
+        let unchanged = match withdrawal.token {
+            Some(token) => Compare::create_revision(key, token.0),
+            // A delayed duplicate of this request must not delete an entry that the session
+            // later resumes.
+            None => session.unchanged_since_fence(key),
+        };
+        let delete = Transaction::when([own, unchanged]).then([Operation::delete(key)]);
         loop {
             match session.store().transact(delete.clone()).await {
                 // Deleted by this or an earlier attempt, or never created.
@@ -214,14 +206,10 @@ async fn delete(session: &SessionState, withdrawal: &Withdrawal) -> bool {
                     | TransactError::LeaseNotFound { .. }
                     | TransactError::Full { .. }),
                 ) => {
-                    session
-                        .client()
-                        .report(Severity::Error, "removing a queue entry", error);
+                    session.client().report(Severity::Error, doing, error);
                     return false;
                 }
-                Err(error) => {
-                    patience.pause("removing a queue entry", error).await;
-                }
+                Err(error) => patience.pause(doing, error).await,
             }
         }
     }
