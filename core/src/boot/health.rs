@@ -100,18 +100,11 @@ impl<R: Runtime> HealthCheck<R> {
 
     /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
     pub(super) fn cast<S: Runtime>(self) -> HealthCheck<S> {
-        let Self {
-            interval,
-            limit,
-            thresholds,
-            body,
-            runtime: _,
-        } = self;
         HealthCheck {
-            interval,
-            limit,
-            thresholds,
-            body,
+            interval: self.interval,
+            limit: self.limit,
+            thresholds: self.thresholds,
+            body: self.body,
             runtime: PhantomData,
         }
     }
@@ -123,11 +116,8 @@ impl<R: Runtime> HealthCheck<R> {
         if self.limit.is_zero() {
             return Err(HealthCheckError::ZeroLimit);
         }
-        let Thresholds {
-            failures_to_unhealthy,
-            successes_to_healthy,
-        } = self.thresholds;
-        if failures_to_unhealthy == 0 || successes_to_healthy == 0 {
+        let thresholds = self.thresholds;
+        if thresholds.failures_to_unhealthy == 0 || thresholds.successes_to_healthy == 0 {
             return Err(HealthCheckError::ZeroThreshold);
         }
         Ok(())

@@ -62,17 +62,11 @@ impl<R: Runtime> ServiceSpec<R> {
 
     /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
     fn cast<S: Runtime>(self) -> ServiceSpec<S> {
-        let Self {
-            child,
-            phase,
-            dependencies,
-            check,
-        } = self;
         ServiceSpec {
-            child: child.cast(),
-            phase,
-            dependencies,
-            check: check.map(HealthCheck::cast),
+            child: self.child.cast(),
+            phase: self.phase,
+            dependencies: self.dependencies,
+            check: self.check.map(HealthCheck::cast),
         }
     }
 
@@ -177,18 +171,11 @@ impl<R: Runtime> BootSpec<R> {
 
     /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
     pub(super) fn cast<S: Runtime>(self) -> BootSpec<S> {
-        let Self {
-            phases,
-            services,
-            limit,
-            backoff,
-            runtime: _,
-        } = self;
         BootSpec {
-            phases,
-            services,
-            limit,
-            backoff,
+            phases: self.phases,
+            services: self.services,
+            limit: self.limit,
+            backoff: self.backoff,
             runtime: PhantomData,
         }
     }

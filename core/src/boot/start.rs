@@ -125,13 +125,8 @@ fn assemble(spec: BootSpec) -> Result<(SupervisorSpec, Arc<SharedState>), BootSp
             checked = true;
             let (shared, runs) = (shared.clone(), runs.clone());
             health = health.child(ChildSpec::worker(name.clone(), move |context| {
-                checker::run(
-                    context,
-                    shared.clone(),
-                    runs.clone(),
-                    name.clone(),
-                    check.clone(),
-                )
+                let (shared, runs) = (shared.clone(), runs.clone());
+                checker::run(context, shared, runs, name.clone(), check.clone())
             }));
         }
     }

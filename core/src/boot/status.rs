@@ -120,15 +120,9 @@ impl fmt::Display for BootStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "boot {}, {}", self.state, word(self.overall()))?;
         for service in &self.services {
-            write!(
-                f,
-                "\n{}/{} {}, {}: {}",
-                service.phase,
-                service.name,
-                service.state,
-                word(service.health),
-                service.detail
-            )?;
+            let (phase, name, state) = (&service.phase, &service.name, service.state);
+            let (health, detail) = (word(service.health), &service.detail);
+            write!(f, "\n{phase}/{name} {state}, {health}: {detail}")?;
         }
         Ok(())
     }

@@ -288,13 +288,16 @@ impl SystemBuilder {
     pub(super) fn start_parts(self, node: Node) -> BoxFuture<'static, Result<System, SystemError>> {
         Box::pin(async move {
             let limit = self.config.stop_limit;
-            let mut started = Started(node.clone(), None);
+            let mut started = Started {
+                node: node.clone(),
+                supervisor: None,
+            };
             let result = self.start_each(&node, &mut started).await;
-            if let (Err(_), Some(supervisor)) = (&result, &started.1) {
+            if let (Err(_), Some(supervisor)) = (&result, &started.supervisor) {
                 // The supervisor is killed if it does not stop in time.
                 drop(supervisor.stop(limit).await);
             }
-            started.1 = None;
+            started.supervisor = None;
             result
         })
     }
@@ -306,12 +309,8 @@ impl SystemBuilder {
         let store = self.store.map(|make| make(node));
         let parts = Parts::start(node, &self.config, &cluster, store, started).await?;
         let cluster = self.messaging.as_ref().map(|spec| {
-            Cluster::new(
-                node,
-                spec,
-                parts.registry.clone(),
-                parts.coordinator.clone(),
-            )
+            let (registry, coordinator) = (parts.registry.clone(), parts.coordinator.clone());
+            Cluster::new(node, spec, registry, coordinator)
         });
         let system = System::new(node.clone(), self.config, parts, cluster);
         if let Some(spec) = self.messaging {

@@ -59,7 +59,7 @@ impl Parts {
         let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(RESTARTS_MAX, RESTART_PERIOD);
         let supervisor = Supervisor::start(node, SYSTEM, spec).await;
         let supervisor = supervisor.map_err(|error| SystemError::start("system", error))?;
-        started.add(supervisor.clone());
+        started.supervisor = Some(supervisor.clone());
         let has_store = store.is_some() || config.store.is_some();
         let sources = status::sources(node, config, has_store, supervisor.clone());
         let mut parts = Self {
@@ -317,18 +317,15 @@ fn registry_config(
 }
 
 /// A guard that kills the system supervisor if the start is cancelled.
-pub(super) struct Started(pub(super) Node, pub(super) Option<SupervisorRef>);
-
-impl Started {
-    pub(super) fn add(&mut self, supervisor: SupervisorRef) {
-        self.1 = Some(supervisor);
-    }
+pub(super) struct Started {
+    pub(super) node: Node,
+    pub(super) supervisor: Option<SupervisorRef>,
 }
 
 impl Drop for Started {
     fn drop(&mut self) {
-        if let Some(supervisor) = &self.1 {
-            self.0.kill(supervisor.id());
+        if let Some(supervisor) = &self.supervisor {
+            self.node.kill(supervisor.id());
         }
     }
 }

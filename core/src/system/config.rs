@@ -176,37 +176,31 @@ impl SystemConfig {
     pub fn validate(&self) -> Result<(), SystemError> {
         let alone = self.peers.is_empty();
         let raft = matches!(self.store, Some(StoreSettings::Raft { .. }));
-        let (field, problem) = if !alone && !self.peers.contains_key(&self.id) {
-            (
-                "peers",
-                format!("has no address for this node ({})", self.id.0),
-            )
-        } else if alone && self.listen.is_some() {
-            (
-                "listen",
-                "is set, but `peers` is empty: no node would connect".to_owned(),
-            )
-        } else if raft && self.data.is_none() {
-            (
-                "data",
-                "is not set, but a replicated store needs a directory".to_owned(),
-            )
-        } else if !raft && self.start == StartMode::Join {
-            (
-                "start",
-                "is `join`, but `store` is not replicated: there is nothing to join".to_owned(),
-            )
-        } else if self.session_ttl.is_zero() {
-            ("session_ttl_ms", "must not be zero".to_owned())
-        } else if let Some(invalid) = self.shared_address().or_else(|| self.store_problem()) {
-            invalid
-        } else {
-            return Ok(());
+        let invalid = |field, problem: &str| {
+            let problem = problem.into();
+            Err(SystemError::Config { field, problem })
         };
-        Err(SystemError::Config {
-            field,
-            problem: problem.into(),
-        })
+        if !alone && !self.peers.contains_key(&self.id) {
+            let id = self.id.0;
+            invalid("peers", &format!("has no address for this node ({id})"))
+        } else if alone && self.listen.is_some() {
+            let problem = "is set, but `peers` is empty: no node would connect";
+            invalid("listen", problem)
+        } else if raft && self.data.is_none() {
+            let problem = "is not set, but a replicated store needs a directory";
+            invalid("data", problem)
+        } else if !raft && self.start == StartMode::Join {
+            let problem = "is `join`, but `store` is not replicated: there is nothing to join";
+            invalid("start", problem)
+        } else if self.session_ttl.is_zero() {
+            invalid("session_ttl_ms", "must not be zero")
+        } else if let Some((field, problem)) =
+            self.shared_address().or_else(|| self.store_problem())
+        {
+            invalid(field, &problem)
+        } else {
+            Ok(())
+        }
     }
 
     /// Returns the problem if two peers have the same address.

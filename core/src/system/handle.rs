@@ -107,10 +107,7 @@ impl System {
     ///
     /// Returns [`SystemError::Missing`] if the application was never started.
     pub fn supervisor(&self) -> Result<&SupervisorRef, SystemError> {
-        self.0.application.get().ok_or(SystemError::Missing {
-            part: "supervision tree",
-            method: "worker(…)",
-        })
+        required(self.0.application.get(), "supervision tree", "worker(…)")
     }
 
     /// Returns the registry of process names and groups.
@@ -119,10 +116,7 @@ impl System {
     ///
     /// Returns [`SystemError::Missing`] if the system has no registry.
     pub fn registry(&self) -> Result<&Registry, SystemError> {
-        self.0.parts.registry.as_ref().ok_or(SystemError::Missing {
-            part: "registry",
-            method: "names(…)",
-        })
+        required(self.0.parts.registry.as_ref(), "registry", "names(…)")
     }
 
     /// Returns the handle for messages, monitors, tasks and children on all nodes.
@@ -131,10 +125,7 @@ impl System {
     ///
     /// Returns [`SystemError::Missing`] if messaging is not enabled.
     pub fn cluster(&self) -> Result<&Cluster, SystemError> {
-        self.0.cluster.as_ref().ok_or(SystemError::Missing {
-            part: "messaging",
-            method: "messaging()",
-        })
+        required(self.0.cluster.as_ref(), "messaging", "messaging()")
     }
 
     /// Returns the coordinator, which creates the sessions for locks and elections.
@@ -143,14 +134,7 @@ impl System {
     ///
     /// Returns [`SystemError::Missing`] if the system has no store.
     pub fn coordinator(&self) -> Result<&Coordinator, SystemError> {
-        self.0
-            .parts
-            .coordinator
-            .as_ref()
-            .ok_or(SystemError::Missing {
-                part: "store",
-                method: "store()",
-            })
+        required(self.0.parts.coordinator.as_ref(), "store", "store()")
     }
 
     /// Returns the store that the nodes use for coordination.
@@ -169,10 +153,11 @@ impl System {
     /// Returns [`SystemError::Missing`] if the system has no replicated store.
     #[cfg(feature = "raft")]
     pub fn raft(&self) -> Result<&RaftStore, SystemError> {
-        self.0.parts.raft.as_ref().ok_or(SystemError::Missing {
-            part: "replicated store",
-            method: "store()` with `.peers(…)",
-        })
+        required(
+            self.0.parts.raft.as_ref(),
+            "replicated store",
+            "store()` with `.peers(…)",
+        )
     }
 
     /// Removes a node from the replicated store's cluster. It may be this node, or the
@@ -285,6 +270,15 @@ impl System {
         telemetry::system::stopped(runtime, orderly, runtime.now().since(began));
         orderly
     }
+}
+
+/// Returns a component, or an error that names the builder method that adds it.
+fn required<T>(
+    component: Option<T>,
+    part: &'static str,
+    method: &'static str,
+) -> Result<T, SystemError> {
+    component.ok_or(SystemError::Missing { part, method })
 }
 
 fn ended(tree: &'static str, reason: ExitReason) -> Result<(), SystemError> {

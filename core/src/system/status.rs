@@ -9,6 +9,8 @@ use super::config::SystemConfig;
 use super::handle::System;
 use crate::process::Node;
 use crate::runtime::NodeId;
+#[cfg(feature = "tokio")]
+use crate::runtime::tokio::{PeerState, TokioRuntime};
 use crate::status::{Asked, Link, NetworkStatus, ProbeResult, Sources, Status};
 use crate::supervision::SupervisorRef;
 use crate::telemetry;
@@ -88,15 +90,11 @@ pub(super) fn sources(
 /// Returns `true` if the node runs on the tokio runtime with real sockets.
 #[cfg(feature = "tokio")]
 pub(super) fn has_sockets(node: &Node) -> bool {
-    use crate::runtime::tokio::TokioRuntime;
-
     node.runtime().downcast_ref::<TokioRuntime>().is_some()
 }
 
 #[cfg(feature = "tokio")]
 fn network(node: &Node) -> Option<NetworkStatus> {
-    use crate::runtime::tokio::TokioRuntime;
-
     let runtime = node.runtime().downcast_ref::<TokioRuntime>()?;
     let counts = runtime.network_counts();
     Some(NetworkStatus {
@@ -109,12 +107,10 @@ fn network(node: &Node) -> Option<NetworkStatus> {
 
 #[cfg(feature = "tokio")]
 fn links(node: &Node) -> BTreeMap<NodeId, Link> {
-    use crate::runtime::tokio::TokioRuntime;
-
     let runtime = node.runtime().downcast_ref::<TokioRuntime>();
     let peers = runtime.and_then(TokioRuntime::peers);
     let peers = peers.map_or_else(BTreeMap::new, |peers| peers.list());
-    let link = |(node, peer): (NodeId, crate::runtime::tokio::PeerState)| {
+    let link = |(node, peer): (NodeId, PeerState)| {
         let (address, connected) = (peer.address.into(), peer.connected);
         (node, Link { address, connected })
     };

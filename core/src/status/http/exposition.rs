@@ -94,37 +94,23 @@ fn registry(status: &Status) -> Registry {
         ("cluster", status.cluster.to_string()),
         ("version", status.version.to_string()),
     ];
-    r.register(
-        "node",
-        "Node ID, cluster name and library version",
-        Info::new(info),
-    );
+    let what = "Node ID, cluster name and library version";
+    r.register("node", what, Info::new(info));
     let ready = f64::from(u8::from(status.ready.ok));
-    gauge(
-        r,
-        "ready",
-        "Whether all components of the node are ready",
-        ready,
-    );
+    let what = "Whether all components of the node are ready";
+    gauge(r, "ready", what, ready);
     let uptime = status.uptime.as_secs_f64();
     gauge(r, "uptime_seconds", "Uptime of the node in seconds", uptime);
-    gauge(
-        r,
-        "processes",
-        "Number of running processes",
-        count(status.processes),
-    );
+    let what = "Number of running processes";
+    gauge(r, "processes", what, count(status.processes));
     members(r, status);
     let names = Labelled::default();
     for scope in status.names.iter().take(SCOPES_MAX) {
         let label = [("scope", scope.scope.to_string())];
         names.get_or_create(&label).set(count(scope.entries));
     }
-    r.register(
-        "names",
-        "Registrations visible on this node, by scope",
-        names,
-    );
+    let what = "Registrations visible on this node, by scope";
+    r.register("names", what, names);
     let waiting = status.locks.iter().map(|lock| lock.waiting.len());
     let what = "Number of waiting lock requests in the cluster";
     gauge(r, "lock_waiters", what, count(waiting.sum()));
@@ -174,12 +160,8 @@ fn store(r: &mut Registry, status: &Status, store: &StoreStatus) {
     let leads = f64::from(u8::from(store.leader == Some(status.node)));
     let what = "Whether this node is in contact with a store leader that has a quorum";
     gauge(r, "store_has_leader", what, has_leader);
-    gauge(
-        r,
-        "store_leads",
-        "Whether this node is the store leader and has a quorum",
-        leads,
-    );
+    let what = "Whether this node is the store leader and has a quorum";
+    gauge(r, "store_leads", what, leads);
     let unapplied = store.last_index.saturating_sub(store.applied_index);
     let what = "Log entries stored on this node but not yet applied";
     gauge(r, "store_unapplied_entries", what, number(unapplied));
