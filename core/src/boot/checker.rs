@@ -24,7 +24,7 @@ pub(super) async fn run(
         if let Some(process) = process
             && let Some(observation) = observe(&context, &runs, &name, &check, process).await
         {
-            shared.record(&context, &name, process, observation);
+            shared.change(&context, |table| table.record(&name, process, observation));
         }
         context.runtime().sleep(check.interval).await;
     }
@@ -49,11 +49,7 @@ async fn observe(
     });
     let mut task = match started {
         Ok(task) => task,
-        Err(refused) => {
-            return Some(Observation::Failed(
-                format!("not checked: {refused}").into(),
-            ));
-        }
+        Err(error) => return Some(Observation::Failed(format!("not checked: {error}").into())),
     };
     let _owner = task.owner("health check");
     let answer = match task.poll_for(check.limit).await {

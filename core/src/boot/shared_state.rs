@@ -2,12 +2,10 @@
 
 use std::sync::Arc;
 
-use super::health::Observation;
 use super::service_table::ServiceTable;
 use super::status::{BootState, BootStatus, ServiceStatus};
 use crate::event::{BootEvent, Event, SupervisionEvent};
-use crate::label::Label;
-use crate::process::{Context, Node, ProcessId};
+use crate::process::{Context, Node};
 use crate::runtime::{Clock, Timestamp};
 use crate::supervision::{Listener, SupervisorRef};
 use crate::sync::Mutex;
@@ -44,10 +42,6 @@ impl SharedState {
         self.parts.lock().services.clone()
     }
 
-    pub(super) fn node(&self) -> Option<Node> {
-        self.parts.lock().node.clone()
-    }
-
     /// Reads the state of the services.
     pub(super) fn with_table<T>(&self, ask: impl FnOnce(&ServiceTable) -> T) -> T {
         self.notice_end();
@@ -64,19 +58,12 @@ impl SharedState {
         self.with_table(|table| table.service(name, now))
     }
 
-    /// Records the result of a health check.
-    pub(super) fn record(
+    /// Updates the service table and emits the resulting events.
+    pub(super) fn change(
         &self,
         context: &Context,
-        name: &Label,
-        process: ProcessId,
-        observation: Observation,
+        change: impl FnOnce(&mut ServiceTable) -> Vec<BootEvent>,
     ) {
-        self.change(context, |table| table.record(name, process, observation));
-    }
-
-    /// Updates the service table and emits the resulting events.
-    fn change(&self, context: &Context, change: impl FnOnce(&mut ServiceTable) -> Vec<BootEvent>) {
         let mut table = self.table.lock();
         for fact in change(&mut table) {
             // Emit under the lock, so that events are ordered like the updates.
@@ -102,7 +89,7 @@ impl SharedState {
     }
 
     fn now(&self) -> Timestamp {
-        let node = self.node();
+        let node = self.parts.lock().node.clone();
         node.map_or(Timestamp::ZERO, |node| node.runtime().now())
     }
 }

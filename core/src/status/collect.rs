@@ -9,7 +9,7 @@ use super::report::{
     IncidentStatus, MemberState, MemberStatus, NameStatus, ScopeStatus, Status, StoreStatus,
     TreeStatus,
 };
-use super::sources::Parts;
+use super::sources::Sources;
 use super::store::StoreHealth;
 use super::tree::tree;
 use crate::coordination::Overview;
@@ -26,10 +26,10 @@ const LIMIT: Duration = Duration::from_secs(1);
 const LISTED_MAX: usize = 10_000;
 
 /// Returns the full status. Takes at most a few seconds.
-pub(super) async fn status(parts: &Parts) -> Status {
-    let mut status = summary(parts).await;
-    status.trees = trees(parts, &mut status.missing).await;
-    if let Some(registry) = parts.registry.get() {
+pub(super) async fn status(sources: &Sources) -> Status {
+    let mut status = summary(sources).await;
+    status.trees = trees(sources, &mut status.missing).await;
+    if let Some(registry) = sources.registry.get() {
         for scope in &mut status.names {
             scope.names = names(registry, scope);
         }
@@ -38,34 +38,34 @@ pub(super) async fn status(parts: &Parts) -> Status {
 }
 
 /// Returns the status without supervision trees and names, which can be large.
-pub(super) async fn summary(parts: &Parts) -> Status {
-    let (node, runtime) = (&parts.node, parts.node.runtime());
+pub(super) async fn summary(sources: &Sources) -> Status {
+    let (node, runtime) = (&sources.node, sources.node.runtime());
     let mut missing = Vec::new();
-    let store = StoreHealth::check(parts).await;
-    let (ready, alive) = (ready_with(parts, &store), alive(parts).await);
-    let queues = queues(parts, &mut missing).await;
+    let store = StoreHealth::check(sources).await;
+    let (ready, alive) = (ready_with(sources, &store), alive(sources).await);
+    let queues = queues(sources, &mut missing).await;
     let store = store.status;
     let (now, time) = (runtime.now(), whole(runtime.unix_time()));
     Status {
         node: runtime.node(),
         incarnation: runtime.incarnation(),
-        cluster: parts.asked.cluster.clone(),
+        cluster: sources.asked.cluster.clone(),
         version: env!("CARGO_PKG_VERSION").into(),
         time,
-        uptime: whole(now.since(parts.began)),
+        uptime: whole(now.since(sources.began)),
         ready,
         alive,
         processes: node.process_count(),
-        members: members(parts, store.as_ref(), now),
+        members: members(sources, store.as_ref(), now),
         trees: Vec::new(),
-        names: parts.registry.get().map_or_else(Vec::new, scopes),
+        names: sources.registry.get().map_or_else(Vec::new, scopes),
         store,
         locks: queues.locks,
         elections: queues.elections,
         sessions: queues.sessions,
-        network: (parts.asked.network)(node),
-        messaging: parts.cluster.get().map(super::cluster::status),
-        incidents: incidents(parts, now, time),
+        network: (sources.asked.network)(node),
+        messaging: sources.cluster.get().map(super::cluster::status),
+        incidents: incidents(sources, now, time),
         missing,
     }
 }
@@ -75,10 +75,15 @@ fn whole(duration: Duration) -> Duration {
     Duration::from_millis(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
 }
 
-async fn trees(parts: &Parts, missing: &mut Vec<Label>) -> Vec<TreeStatus> {
-    let runtime = parts.node.runtime();
+async fn trees(sources: &Sources, missing: &mut Vec<Label>) -> Vec<TreeStatus> {
+    let runtime = sources.node.runtime();
     let (mut trees, mut left) = (Vec::new(), Status::PROCESSES_MAX);
-    for supervisor in parts.application.get().into_iter().chain([&parts.system]) {
+    for supervisor in sources
+        .application
+        .get()
+        .into_iter()
+        .chain([&sources.system])
+    {
         let supervisor: SupervisorRef = supervisor.clone().with_limit(LIMIT);
         match timeout(runtime, LIMIT, tree(&supervisor, &mut left)).await {
             Ok(Ok(tree)) => trees.push(tree),
@@ -89,10 +94,10 @@ async fn trees(parts: &Parts, missing: &mut Vec<Label>) -> Vec<TreeStatus> {
     trees
 }
 
-async fn queues(parts: &Parts, missing: &mut Vec<Label>) -> Queues {
-    let runtime = parts.node.runtime();
+async fn queues(sources: &Sources, missing: &mut Vec<Label>) -> Queues {
+    let runtime = sources.node.runtime();
     let mut overview = Overview::default();
-    if let Some(coordinator) = parts.coordinator.get() {
+    if let Some(coordinator) = sources.coordinator.get() {
         match timeout(runtime, LIMIT, Overview::read(coordinator)).await {
             Ok(Ok(read)) => overview = read,
             Ok(Err(error)) => missing.push(format!("locks and sessions: {error}").into()),
@@ -106,15 +111,15 @@ async fn queues(parts: &Parts, missing: &mut Vec<Label>) -> Queues {
     queues
 }
 
-fn members(parts: &Parts, store: Option<&StoreStatus>, now: Timestamp) -> Vec<MemberStatus> {
-    let runtime = parts.node.runtime();
+fn members(sources: &Sources, store: Option<&StoreStatus>, now: Timestamp) -> Vec<MemberStatus> {
+    let runtime = sources.node.runtime();
     let own = runtime.node();
-    let seen = parts.node.reporter().peers(runtime).into_iter();
+    let seen = sources.node.reporter().peers(runtime).into_iter();
     let seen: BTreeMap<NodeId, PeerView> = seen.map(|peer| (peer.node, peer)).collect();
-    let links = (parts.asked.links)(&parts.node);
+    let links = (sources.asked.links)(&sources.node);
     let mut nodes: BTreeSet<NodeId> = [own].into();
     nodes.extend(links.keys());
-    nodes.extend(parts.asked.addresses.keys());
+    nodes.extend(sources.asked.addresses.keys());
     nodes.extend(seen.keys());
     if let Some(store) = store {
         nodes.extend(store.voters.union(&store.learners));
@@ -148,7 +153,7 @@ fn members(parts: &Parts, store: Option<&StoreStatus>, now: Timestamp) -> Vec<Me
             node,
             address: match links.get(&node) {
                 Some(link) => Some(link.address.clone()),
-                None => parts.asked.addresses.get(&node).cloned(),
+                None => sources.asked.addresses.get(&node).cloned(),
             },
             incarnation,
             state,
@@ -184,8 +189,8 @@ fn names(registry: &Registry, scope: &ScopeStatus) -> Vec<NameStatus> {
 }
 
 /// Returns the recent incidents. `time` is the Unix time that corresponds to `now`.
-fn incidents(parts: &Parts, now: Timestamp, time: Duration) -> Vec<IncidentStatus> {
-    let incidents = parts.node.reporter().incidents().into_iter();
+fn incidents(sources: &Sources, now: Timestamp, time: Duration) -> Vec<IncidentStatus> {
+    let incidents = sources.node.reporter().incidents().into_iter();
     let incidents = incidents.map(|incident| IncidentStatus {
         time: time.saturating_sub(whole(now.since(incident.at))),
         severity: incident.severity,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::report::ProbeResult;
-use super::sources::Parts;
+use super::sources::Sources;
 use super::store::StoreHealth;
 use crate::event::HealthStatus;
 use crate::label::Label;
@@ -34,22 +34,26 @@ impl ProbeResult {
 }
 
 /// Checks whether all configured components are usable.
-pub(super) async fn ready(parts: &Parts) -> ProbeResult {
-    ready_with(parts, &StoreHealth::check(parts).await)
+pub(super) async fn ready(sources: &Sources) -> ProbeResult {
+    ready_with(sources, &StoreHealth::check(sources).await)
 }
 
 /// As [`ready`], for a store that has just been checked.
-pub(super) fn ready_with(parts: &Parts, store: &StoreHealth) -> ProbeResult {
+pub(super) fn ready_with(sources: &Sources, store: &StoreHealth) -> ProbeResult {
     let mut reasons = store.failures.clone();
-    reasons.extend([registry(parts), application(parts)].into_iter().flatten());
+    reasons.extend(
+        [registry(sources), application(sources)]
+            .into_iter()
+            .flatten(),
+    );
     let mut result = ProbeResult::of(reasons);
     result.reasons.extend(store.warning.clone());
     result
 }
 
 /// Checks whether the node still schedules processes. A busy node counts as alive.
-pub(super) async fn alive(parts: &Parts) -> ProbeResult {
-    let Parts { node, pulse, .. } = parts;
+pub(super) async fn alive(sources: &Sources) -> ProbeResult {
+    let Sources { node, pulse, .. } = sources;
     let Some((since, process)) = pulse.begin(node) else {
         return ProbeResult::ok_but("the node is stopping");
     };
@@ -72,9 +76,9 @@ fn judge(waited: Duration) -> ProbeResult {
     }
 }
 
-fn registry(parts: &Parts) -> Option<Label> {
-    let Some(registry) = parts.registry.get() else {
-        let is_missing = parts.asked.registry;
+fn registry(sources: &Sources) -> Option<Label> {
+    let Some(registry) = sources.registry.get() else {
+        let is_missing = sources.asked.registry;
         return is_missing.then(|| "the registry has not started".into());
     };
     let health = registry.health();
@@ -82,10 +86,10 @@ fn registry(parts: &Parts) -> Option<Label> {
         .then(|| format!("the registry is unhealthy: {}", health.detail).into())
 }
 
-fn application(parts: &Parts) -> Option<Label> {
-    match parts.application.get() {
+fn application(sources: &Sources) -> Option<Label> {
+    match sources.application.get() {
         None => Some("the application has not started".into()),
-        Some(application) if parts.node.is_alive(application.id()) => None,
+        Some(application) if sources.node.is_alive(application.id()) => None,
         Some(_) => Some("the application has exited".into()),
     }
 }

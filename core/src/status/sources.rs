@@ -39,11 +39,8 @@ pub(crate) struct Link {
     pub(crate) connected: bool,
 }
 
-/// The components of a node, each set once it has started. Cheap to clone.
-#[derive(Clone)]
-pub(crate) struct Sources(Arc<Parts>);
-
-pub(super) struct Parts {
+/// The components of a node, each set once it has started.
+pub(crate) struct Sources {
     pub(super) node: Node,
     pub(super) asked: Asked,
     pub(super) began: Timestamp,
@@ -59,9 +56,9 @@ pub(super) struct Parts {
 }
 
 impl Sources {
-    pub(crate) fn new(node: &Node, system: SupervisorRef, asked: Asked) -> Self {
+    pub(crate) fn new(node: &Node, system: SupervisorRef, asked: Asked) -> Arc<Self> {
         node.reporter().keep_incidents();
-        Self(Arc::new(Parts {
+        Arc::new(Self {
             node: node.clone(),
             asked,
             began: node.runtime().now(),
@@ -73,58 +70,53 @@ impl Sources {
             registry: OnceLock::new(),
             cluster: OnceLock::new(),
             application: OnceLock::new(),
-        }))
-    }
-
-    #[cfg(feature = "http")]
-    pub(super) fn parts(&self) -> &Parts {
-        &self.0
+        })
     }
 
     /// Collects the full status.
     pub(crate) fn status(&self) -> BoxFuture<'_, Status> {
-        Box::pin(collect::status(&self.0))
+        Box::pin(collect::status(self))
     }
 
     /// Collects the status without supervision trees and names.
     #[cfg(feature = "http")]
     pub(super) fn summary(&self) -> BoxFuture<'_, Status> {
-        Box::pin(collect::summary(&self.0))
+        Box::pin(collect::summary(self))
     }
 
     /// Runs the readiness probe.
     pub(crate) fn ready(&self) -> BoxFuture<'_, ProbeResult> {
-        Box::pin(probes::ready(&self.0))
+        Box::pin(probes::ready(self))
     }
 
     /// Runs the liveness probe.
     pub(crate) fn alive(&self) -> BoxFuture<'_, ProbeResult> {
-        Box::pin(probes::alive(&self.0))
+        Box::pin(probes::alive(self))
     }
 
     /// Records that the store is usable.
     pub(crate) fn has_coordinator(&self, coordinator: &Coordinator) {
-        self.0.coordinator.get_or_init(|| coordinator.clone());
+        self.coordinator.get_or_init(|| coordinator.clone());
     }
 
     /// Records that the replicated store is running, though it may still await a quorum.
     #[cfg(feature = "raft")]
     pub(crate) fn has_raft(&self, raft: &RaftStore) {
-        self.0.raft.get_or_init(|| raft.clone());
+        self.raft.get_or_init(|| raft.clone());
     }
 
     /// Records that the registry is usable.
     pub(crate) fn has_registry(&self, registry: &Registry) {
-        self.0.registry.get_or_init(|| registry.clone());
+        self.registry.get_or_init(|| registry.clone());
     }
 
     /// Records that messaging is running.
     pub(crate) fn has_cluster(&self, cluster: &Cluster) {
-        self.0.cluster.get_or_init(|| cluster.clone());
+        self.cluster.get_or_init(|| cluster.clone());
     }
 
     /// Records that the application is running.
     pub(crate) fn has_application(&self, application: &SupervisorRef) {
-        self.0.application.get_or_init(|| application.clone());
+        self.application.get_or_init(|| application.clone());
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::report::StoreStatus;
-use super::sources::Parts;
+use super::sources::Sources;
 use crate::label::Label;
 #[cfg(feature = "raft")]
 use crate::runtime::{Identity as _, NodeId};
@@ -31,10 +31,10 @@ pub(super) struct StoreHealth {
 
 impl StoreHealth {
     /// Reads from the store, and collects its status.
-    pub(super) async fn check(parts: &Parts) -> Self {
+    pub(super) async fn check(sources: &Sources) -> Self {
         let mut unavailable = None;
         let mut status = None;
-        if let Some(coordinator) = parts.coordinator.get() {
+        if let Some(coordinator) = sources.coordinator.get() {
             let store = coordinator.store();
             let error = store.within(READ_LIMIT).get("system").await.err();
             unavailable = error.map(|error| format!("the store is unavailable: {error}").into());
@@ -44,16 +44,16 @@ impl StoreHealth {
                 bytes_max: bytes.map(|_| store.limits().bytes_max as u64),
                 ..empty(store.kind())
             });
-        } else if parts.asked.store {
+        } else if sources.asked.store {
             unavailable = Some("the store has not started".into());
         }
         #[cfg(feature = "raft")]
-        if let Some(raft) = parts.raft.get() {
+        if let Some(raft) = sources.raft.get() {
             let raft = raft.status();
             if status.is_none() && raft.as_ref().is_some_and(|raft| raft.leader.is_none()) {
                 unavailable = Some("the store is waiting for a majority of its nodes".into());
             }
-            let (own, has_read) = (parts.node.runtime().node(), unavailable.is_none());
+            let (own, has_read) = (sources.node.runtime().node(), unavailable.is_none());
             status = Some(raft.map_or_else(|| empty("raft"), |it| replicated(it, own, has_read)));
         }
         Self::of(status, unavailable)

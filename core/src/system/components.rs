@@ -1,6 +1,7 @@
 //! The system components that support the application: store, coordination and registry.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::config::{StartMode, StoreSettings, SystemConfig};
@@ -42,7 +43,7 @@ pub(super) struct Parts {
     pub(super) raft: Option<RaftStore>,
     pub(super) registry: Option<Registry>,
     /// The sources of the node's status.
-    pub(super) sources: Sources,
+    pub(super) sources: Arc<Sources>,
     #[cfg(feature = "http")]
     pub(super) http: Option<HttpAddress>,
 }

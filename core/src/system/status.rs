@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 #[cfg(feature = "http")]
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::config::SystemConfig;
@@ -69,7 +70,7 @@ pub(super) fn sources(
     config: &SystemConfig,
     store: bool,
     system: SupervisorRef,
-) -> Sources {
+) -> Arc<Sources> {
     let addresses = config.peers.iter();
     let addresses = addresses.map(|(node, address)| (*node, address.as_str().into()));
     let asked = Asked {

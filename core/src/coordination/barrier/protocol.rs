@@ -242,8 +242,9 @@ impl Participation {
         let hold = session.hold(hold, passed);
         let hold = hold.map_err(|end| self.barrier.error(QueueError::Session(end)))?;
         self.entered = Entered::No;
+        let slot = self.slot.take();
         Ok(Inside {
-            held: Held::new(session.clone(), hold, vec![place], self.slot.take()),
+            held: Held::new(token.0, session.clone(), hold, vec![place], slot),
             barrier: self.barrier.clone(),
             generation,
         })

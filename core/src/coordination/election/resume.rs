@@ -66,7 +66,7 @@ impl Resume<'_> {
             revocation: None,
         };
         let slot = removal.cancel();
-        let held = Held::from_revision(since, session.clone(), hold, vec![place], slot);
+        let held = Held::new(since, session.clone(), hold, vec![place], slot);
         Ok(Some(held))
     }
 

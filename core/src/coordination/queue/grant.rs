@@ -34,18 +34,8 @@ pub(crate) struct Held {
 }
 
 impl Held {
+    /// Creates the guard for entries that the session has owned since the revision `since`.
     pub(crate) fn new(
-        session: Arc<SessionState>,
-        hold: Arc<Hold>,
-        places: Vec<PlaceKeys>,
-        slot: Option<Slot>,
-    ) -> Self {
-        Self::from_revision(hold.token().0, session, hold, places, slot)
-    }
-
-    /// Like [`new`](Self::new), for entries that belonged to another session before
-    /// `since`.
-    pub(crate) fn from_revision(
         since: Revision,
         session: Arc<SessionState>,
         hold: Arc<Hold>,

@@ -188,8 +188,8 @@ impl Request {
         match held {
             Ok(hold) => {
                 self.entered = Entered::No;
-                let places = std::mem::take(&mut self.places);
-                Ok(Held::new(session, hold, places, self.slot.take()))
+                let (since, places) = (hold.token().0, std::mem::take(&mut self.places));
+                Ok(Held::new(since, session, hold, places, self.slot.take()))
             }
             Err(error) => {
                 let why = Label::from(format!("{error}"));

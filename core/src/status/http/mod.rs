@@ -64,10 +64,10 @@ impl HttpAddress {
 
 /// Returns the server's child spec. `address` is `host:port`, or a port on the loopback
 /// interface.
-pub(crate) fn child_spec(sources: Sources, address: Label) -> (ChildSpec, HttpAddress) {
+pub(crate) fn child_spec(sources: Arc<Sources>, address: Label) -> (ChildSpec, HttpAddress) {
     let bound = HttpAddress::default();
     let known = bound.clone();
-    sources.parts().node.reporter().count_events();
+    sources.node.reporter().count_events();
     let body = move |context: Context| {
         let (sources, address, bound) = (sources.clone(), address.clone(), bound.clone());
         serve(context, sources, address, bound)
@@ -81,7 +81,7 @@ pub(crate) fn child_spec(sources: Sources, address: Label) -> (ChildSpec, HttpAd
 
 async fn serve(
     context: Context,
-    sources: Sources,
+    sources: Arc<Sources>,
     address: Label,
     bound: HttpAddress,
 ) -> Result<(), HttpError> {

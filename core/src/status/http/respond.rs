@@ -1,6 +1,7 @@
 //! Request routing and responses.
 
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 
 use http_body_util::Full;
 use hyper::body::Bytes;
@@ -41,7 +42,7 @@ const HEADERS: [(HeaderName, &str); 6] = [
 ];
 
 pub(super) struct Responder {
-    sources: Sources,
+    sources: Arc<Sources>,
     address: SocketAddr,
     entropy: Mutex<EntropyStream>,
 }
@@ -49,8 +50,8 @@ pub(super) struct Responder {
 type Answer = Response<Full<Bytes>>;
 
 impl Responder {
-    pub(super) fn new(sources: Sources, address: SocketAddr) -> Self {
-        let runtime = sources.parts().node.runtime();
+    pub(super) fn new(sources: Arc<Sources>, address: SocketAddr) -> Self {
+        let runtime = sources.node.runtime();
         let entropy = Mutex::new(runtime.stream("http"));
         Self {
             sources,
@@ -86,7 +87,7 @@ impl Responder {
             },
             "/metrics" => {
                 let status = self.sources.summary().await;
-                let reporter = self.sources.parts().node.reporter();
+                let reporter = self.sources.node.reporter();
                 let accept = request.headers().get(ACCEPT);
                 let accept = accept.and_then(|accept| accept.to_str().ok());
                 let format = Format::accepted(accept.unwrap_or_default());
