@@ -82,11 +82,8 @@ async fn a_node_says_who_holds_what_and_who_waits() {
 #[tokio::test]
 async fn a_worker_that_fails_is_an_incident_and_a_tree_that_gave_up_is_not_ready() {
     let fail = |_context: Context| async { Err::<(), _>("no tea") };
-    let system = System::builder()
-        .worker("shop", fail)
-        .start()
-        .await
-        .unwrap();
+    let builder = System::builder().worker("shop", fail);
+    let system = builder.start().await.unwrap();
     assert!(system.ended().await.is_err());
     let ready = system.ready().await;
     assert!(!ready.ok);

@@ -25,11 +25,8 @@ async fn a_worker_that_fails_is_restarted_until_the_tree_gives_up() {
         counted.fetch_add(1, Ordering::Relaxed);
         async { Err::<(), _>("no tea") }
     };
-    let system = System::builder()
-        .worker("shop", fail)
-        .start()
-        .await
-        .unwrap();
+    let builder = System::builder().worker("shop", fail);
+    let system = builder.start().await.unwrap();
     let error = system.ended().await.unwrap_err().to_string();
     assert!(
         error.contains("`app` gave up") && error.contains("no tea"),
@@ -41,12 +38,8 @@ async fn a_worker_that_fails_is_restarted_until_the_tree_gives_up() {
 
 #[tokio::test]
 async fn names_are_given_and_freed() {
-    let system = System::builder()
-        .names("shops")
-        .worker("shop", shop)
-        .start()
-        .await
-        .unwrap();
+    let builder = System::builder().names("shops").worker("shop", shop);
+    let system = builder.start().await.unwrap();
     let registry = system.registry().unwrap();
     let found = registry
         .await_registered("shops", "tea", LIMIT)

@@ -7,18 +7,11 @@ use crate::process::{ExitReason, Node};
 use crate::runtime::Clock;
 
 async fn checked(node: &Node<Rt>, control: &ServiceControl) -> BootRef<Rt> {
-    let spec = BootSpec::new(["base"])
-        .intensity(10, seconds(60))
-        .service(
-            control
-                .service("web", "base", &[])
-                .health(control.check("web")),
-        )
-        .service(
-            control
-                .service("mail", "base", &[])
-                .health(control.check("mail")),
-        );
+    let mut spec = BootSpec::new(["base"]).intensity(10, seconds(60));
+    for name in ["web", "mail"] {
+        let service = control.service(name, "base", &[]);
+        spec = spec.service(service.health(control.check(name)));
+    }
     Boot::start(node, "shop", spec).await.unwrap()
 }
 
@@ -58,11 +51,8 @@ fn a_verdict_changes_at_its_threshold_and_is_announced_once() {
         node.runtime().sleep(millis(500)).await;
         control.tell("web?", Act::End(ExitReason::failed("no route")));
         node.runtime().sleep(seconds(1)).await;
-        assert_eq!(
-            boot.status().overall(),
-            HealthStatus::Healthy,
-            "one is not two"
-        );
+        // One failure is below the threshold.
+        assert_eq!(boot.status().overall(), HealthStatus::Healthy);
         node.runtime().sleep(seconds(8)).await;
         assert_eq!(boot.status().overall(), HealthStatus::Unhealthy);
         control.release("web?");

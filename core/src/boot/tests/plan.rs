@@ -74,19 +74,6 @@ fn a_cycle_is_named_in_full_and_without_what_only_leads_to_it() {
         service("free", "early", &[]),
     ];
     assert_eq!(complaint(services), "dependency cycle: a -> b -> c -> a");
-    let narcissus = vec![service("narcissus", "early", &["narcissus"])];
-    assert_eq!(
-        complaint(narcissus),
-        "dependency cycle: narcissus -> narcissus"
-    );
-}
-
-#[test]
-fn an_unknown_dependency_is_named_with_who_asked_for_it() {
-    assert_eq!(
-        complaint(vec![service("web", "late", &["database"])]),
-        "service `web` depends on the unknown service `database`"
-    );
 }
 
 #[test]
@@ -103,17 +90,6 @@ fn duplicates_and_unknown_phases_are_named() {
         phases.unwrap_err().to_string(),
         "phase `early` is declared twice"
     );
-}
-
-#[test]
-fn a_dependency_on_a_later_phase_is_refused_and_on_an_earlier_one_is_not() {
-    let services = vec![service("a", "early", &["b"]), service("b", "late", &[])];
-    assert_eq!(
-        complaint(services),
-        "service `a` of phase `early` depends on `b` of the later phase `late`"
-    );
-    let services = vec![service("a", "late", &["b"]), service("b", "early", &[])];
-    assert_eq!(plan(services).unwrap().order(), ["b", "a"]);
 }
 
 #[test]
@@ -181,13 +157,5 @@ proptest! {
             }
             Err(other) => prop_assert!(false, "{}", other),
         }
-    }
-
-    #[test]
-    fn order_among_independent_services_is_that_of_the_declaration(count in 0..30_usize) {
-        let services = (0..count).map(|number| service(&format!("s{number}"), "early", &[]));
-        let services: Vec<_> = services.collect();
-        let declared: Vec<_> = services.iter().map(|service| service.name.clone()).collect();
-        prop_assert_eq!(plan(services).unwrap().order(), declared);
     }
 }

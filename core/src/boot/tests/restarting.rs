@@ -100,16 +100,22 @@ fn a_restart_that_fails_names_the_service_and_is_tried_again() {
     });
 }
 
+/// Starts a boot, and requests a restart that times out because a dependent does not stop.
+async fn time_out_restart(node: &Node<Rt>) -> BootRef<Rt> {
+    let control = ServiceControl::default();
+    let (boot, _) = up(node, &control).await;
+    control.tell("web once", Act::Hang);
+    node.runtime().sleep(millis(20)).await;
+    let limit = seconds(1);
+    let result = boot.restart_service("disk", limit).await;
+    assert_eq!(result, Err(RestartServiceError::TimedOut { limit }));
+    boot
+}
+
 #[test]
 fn a_caller_that_gives_up_does_not_stop_a_restart() {
     story(|node| async move {
-        let control = ServiceControl::default();
-        let (boot, _) = up(&node, &control).await;
-        control.tell("web once", Act::Hang);
-        node.runtime().sleep(millis(20)).await;
-        let limit = seconds(1);
-        let late = boot.restart_service("disk", limit).await;
-        assert_eq!(late, Err(RestartServiceError::TimedOut { limit }));
+        let boot = time_out_restart(&node).await;
         node.runtime().sleep(seconds(3)).await;
         assert_eq!(boot.service("web").unwrap().starts, 2);
         assert_eq!(boot.status().overall(), HealthStatus::Healthy);
@@ -119,18 +125,10 @@ fn a_caller_that_gives_up_does_not_stop_a_restart() {
 #[test]
 fn a_stop_interrupts_a_restart() {
     story(|node| async move {
-        let control = ServiceControl::default();
-        let (boot, _) = up(&node, &control).await;
-        control.tell("web once", Act::Hang);
-        node.runtime().sleep(millis(20)).await;
-        let limit = seconds(1);
-        let asked = boot.restart_service("disk", limit).await;
-        assert!(asked.is_err());
+        let boot = time_out_restart(&node).await;
         boot.stop(seconds(60)).await.unwrap();
-        assert_eq!(
-            boot.restart_service("disk", limit).await,
-            Err(RestartServiceError::NotRunning)
-        );
+        let result = boot.restart_service("disk", seconds(1)).await;
+        assert_eq!(result, Err(RestartServiceError::NotRunning));
     });
 }
 

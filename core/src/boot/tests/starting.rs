@@ -3,9 +3,15 @@
 use super::fixture::*;
 use crate::boot::*;
 use crate::event::HealthStatus;
-use crate::process::ExitReason;
+use crate::process::{ExitReason, Node};
 use crate::runtime::Clock;
 use crate::supervision::{ChildSpec, Restart, Strategy, Supervisor, SupervisorSpec};
+
+#[track_caller]
+fn assert_ends_with(node: &Node<Rt>, expected: &str) {
+    let events = script(node);
+    assert!(events.ends_with(expected), "{events}");
+}
 
 const UP: &str = "disk,clock,mail,store,web [base +disk +clock [rest +mail +store +web done";
 
@@ -35,7 +41,7 @@ fn a_service_that_does_not_stop_is_killed_and_the_others_stop_in_their_turn() {
         let before = node.runtime().now();
         boot.stop(seconds(60)).await.unwrap();
         assert_eq!(node.runtime().now().since(before), seconds(2));
-        assert!(script(&node).ends_with("-web -store -mail -clock -disk"));
+        assert_ends_with(&node, "-web -store -mail -clock -disk");
     });
 }
 
@@ -51,8 +57,8 @@ fn a_start_that_fails_stops_what_was_started_and_is_named() {
             failed.unwrap_err(),
             BootError::ServiceFailed { service, reason }
         );
-        let story = "[base +disk +clock [rest +mail failed store -mail -clock -disk";
-        assert!(script(&node).ends_with(story), "{}", script(&node));
+        let expected = "[base +disk +clock [rest +mail failed store -mail -clock -disk";
+        assert_ends_with(&node, expected);
         assert_eq!(node.process_count(), 0);
     });
 }
@@ -70,7 +76,7 @@ fn a_start_that_panics_or_hangs_fails_as_well() {
                 let failed = Boot::start(&node, "shop", shop(&control)).await;
                 let text = failed.unwrap_err().to_string();
                 assert_eq!(text, format!("service `disk` failed to start: {reason}"));
-                assert!(script(&node).ends_with("[base failed disk"));
+                assert_ends_with(&node, "[base failed disk");
                 assert_eq!(node.process_count(), 0);
             }
         });
@@ -87,8 +93,8 @@ fn a_boot_that_is_given_up_halfway_is_stopped_in_reverse() {
             crate::runtime::timeout(node.runtime(), seconds(1), Boot::start(&node, "shop", spec));
         assert!(start.await.is_err());
         node.runtime().sleep(seconds(3)).await;
-        let story = "[rest +mail -mail -clock -disk";
-        assert!(script(&node).ends_with(story), "{}", script(&node));
+        let expected = "[rest +mail -mail -clock -disk";
+        assert_ends_with(&node, expected);
         assert_eq!(node.process_count(), 0);
     });
 }
@@ -100,8 +106,8 @@ fn a_service_that_does_not_want_to_run_is_passed_over() {
         control.tell("clock", Act::Ignore);
         control.tell("mail", Act::Ignore);
         let boot = Boot::start(&node, "shop", shop(&control)).await.unwrap();
-        let story = "[base +disk [rest +store +web done";
-        assert!(script(&node).ends_with(story), "{}", script(&node));
+        let expected = "[base +disk [rest +store +web done";
+        assert_ends_with(&node, expected);
         assert_eq!(boot.service("mail").unwrap().state, ServiceState::Ignored);
         assert_eq!(boot.status().overall(), HealthStatus::Healthy);
     });
@@ -117,7 +123,7 @@ fn phases_without_services_begin_too_and_a_boot_without_services_completes() {
         Boot::start(&node, "none", BootSpec::new(["x"]))
             .await
             .unwrap();
-        assert!(script(&node).ends_with("done  [x done"));
+        assert_ends_with(&node, "done  [x done");
     });
 }
 

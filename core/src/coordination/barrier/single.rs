@@ -293,63 +293,40 @@ impl Waiter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::{Entry, Value};
+    use crate::coordination::tests::samples::{deleted, put, reading, stored};
 
-    fn entry(key: &str, since: u64) -> Entry {
-        Entry {
-            key: key.into(),
-            value: Value::from(""),
-            create_revision: Revision(since),
-            mod_revision: Revision(since),
-            version: 1,
-            lease: None,
-        }
-    }
-
-    fn reading(entries: &[(&str, u64)]) -> Reading {
-        let entries: Vec<_> = entries.iter().map(|(key, at)| entry(key, *at)).collect();
-        Reading {
-            revision: Revision(100),
-            count: entries.len(),
-            entries,
-            more: false,
-        }
-    }
-
-    fn deleted(key: &str) -> Change {
-        let (key, previous) = (key.into(), None);
-        Change::Deleted { key, previous }
+    fn holder(key: &str, since: u64) -> Reading {
+        reading(100, vec![stored(key, "", since)])
     }
 
     #[test]
     fn a_barrier_that_nobody_holds_is_passed_at_once() {
         let mut waiter = Waiter::default();
-        assert!(waiter.may_pass(&reading(&[])));
+        assert!(waiter.may_pass(&reading(100, Vec::new())));
         assert_eq!(waiter.generation(), Revision::NONE);
     }
 
     #[test]
     fn g07_what_is_not_the_end_of_the_generation_lets_nobody_pass() {
         let mut waiter = Waiter::default();
-        assert!(!waiter.may_pass(&reading(&[("a", 5)])));
+        assert!(!waiter.may_pass(&holder("a", 5)));
         assert!(!waiter.may_end(&deleted("b")));
-        let (entry, previous) = (entry("a", 5), None);
-        assert!(!waiter.may_end(&Change::Put { entry, previous }));
-        assert!(!waiter.may_pass(&reading(&[("a", 5)])));
+        assert!(!waiter.may_end(&put(stored("a", "", 5))));
+        assert!(!waiter.may_pass(&holder("a", 5)));
         assert!(waiter.may_end(&deleted("a")));
-        assert!(waiter.may_pass(&reading(&[])));
+        assert!(waiter.may_pass(&reading(100, Vec::new())));
         assert_eq!(waiter.generation(), Revision(5));
     }
 
     #[test]
     fn whoever_holds_it_again_does_not_catch_those_who_waited_before() {
         let mut waiter = Waiter::default();
-        assert!(!waiter.may_pass(&reading(&[("a", 5)])));
-        assert!(waiter.may_pass(&reading(&[("b", 8)])));
+        assert!(!waiter.may_pass(&holder("a", 5)));
+        assert!(waiter.may_pass(&holder("b", 8)));
         assert_eq!(waiter.generation(), Revision(5));
         // The same key, recreated by an external writer.
         let mut waiter = Waiter::default();
-        assert!(!waiter.may_pass(&reading(&[("a", 5)])));
-        assert!(waiter.may_pass(&reading(&[("a", 8)])));
+        assert!(!waiter.may_pass(&holder("a", 5)));
+        assert!(waiter.may_pass(&holder("a", 8)));
     }
 }

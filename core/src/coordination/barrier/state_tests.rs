@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::coordination::keyspace::Keyspace;
-use crate::store::{Change, Entry, LeaseId, Value};
+use crate::coordination::tests::samples::{deleted, put, reading, stored};
+use crate::store::{Entry, LeaseId, Value};
 
 /// The current generation in these tests.
 const NOW: Revision = Revision(10);
@@ -22,17 +23,6 @@ fn place(generation: Revision, session: u64) -> Key {
     keys().place(generation, who(session))
 }
 
-fn stored(key: Key, value: Value, created: u64) -> Entry {
-    Entry {
-        key,
-        value,
-        create_revision: Revision(created),
-        mod_revision: Revision(created),
-        version: 1,
-        lease: None,
-    }
-}
-
 fn goes_on(expected: u64, phase: Phase) -> Entry {
     let generation = Generation { expected, phase };
     stored(keys().generation(), generation.encode(), NOW.0)
@@ -44,17 +34,8 @@ fn has_place(generation: Revision, session: u64, leaving: bool) -> Entry {
     stored(key, BarrierKeys::place_value(leaving), created)
 }
 
-fn reading(entries: Vec<Entry>) -> Reading {
-    Reading {
-        revision: Revision(100),
-        count: entries.len(),
-        entries,
-        more: false,
-    }
-}
-
 fn state(entries: Vec<Entry>) -> BarrierState {
-    BarrierState::of(&keys(), &reading(entries)).unwrap()
+    BarrierState::of(&keys(), &reading(100, entries)).unwrap()
 }
 
 fn gathering(expected: u64, sessions: &[u64]) -> BarrierState {
@@ -189,14 +170,6 @@ fn g12_only_those_who_have_a_place_are_counted() {
 
 #[test]
 fn g07_that_somebody_came_or_went_ends_no_wait() {
-    let put = |entry| Change::Put {
-        entry,
-        previous: None,
-    };
-    let deleted = |key| Change::Deleted {
-        key,
-        previous: None,
-    };
     let (keys, inside) = (keys(), place(NOW, 2));
     let ends = |change| keys.may_end_gathering(&change);
     assert!(!ends(put(goes_on(3, Phase::Gathering))));
@@ -215,8 +188,8 @@ fn g07_that_somebody_came_or_went_ends_no_wait() {
 #[test]
 fn what_nobody_has_written_or_not_all_was_read_of_is_no_state() {
     let broken = stored(keys().generation(), Value::from("?"), 1);
-    assert_eq!(BarrierState::of(&keys(), &reading(vec![broken])), None);
-    let mut cut = reading(vec![goes_on(1, Phase::Inside)]);
+    assert_eq!(BarrierState::of(&keys(), &reading(100, vec![broken])), None);
+    let mut cut = reading(100, vec![goes_on(1, Phase::Inside)]);
     cut.more = true;
     assert_eq!(BarrierState::of(&keys(), &cut), None);
 }

@@ -88,26 +88,21 @@ impl Change {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::coordination::tests::samples::stored;
     use crate::store::Value;
 
     fn found(value: impl Into<Value>) -> Found {
-        let entry = Entry {
-            key: "key".into(),
-            value: value.into(),
-            create_revision: Revision(2),
-            mod_revision: Revision(3),
-            version: 2,
-            lease: None,
-        };
-        Found {
-            revision: Revision(4),
-            entry: Some(entry),
-        }
+        let entry = Some(stored("key", value, 2));
+        Found { entry, ..MISSING }
     }
 
     fn number(value: i64) -> Found {
         let operation = 7;
         found(Record { value, operation }.encode())
+    }
+
+    const fn set_to_four_if(expected: i64) -> Change {
+        Change::Set { expected, value: 4 }
     }
 
     const MISSING: Found = Found {
@@ -123,19 +118,13 @@ mod tests {
     fn a_counter_that_is_missing_is_zero() {
         assert_eq!(apply(Change::Add(-2), &MISSING), Ok((None, -2)));
         assert_eq!(apply(Change::Store(4), &MISSING), Ok((None, 4)));
-        let set = Change::Set {
-            expected: 0,
-            value: 4,
-        };
+        let set = set_to_four_if(0);
         assert_eq!(apply(set, &MISSING), Ok((None, 4)));
     }
 
     #[test]
     fn g16_a_value_is_set_only_if_it_is_the_expected_one() {
-        let set = Change::Set {
-            expected: 3,
-            value: 4,
-        };
+        let set = set_to_four_if(3);
         assert_eq!(apply(set, &number(3)), Ok((Some(3), 4)));
         for (found, state) in [(5, number(5)), (0, MISSING)] {
             let (counter, expected) = ("hits".into(), 3);
@@ -164,10 +153,7 @@ mod tests {
     fn g17_only_a_replacement_touches_what_is_no_number() {
         let (counter, content) = ("hits".into(), "five".into());
         let error = CounterError::Corrupt { counter, content };
-        let set = Change::Set {
-            expected: 0,
-            value: 4,
-        };
+        let set = set_to_four_if(0);
         for change in [Change::Add(1), set] {
             assert_eq!(apply(change, &found("five")), Err(error.clone()));
         }

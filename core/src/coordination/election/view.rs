@@ -86,42 +86,21 @@ mod tests {
     use super::*;
     use crate::coordination::PermitRequest;
     use crate::coordination::queue::encode;
-    use crate::store::{Entry, LeaseId};
+    use crate::coordination::tests::samples::{deleted, put, reading, stored};
+    use crate::store::Entry;
 
     fn entry(key: &str, created: u64, changed: u64) -> Entry {
+        let value = encode(PermitRequest::ALL_OF_ONE, key.as_bytes());
         Entry {
-            key: key.into(),
-            value: encode(PermitRequest::ALL_OF_ONE, key.as_bytes()),
-            create_revision: Revision(created),
             mod_revision: Revision(changed),
-            version: 1,
-            lease: Some(LeaseId(1)),
+            ..stored(key, value, created)
         }
     }
 
-    fn reading(revision: u64, entries: Vec<Entry>) -> Reading {
-        Reading {
-            revision: Revision(revision),
-            count: entries.len(),
-            entries,
-            more: false,
-        }
-    }
-
-    fn put(revision: u64, entry: Entry) -> Changes {
-        let previous = None;
-        Changes {
-            revision: Revision(revision),
-            changes: vec![Change::Put { entry, previous }],
-        }
-    }
-
-    fn gone(revision: u64, key: &str) -> Changes {
-        let (key, previous) = (key.into(), None);
-        Changes {
-            revision: Revision(revision),
-            changes: vec![Change::Deleted { key, previous }],
-        }
+    /// Applies one change, and returns the term that the view reports.
+    fn apply(view: &mut View, revision: u64, change: Change) -> Option<Option<u64>> {
+        let (revision, changes) = (Revision(revision), vec![change]);
+        term(view.change(&Changes { revision, changes }))
     }
 
     fn term(change: Option<LeaderChange>) -> Option<Option<u64>> {
@@ -134,16 +113,13 @@ mod tests {
         let first = reading(9, vec![entry("b", 8, 8), entry("a", 5, 5)]);
         assert_eq!(term(view.read(&first)), Some(Some(5)));
         // A new candidate is not a leader change; a new leader value is.
-        assert_eq!(term(view.change(&put(10, entry("c", 10, 10)))), None);
+        assert_eq!(apply(&mut view, 10, put(entry("c", 10, 10))), None);
+        assert_eq!(apply(&mut view, 11, put(entry("a", 5, 11))), Some(Some(5)));
+        assert_eq!(apply(&mut view, 12, deleted("a")), Some(Some(8)));
+        assert_eq!(apply(&mut view, 13, deleted("c")), None);
+        assert_eq!(apply(&mut view, 14, deleted("b")), Some(None));
         assert_eq!(
-            term(view.change(&put(11, entry("a", 5, 11)))),
-            Some(Some(5))
-        );
-        assert_eq!(term(view.change(&gone(12, "a"))), Some(Some(8)));
-        assert_eq!(term(view.change(&gone(13, "c"))), None);
-        assert_eq!(term(view.change(&gone(14, "b"))), Some(None));
-        assert_eq!(
-            term(view.change(&put(15, entry("a", 15, 15)))),
+            apply(&mut view, 15, put(entry("a", 15, 15))),
             Some(Some(15))
         );
     }
@@ -151,13 +127,11 @@ mod tests {
     #[test]
     fn f07_nothing_older_is_shown_after_something_newer() {
         let mut view = View::default();
-        assert_eq!(
-            term(view.read(&reading(9, vec![entry("a", 5, 5)]))),
-            Some(Some(5))
-        );
-        assert_eq!(term(view.change(&gone(9, "a"))), None);
+        let current = reading(9, vec![entry("a", 5, 5)]);
+        assert_eq!(term(view.read(&current)), Some(Some(5)));
+        assert_eq!(apply(&mut view, 9, deleted("a")), None);
         assert_eq!(term(view.read(&reading(8, Vec::new()))), None);
-        assert_eq!(term(view.read(&reading(9, vec![entry("a", 5, 5)]))), None);
+        assert_eq!(term(view.read(&current)), None);
         assert_eq!(view.revision(), Revision(9));
     }
 

@@ -4,6 +4,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::coordination::LockKind;
+use crate::coordination::tests::samples::{reading, stored};
 use crate::store::Revision;
 
 fn key(number: usize) -> Key {
@@ -11,14 +12,10 @@ fn key(number: usize) -> Key {
 }
 
 fn entry(number: usize, kind: LockKind) -> Entry {
-    let revision = Revision(10 + number as u64);
+    let value = encode(kind.share(), b"payload");
     Entry {
-        key: key(number),
-        value: encode(kind.share(), b"payload"),
-        create_revision: revision,
-        mod_revision: revision,
-        version: 1,
         lease: Some(LeaseId(number as u64 + 1)),
+        ..stored(key(number), value, 10 + number as u64)
     }
 }
 
@@ -27,12 +24,7 @@ fn queue(kinds: &[LockKind]) -> Queue {
     let mut entries: Vec<_> = entries.map(|(number, kind)| entry(number, *kind)).collect();
     // A read does not return entries in queue order.
     entries.reverse();
-    Queue::of(&Reading {
-        revision: Revision(99),
-        count: entries.len(),
-        entries,
-        more: false,
-    })
+    Queue::of(&reading(99, entries))
 }
 
 fn positions(kinds: &[LockKind]) -> Vec<Position> {

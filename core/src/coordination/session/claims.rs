@@ -71,36 +71,29 @@ impl Drop for Claim {
 mod tests {
     use super::*;
 
-    fn names(names: &[&str]) -> Vec<Label> {
-        names.iter().map(|name| (*name).into()).collect()
+    fn mutexes(claims: &Arc<Claims>, names: &[&str]) -> Result<Claim, Claimed> {
+        let names: Vec<_> = names.iter().map(|name| Label::from(*name)).collect();
+        claims.claim("mutex", &names, LockKind::Mutex)
     }
 
     #[test]
     fn e03_a_session_never_waits_for_itself() {
         let claims = Arc::new(Claims::default());
-        let own = claims.claim("mutex", &names(&["a"]), LockKind::Mutex);
-        let again = claims.claim("mutex", &names(&["a"]), LockKind::Mutex);
+        let own = mutexes(&claims, &["a"]);
+        let again = mutexes(&claims, &["a"]);
         let (name, kind) = ("a".into(), LockKind::Mutex);
         assert_eq!(again.err(), Some(Claimed { name, kind }));
-        assert!(claims.claim("rw", &names(&["a"]), LockKind::Read).is_ok());
+        assert!(claims.claim("rw", &["a".into()], LockKind::Read).is_ok());
         drop(own);
-        assert!(
-            claims
-                .claim("mutex", &names(&["a"]), LockKind::Mutex)
-                .is_ok()
-        );
+        assert!(mutexes(&claims, &["a"]).is_ok());
     }
 
     #[test]
     fn of_several_names_all_are_claimed_or_none() {
         let claims = Arc::new(Claims::default());
-        let own = claims.claim("mutex", &names(&["b"]), LockKind::Mutex);
-        assert!(
-            claims
-                .claim("mutex", &names(&["a", "b"]), LockKind::Mutex)
-                .is_err()
-        );
-        let other = claims.claim("mutex", &names(&["a", "c"]), LockKind::Mutex);
+        let own = mutexes(&claims, &["b"]);
+        assert!(mutexes(&claims, &["a", "b"]).is_err());
+        let other = mutexes(&claims, &["a", "c"]);
         assert!(own.is_ok() && other.is_ok());
     }
 }

@@ -6,21 +6,8 @@ use std::time::Duration;
 
 use super::fixture::{Fixture, LONG, TTL, for_all_seeds, for_all_seeds_remote};
 use crate::coordination::{Barrier, BarrierError, SessionEnd};
-use crate::event::{BarrierEvent, CoordinationEvent};
+use crate::event::BarrierEvent;
 use crate::runtime::{Clock as _, timeout};
-
-fn events(fixture: &Fixture) -> Vec<BarrierEvent> {
-    let events = fixture.events().into_iter();
-    let events = events.filter_map(|event| match event {
-        CoordinationEvent::Barrier(event) => Some(event),
-        CoordinationEvent::Session(_)
-        | CoordinationEvent::Lock(_)
-        | CoordinationEvent::Election(_)
-        | CoordinationEvent::Counter(_)
-        | CoordinationEvent::Consensus(_) => None,
-    });
-    events.collect()
-}
 
 /// Spawns a waiter that increments `passed` once it passes the barrier.
 async fn spawn_waiter(fixture: &Fixture, name: &'static str, passed: &Arc<AtomicUsize>) {
@@ -51,22 +38,17 @@ fn passed_events_follow_the_lifted_event() {
         fixture.settle().await;
         assert_eq!(passed.load(Ordering::SeqCst), 3);
         again.release().await.unwrap();
-        assert_eq!(fixture.keys().await, Vec::<String>::new());
-        let events = events(&fixture);
+        fixture.assert_no_keys().await;
+        let events = events!(fixture, Barrier);
         let generation = held.generation();
         let lifted = events.iter().position(|event| {
             matches!(event, BarrierEvent::Lifted { generation: ended, .. } if *ended == generation)
         });
-        let lifted = lifted.expect("nobody lifted it");
+        let lifted = lifted.expect("the barrier was released");
         let passed = |event: &BarrierEvent| matches!(event, BarrierEvent::Passed { barrier, .. } if *barrier == *"x");
-        assert!(!events[..lifted].iter().any(passed));
-        assert_eq!(
-            events[lifted..]
-                .iter()
-                .filter(|event| passed(event))
-                .count(),
-            3
-        );
+        let passes = |events: &[BarrierEvent]| events.iter().filter(|it| passed(it)).count();
+        let (before, after) = events.split_at(lifted);
+        assert_eq!((passes(before), passes(after)), (0, 3));
         fixture.finish().await;
     });
 }
@@ -77,22 +59,14 @@ fn wait_fails_on_timeout_or_session_end() {
         let (a, b) = (fixture.session().await, fixture.session().await);
         let held = Barrier::new(&a, "x").hold().await.unwrap();
         let within = Duration::from_secs(2);
-        let barrier = || "x".into();
         let waited = Barrier::new(&b, "x").wait(within).await;
-        let timed_out = BarrierError::TimedOut {
-            barrier: barrier(),
-            within,
-        };
-        assert_eq!(waited, Err(timed_out));
+        let barrier = "x".into();
+        assert_eq!(waited, Err(BarrierError::TimedOut { barrier, within }));
         let closing = b.clone();
         fixture.spawn(async move { closing.close().await.unwrap() });
         let waited = Barrier::new(&b, "x").wait(LONG).await;
-        let end = SessionEnd::Closed;
-        let ended = BarrierError::SessionEnded {
-            barrier: barrier(),
-            end,
-        };
-        assert_eq!(waited, Err(ended));
+        let (barrier, end) = ("x".into(), SessionEnd::Closed);
+        assert_eq!(waited, Err(BarrierError::SessionEnded { barrier, end }));
         held.release().await.unwrap();
         fixture.finish().await;
     });
@@ -124,12 +98,12 @@ fn holds_are_exclusive_and_cancellable_over_a_lossy_network() {
                 });
             }
             fixture.sleep(settled * 4).await;
-            let held = events(&fixture);
+            let held = events!(fixture, Barrier);
             let held = held
                 .iter()
                 .filter(|event| matches!(event, BarrierEvent::Held { .. }));
             assert!(held.count() > 3);
-            assert_eq!(fixture.keys().await, Vec::<String>::new());
+            fixture.assert_no_keys().await;
             fixture.finish().await;
         });
     }

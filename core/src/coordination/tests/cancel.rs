@@ -2,6 +2,7 @@
 
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use super::fixture::{LONG, for_all_seeds};
 use crate::coordination::{MultiLock, Mutex};
@@ -32,11 +33,8 @@ pub(super) async fn poll_and_drop<F: Future>(work: F, polls: usize) -> bool {
 #[test]
 fn request_dropped_at_any_poll_leaves_no_key() {
     for_all_seeds(async |fixture| {
-        let (a, b, c) = (
-            fixture.session().await,
-            fixture.session().await,
-            fixture.session().await,
-        );
+        let (a, b) = (fixture.session().await, fixture.session().await);
+        let c = fixture.session().await;
         for polls in 0..6 {
             for held in [false, true] {
                 let before = Mutex::new(&a, "x").lock(LONG).await.unwrap();
@@ -50,16 +48,13 @@ fn request_dropped_at_any_poll_leaves_no_key() {
                 drop(before);
                 // No queue entry remains to block other sessions.
                 let next = Mutex::new(&c, "x");
-                let limit = std::time::Duration::from_millis(50);
+                let limit = Duration::from_millis(50);
                 let next = timeout(fixture.node.runtime(), limit, next.lock(LONG)).await;
-                let next = next.expect("somebody is in the way").unwrap();
+                let next = next.expect("the lock is free").unwrap();
                 next.release().await.unwrap();
                 fixture.settle().await;
-                assert_eq!(
-                    fixture.keys().await,
-                    Vec::<String>::new(),
-                    "after {polls} polls"
-                );
+                let keys = fixture.keys().await;
+                assert!(keys.is_empty(), "after {polls} polls: {keys:?}");
             }
         }
         fixture.finish().await;
@@ -87,12 +82,9 @@ fn session_start_dropped_at_any_poll_leaves_no_lease() {
     for_all_seeds(async |fixture| {
         for polls in 0..8 {
             poll_and_drop(fixture.session(), polls).await;
-            fixture.sleep(std::time::Duration::from_millis(10)).await;
-            assert_eq!(
-                fixture.store.leases().await.unwrap(),
-                [],
-                "after {polls} polls"
-            );
+            fixture.sleep(Duration::from_millis(10)).await;
+            let leases = fixture.store.leases().await.unwrap();
+            assert_eq!(leases, [], "after {polls} polls");
         }
         fixture.finish().await;
     });

@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::faulty_store::{Fault, FaultyStore};
-use super::fixture::{Fixture, LONG, for_all_seeds};
+use super::fixture::{Fixture, LONG, SECOND, for_all_seeds};
 use crate::coordination::{Consensus, ConsensusError, Decision};
-use crate::event::{ConsensusEvent, CoordinationEvent};
+use crate::event::ConsensusEvent;
 use crate::runtime::{Clock as _, timeout};
 use crate::store::{Invalid, TransactError, Value};
 use crate::testing::TestRuntime;
@@ -23,26 +23,12 @@ fn over(faulty: &Arc<FaultyStore>) -> Consensus<TestRuntime> {
     Consensus::new(&faulty.coordinator(), "plan")
 }
 
-fn events(fixture: &Fixture) -> Vec<ConsensusEvent> {
-    let events = fixture.events().into_iter();
-    events
-        .filter_map(|event| match event {
-            CoordinationEvent::Consensus(event) => Some(event),
-            CoordinationEvent::Session(_)
-            | CoordinationEvent::Lock(_)
-            | CoordinationEvent::Election(_)
-            | CoordinationEvent::Barrier(_)
-            | CoordinationEvent::Counter(_) => None,
-        })
-        .collect()
-}
-
 /// Checks agreement, validity and integrity in the events and in the store. Returns the
 /// decision.
 async fn check(fixture: &Fixture) -> Decision {
     let decision = instance(fixture).learn(LONG).await.unwrap().unwrap();
     let mut proposed = BTreeSet::new();
-    for event in events(fixture) {
+    for event in events!(fixture, Consensus) {
         match event {
             ConsensusEvent::Proposed { value, .. } => {
                 proposed.insert(value);
@@ -114,9 +100,7 @@ fn late_proposal_does_not_change_the_decision() {
         let faulty = FaultyStore::scripted(&fixture, &[Fault::Late]);
         let slow = over(&faulty);
         let rival = instance(&fixture);
-        let clock = fixture.node.runtime().clone();
-        fixture.spawn(async move {
-            clock.sleep(Duration::from_secs(1)).await;
+        fixture.spawn_after(SECOND, async move {
             rival.propose("b", LONG).await.unwrap();
         });
         let decision = slow.propose("a", WITHIN).await.unwrap();
@@ -136,12 +120,8 @@ fn second_proposal_after_an_indeterminate_one_decides_one_value() {
             let limit = Duration::from_millis(100);
             let first = timeout(fixture.node.runtime(), limit, slow.propose("a", WITHIN));
             assert!(first.await.is_err());
-            let stopped = events(&fixture).pop();
-            let stopped = matches!(
-                stopped,
-                Some(ConsensusEvent::TimedOut { pending: true, .. })
-            );
-            assert!(stopped, "{:?}", events(&fixture));
+            let last = events!(fixture, Consensus).pop();
+            assert_matches!(last, Some(ConsensusEvent::TimedOut { pending: true, .. }));
             let second = slow.propose("b", WITHIN).await.unwrap();
             faulty.flush().await;
             assert_eq!(check(&fixture).await, second);
@@ -158,17 +138,17 @@ fn isolated_node_times_out_until_it_has_the_decision() {
         faulty.isolate();
         let started_at = fixture.node.runtime().now();
         let result = alone.propose("a", WITHIN).await;
-        let Err(ConsensusError::TimedOut {
-            waited, pending, ..
-        }) = result
-        else {
-            panic!("{result:?}");
-        };
-        assert_eq!((waited, pending), (WITHIN, true));
+        assert_matches!(
+            result,
+            Err(ConsensusError::TimedOut {
+                waited: WITHIN,
+                pending: true,
+                ..
+            })
+        );
         assert_eq!(fixture.node.runtime().now().since(started_at), WITHIN);
         let unread = alone.learn(WITHIN).await;
-        let unread = matches!(unread, Err(ConsensusError::Unreadable { .. }));
-        assert!(unread);
+        assert_matches!(unread, Err(ConsensusError::Unreadable { .. }));
         let decision = instance(&fixture).propose("b", LONG).await.unwrap();
         assert_eq!(alone.propose("a", WITHIN).await, Ok(decision));
         fixture.finish().await;
@@ -180,23 +160,16 @@ fn rejected_proposal_is_not_reported_as_pending() {
     for_all_seeds(async |fixture| {
         let faulty = FaultyStore::always(&fixture, Fault::Rejected);
         let result = over(&faulty).propose("a", WITHIN).await;
-        let Err(ConsensusError::TimedOut { pending, .. }) = result else {
-            panic!("{result:?}");
-        };
-        assert!(!pending);
+        assert_matches!(result, Err(ConsensusError::TimedOut { pending: false, .. }));
         let len_max = fixture.store.limits().value_len_max;
         let long = vec![0; len_max + 1];
         let result = instance(&fixture).propose(long, WITHIN).await;
-        let Err(ConsensusError::Aborted {
-            source: TransactError::Invalid(Invalid::ValueTooLong { .. }),
-            ..
-        }) = result
-        else {
+        let Err(ConsensusError::Aborted { source, .. }) = result else {
             panic!("{result:?}");
         };
-        let last = events(&fixture).pop();
-        let aborted = matches!(last, Some(ConsensusEvent::Aborted { .. }));
-        assert!(aborted, "{last:?}");
+        assert_matches!(source, TransactError::Invalid(Invalid::ValueTooLong { .. }));
+        let last = events!(fixture, Consensus).pop();
+        assert_matches!(last, Some(ConsensusEvent::Aborted { .. }));
         assert_eq!(instance(&fixture).learn(LONG).await, Ok(None));
         fixture.finish().await;
     });

@@ -124,7 +124,7 @@ async fn contend(fixture: Fixture, faults: &FaultyStore, ttl: Duration) -> Holde
     assert_eq!(ledger.held(), 0);
     let left = fixture.keys().await.into_iter();
     let left: Vec<_> = left.filter(|key| !key.contains("-capacity/")).collect();
-    assert_eq!(left, Vec::<String>::new(), "places that nobody has");
+    assert_eq!(left, Vec::<String>::new(), "orphaned queue entries");
     for contender in contenders {
         fixture.node.exited(contender).await;
     }

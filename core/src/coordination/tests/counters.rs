@@ -4,9 +4,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::faulty_store::{Fault, FaultyStore};
-use super::fixture::{Fixture, LONG, for_all_seeds};
+use super::fixture::{Fixture, LONG, SECOND, for_all_seeds};
 use crate::coordination::{Counter, CounterError};
-use crate::event::{CoordinationEvent, CounterEvent, Event, FailureEvent};
+use crate::event::{CounterEvent, Event, FailureEvent};
 use crate::failure::Severity;
 use crate::runtime::{Clock as _, timeout};
 use crate::testing::TestRuntime;
@@ -15,24 +15,10 @@ fn counter(fixture: &Fixture) -> Counter<TestRuntime> {
     Counter::new(&fixture.coordinator, "hits")
 }
 
-fn events(fixture: &Fixture) -> Vec<CounterEvent> {
-    let events = fixture.events().into_iter();
-    events
-        .filter_map(|event| match event {
-            CoordinationEvent::Counter(event) => Some(event),
-            CoordinationEvent::Session(_)
-            | CoordinationEvent::Lock(_)
-            | CoordinationEvent::Election(_)
-            | CoordinationEvent::Barrier(_)
-            | CoordinationEvent::Consensus(_) => None,
-        })
-        .collect()
-}
-
 /// Returns the sums of the confirmed and of the indeterminate additions.
 fn added(fixture: &Fixture) -> (i64, i64) {
     let mut sums = (0, 0);
-    for event in events(fixture) {
+    for event in events!(fixture, Counter) {
         match event {
             CounterEvent::Added { by, .. } => sums.0 += by,
             CounterEvent::Unknown { by, .. } => sums.1 += by,
@@ -109,9 +95,7 @@ fn addition_with_a_lost_response_is_applied_once() {
             let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
             let (slow, rival) = (over(&faulty), counter(&fixture));
             rival.add(10, LONG).await.unwrap();
-            let clock = fixture.node.runtime().clone();
-            fixture.spawn(async move {
-                clock.sleep(Duration::from_secs(1)).await;
+            fixture.spawn_after(SECOND, async move {
                 for _ in 0..rivals {
                     rival.add(100, LONG).await.unwrap();
                 }
@@ -131,9 +115,7 @@ fn lost_addition_is_retried_after_a_concurrent_one() {
     for_all_seeds(async |fixture| {
         let faulty = FaultyStore::scripted(&fixture, &[Fault::Late]);
         let (slow, rival) = (over(&faulty), counter(&fixture));
-        let clock = fixture.node.runtime().clone();
-        fixture.spawn(async move {
-            clock.sleep(Duration::from_secs(1)).await;
+        fixture.spawn_after(SECOND, async move {
             rival.add(100, LONG).await.unwrap();
         });
         assert_eq!(slow.add(1, WITHIN).await, Ok(101));
@@ -161,12 +143,14 @@ fn lost_requests_return_unknown_at_the_timeout() {
         let slow = over(&faulty);
         let started_at = fixture.node.runtime().now();
         let result = slow.add(7, WITHIN).await;
-        let unknown = matches!(result, Err(CounterError::Unknown { .. }));
-        assert!(unknown, "{result:?}");
+        assert_matches!(result, Err(CounterError::Unknown { .. }));
         assert_eq!(fixture.node.runtime().now().since(started_at), WITHIN);
         let counter = "hits".into();
         let by = 7;
-        assert_eq!(events(&fixture), [CounterEvent::Unknown { counter, by }]);
+        assert_eq!(
+            events!(fixture, Counter),
+            [CounterEvent::Unknown { counter, by }]
+        );
         fixture.finish().await;
     });
 }
@@ -176,16 +160,14 @@ fn compacted_history_makes_the_outcome_unknown() {
     for_all_seeds(async |fixture| {
         let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
         let (slow, rival) = (over(&faulty), counter(&fixture));
-        let (store, clock) = (fixture.store.clone(), fixture.node.runtime().clone());
-        fixture.spawn(async move {
-            clock.sleep(Duration::from_secs(1)).await;
+        let store = fixture.store.clone();
+        fixture.spawn_after(SECOND, async move {
             rival.add(100, LONG).await.unwrap();
             let last = store.put("another", "").await.unwrap();
             store.compact(last).await.unwrap();
         });
         let result = slow.add(1, WITHIN).await;
-        let unknown = matches!(result, Err(CounterError::Unknown { .. }));
-        assert!(unknown, "{result:?}");
+        assert_matches!(result, Err(CounterError::Unknown { .. }));
         assert_eq!(added(&fixture), (100, 1));
         assert_eq!(counter(&fixture).load(LONG).await, Ok(101));
         fixture.finish().await;
@@ -212,18 +194,15 @@ fn rejected_addition_has_no_effect_and_is_reported() {
         let faulty = FaultyStore::always(&fixture, Fault::Rejected);
         let started_at = fixture.node.runtime().now();
         let result = over(&faulty).add(1, WITHIN).await;
-        let rejected = matches!(result, Err(CounterError::Refused { .. }));
-        assert!(rejected, "{result:?}");
+        assert_matches!(result, Err(CounterError::Refused { .. }));
         faulty.isolate();
         let result = over(&faulty).load(WITHIN).await;
-        let unreadable = matches!(result, Err(CounterError::Unreadable { .. }));
-        assert!(unreadable, "{result:?}");
+        assert_matches!(result, Err(CounterError::Unreadable { .. }));
         assert_eq!(fixture.node.runtime().now().since(started_at), WITHIN * 2);
-        let events = events(&fixture);
-        let rejected = |event: &CounterEvent| matches!(event, CounterEvent::Refused { .. });
-        assert!(
-            events.len() == 2 && events.iter().all(rejected),
-            "{events:?}"
+        let events = events!(fixture, Counter);
+        assert_matches!(
+            events[..],
+            [CounterEvent::Refused { .. }, CounterEvent::Refused { .. }]
         );
         assert_eq!(warnings(&fixture), 2);
         assert_eq!(counter(&fixture).load(LONG).await, Ok(0));

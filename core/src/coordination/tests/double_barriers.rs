@@ -1,36 +1,16 @@
 //! Tests of double barriers: capacity, resets, timeouts and cancellation.
 
-use super::cancel::poll_and_drop;
-use super::fixture::{Fixture, LONG, TTL, for_all_seeds};
-use super::participants::{
-    JoinHandle, Known, SETTLE, all_inside, check_events, participant_keys, participate,
-    spawn_enter, spawn_enter_with, spawn_leave,
-};
-use crate::coordination::{BarrierError, DoubleBarrier};
-use crate::runtime::Clock as _;
-use crate::store::{Operation, Transaction};
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-#[test]
-fn concurrent_arrivals_admit_only_the_expected_count() {
-    for_all_seeds(async |fixture| {
-        let mut all = Vec::new();
-        for _ in 0..5 {
-            all.push(spawn_enter(&fixture, 2).await);
-        }
-        fixture.settle().await;
-        let outcomes: Vec<_> = all.iter().map(|one| one.take().unwrap()).collect();
-        let rejected = outcomes.iter().filter(|one| one.is_err()).count();
-        assert_eq!(
-            (outcomes.len(), rejected, participant_keys(&fixture).await),
-            (5, 3, 2)
-        );
-        drop(outcomes);
-        fixture.finish().await;
-    });
-}
+use super::cancel::poll_and_drop;
+use super::fixture::{Fixture, LONG, TTL, for_all_seeds, for_all_seeds_remote};
+use super::participants::{
+    JoinHandle, SETTLE, all_inside, participant_keys, run_participants, spawn_enter,
+    spawn_enter_with, spawn_entrants, spawn_leave,
+};
+use crate::coordination::{BarrierError, DoubleBarrier, DoubleBarrierGuard};
+use crate::runtime::{Clock as _, timeout};
+use crate::store::{Operation, Transaction};
 
 #[test]
 fn maximum_number_of_participants_enter_together() {
@@ -61,15 +41,10 @@ fn unrelated_writes_do_not_release_waiters() {
             .filter(|key| key.ends_with("/generation"))
             .collect::<String>();
         for _ in 0..3 {
-            let same = fixture
-                .store
-                .get(generation.as_str())
-                .await
-                .unwrap()
-                .unwrap();
+            let same = fixture.store.get(generation.as_str()).await.unwrap();
             let beside = format!("{generation}-other");
             let put = [
-                Operation::put(generation.as_str(), same.value),
+                Operation::put(generation.as_str(), same.unwrap().value),
                 Operation::put(beside, "1"),
             ];
             fixture.store.transact(Transaction::of(put)).await.unwrap();
@@ -79,14 +54,16 @@ fn unrelated_writes_do_not_release_waiters() {
             assert!(passing.is_err());
         }
         assert!(!waiting.is_done());
-        let rest = [
-            spawn_enter(&fixture, 3).await,
-            spawn_enter(&fixture, 3).await,
-        ];
+        let rest = spawn_entrants(&fixture, 2, 3).await;
         fixture.settle().await;
         assert!(waiting.is_done() && rest.iter().all(JoinHandle::is_done));
         fixture.finish().await;
     });
+}
+
+fn was_reset<T: Send + 'static>(call: &JoinHandle<Result<T, BarrierError>>) -> bool {
+    let barrier = "x".into();
+    call.take().unwrap().err() == Some(BarrierError::Reset { barrier })
 }
 
 #[test]
@@ -94,48 +71,29 @@ fn reset_fails_entering_and_leaving_participants() {
     for_all_seeds(async |fixture| {
         let operator = DoubleBarrier::new(&fixture.session().await, "x", 3);
         assert_eq!(operator.reset().await, Ok(None));
-        let reset = || {
-            Some(BarrierError::Reset {
-                barrier: "x".into(),
-            })
-        };
-        let waiting = [
-            spawn_enter(&fixture, 3).await,
-            spawn_enter(&fixture, 3).await,
-        ];
+        let waiting = spawn_entrants(&fixture, 2, 3).await;
         fixture.settle().await;
         let first = operator.reset().await.unwrap();
         assert!(first.is_some());
         let third = spawn_enter(&fixture, 3).await;
         fixture.settle().await;
-        assert!(
-            waiting
-                .iter()
-                .all(|one| one.take().unwrap().err() == reset())
-        );
+        assert!(waiting.iter().all(was_reset));
         assert!(!third.is_done());
         assert_eq!(participant_keys(&fixture).await, 1);
         assert!(operator.reset().await.unwrap() > first);
         fixture.settle().await;
-        assert_eq!(third.take().unwrap().err(), reset());
+        assert!(was_reset(&third));
         // The participants inside wait for each other until they time out.
         let mut all = all_inside(&fixture, 3, SETTLE).await;
         let stays = all.pop().unwrap();
-        let waiting: Vec<_> = all
-            .into_iter()
-            .map(|one| spawn_leave(&fixture, one))
-            .collect();
+        let waiting = spawn_leave(&fixture, all);
         fixture.settle().await;
         assert_eq!(operator.reset().await, Ok(Some(stays.generation())));
         fixture.settle().await;
-        assert!(
-            waiting
-                .iter()
-                .all(|one| one.take().unwrap().err() == reset())
-        );
+        assert!(waiting.iter().all(was_reset));
         drop(stays);
         fixture.settle().await;
-        assert_eq!(fixture.keys().await, Vec::<String>::new());
+        fixture.assert_no_keys().await;
         fixture.finish().await;
     });
 }
@@ -155,7 +113,7 @@ fn timed_out_participant_is_removed_before_enter_returns() {
         };
         let barrier = DoubleBarrier::new(&late, "x", 3);
         assert_eq!(barrier.enter(within).await.err(), incomplete(0));
-        assert_eq!(fixture.keys().await, Vec::<String>::new());
+        fixture.assert_no_keys().await;
         let waiting = spawn_enter(&fixture, 3).await;
         assert_eq!(barrier.enter(within).await.err(), incomplete(1));
         // Check immediately, before any background task can run.
@@ -224,30 +182,117 @@ fn participant_dropped_at_any_poll_leaves_no_key() {
 #[test]
 fn short_timeouts_preserve_the_barrier_invariants() {
     for_all_seeds(async |fixture| {
-        let all = Arc::new(Mutex::new(BTreeMap::<_, Known>::new()));
-        let mut clients = Vec::new();
-        for number in 0..5 {
-            let (session, clock) = (fixture.session().await, fixture.node.runtime().clone());
-            let work = participate(session, clock, number, 1, all.clone());
-            clients.push(JoinHandle::of(&fixture, work));
-        }
-        fixture.sleep(TTL).await;
-        assert!(clients.iter().all(JoinHandle::is_done));
-        let left = all
-            .lock()
-            .unwrap()
-            .values()
-            .filter(|known| known.left > 0)
-            .count();
-        assert!(
-            left > 2,
-            "{left} of {} were left",
-            all.lock().unwrap().len()
-        );
-        check_events(&fixture, 3);
-        assert_eq!(participant_keys(&fixture).await, 0);
-        let again = all_inside(&fixture, 3, SETTLE).await;
-        drop(again);
-        fixture.finish().await;
+        let completed = run_participants(fixture, 1, TTL, SETTLE).await;
+        assert!(completed > 2, "{completed}");
+    });
+}
+
+// The remaining tests put the store behind a network, so that participants interleave and
+// some writes are indeterminate.
+
+/// Long enough for all work to finish, including retries.
+const SETTLED: Duration = Duration::from_secs(5);
+
+#[test]
+fn concurrent_arrivals_admit_only_the_expected_count() {
+    for lost in [0, 20] {
+        for_all_seeds_remote(lost, async |fixture| {
+            let all = spawn_entrants(&fixture, 7, 3).await;
+            fixture.sleep(SETTLED).await;
+            let outcomes: Vec<_> = all.iter().map(|one| one.take().unwrap()).collect();
+            let (inside, rejected): (Vec<_>, Vec<_>) =
+                outcomes.into_iter().partition(Result::is_ok);
+            let rejected: Vec<_> = rejected.into_iter().filter_map(Result::err).collect();
+            let too_many = |error: &BarrierError| matches!(error, BarrierError::TooMany { .. });
+            assert!(rejected.iter().all(too_many), "{rejected:?}");
+            assert_eq!((inside.len(), participant_keys(&fixture).await), (3, 3));
+            let mut generations = inside.iter().flatten().map(DoubleBarrierGuard::generation);
+            let first = generations.next();
+            assert!(generations.all(|generation| Some(generation) == first));
+            fixture.finish().await;
+        });
+    }
+}
+
+#[test]
+fn concurrent_first_participants_share_a_generation() {
+    for lost in [0, 20] {
+        for_all_seeds_remote(lost, async |fixture| {
+            let all = all_inside(&fixture, 6, SETTLED).await;
+            let first = all[0].generation();
+            assert!(all.iter().all(|one| one.generation() == first));
+            let left = spawn_leave(&fixture, all);
+            fixture.sleep(SETTLED).await;
+            assert!(left.iter().all(|one| one.take() == Some(Ok(()))));
+            assert_eq!(participant_keys(&fixture).await, 0);
+            fixture.finish().await;
+        });
+    }
+}
+
+#[test]
+fn participant_dropped_at_any_time_is_not_counted() {
+    for lost in [0, 30] {
+        for_all_seeds_remote(lost, async |fixture| {
+            let clock = fixture.node.runtime().clone();
+            let session = fixture.session().await;
+            let dropped = DoubleBarrier::new(&session, "x", 2);
+            let alone = DoubleBarrier::new(&session, "y", 1);
+            for moment in 0..12 {
+                let moment = Duration::from_millis(moment);
+                drop(timeout(&clock, moment, dropped.enter(LONG)).await);
+                if let Ok(inside) = timeout(&clock, moment, alone.enter(LONG)).await {
+                    drop(timeout(&clock, moment / 2, inside.unwrap().leave(LONG)).await);
+                }
+                fixture.sleep(SETTLED).await;
+                assert_eq!(participant_keys(&fixture).await, 0, "after {moment:?}");
+            }
+            let waiting = spawn_enter(&fixture, 2).await;
+            fixture.sleep(SETTLED).await;
+            assert!(!waiting.is_done());
+            fixture.finish().await;
+        });
+    }
+}
+
+#[test]
+fn timeout_admits_both_participants_or_neither() {
+    for lost in [0, 15] {
+        for_all_seeds_remote(lost, async |fixture| {
+            let (a, b) = (fixture.session().await, fixture.session().await);
+            for micros in (0..20_000).step_by(500) {
+                let within = Duration::from_micros(micros);
+                let short = DoubleBarrier::new(&a, "x", 2);
+                let long = DoubleBarrier::new(&b, "x", 2);
+                let long = JoinHandle::of(&fixture, async move {
+                    long.enter(Duration::from_millis(30)).await
+                });
+                let short = short.enter(within).await;
+                if let Err(error) = &short {
+                    assert_matches!(error, BarrierError::Incomplete { .. });
+                }
+                fixture.sleep(Duration::from_secs(1)).await;
+                let long = long.take().unwrap();
+                let is_consistent = short.is_ok() == long.is_ok();
+                assert!(is_consistent, "{within:?}: {short:?} {long:?}");
+                drop((short, long));
+                fixture.sleep(SETTLED).await;
+            }
+            fixture.finish().await;
+        });
+    }
+}
+
+#[test]
+fn latency_preserves_the_barrier_invariants() {
+    for_all_seeds_remote(0, async |fixture| {
+        assert!(run_participants(fixture, 10, TTL * 4, SETTLED).await > 0);
+    });
+}
+
+#[test]
+fn lost_writes_preserve_the_barrier_invariants() {
+    for_all_seeds_remote(15, async |fixture| {
+        assert!(run_participants(fixture, 25, TTL * 4, SETTLED).await > 0);
     });
 }

@@ -3,6 +3,7 @@
 use super::fixture::{LONG, TTL, for_all_seeds};
 use crate::coordination::{Election, ElectionError, LossCause};
 use crate::runtime::timeout;
+use crate::store::{KeyRange, Operation};
 
 #[test]
 fn leader_is_notified_when_another_session_resumes_its_term() {
@@ -30,8 +31,7 @@ fn session_cannot_campaign_twice() {
         });
         fixture.settle().await;
         let again = Election::new(&b, "x").campaign("b", LONG).await;
-        let rejected = matches!(again, Err(ElectionError::AlreadyCampaigning { .. }));
-        assert!(rejected, "{again:?}");
+        assert_matches!(again, Err(ElectionError::AlreadyCampaigning { .. }));
         first.resign().await.unwrap();
         fixture.finish().await;
     });
@@ -42,22 +42,16 @@ fn deposed_leader_cannot_transact() {
     for_all_seeds(async |fixture| {
         let (a, b) = (fixture.session().await, fixture.session().await);
         let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
-        let put = |value: &str| [crate::store::Operation::put("led", value)];
+        let put = |value: &str| [Operation::put("led", value)];
         first.transact(put("1")).await.unwrap();
         // Delete the leader's key without notifying the leader.
         let place = fixture.keys().await.remove(0);
-        let removed = fixture
-            .store
-            .delete(crate::store::KeyRange::key(place))
-            .await;
+        let removed = fixture.store.delete(KeyRange::key(place)).await;
         assert_eq!(removed, Ok(1));
         let second = Election::new(&b, "x").campaign("b", LONG).await.unwrap();
         second.transact(put("2")).await.unwrap();
         let late = first.transact(put("3")).await;
-        assert!(
-            matches!(late, Err(ElectionError::NotLeader { .. })),
-            "{late:?}"
-        );
+        assert_matches!(late, Err(ElectionError::NotLeader { .. }));
         assert!(!first.is_leading());
         let led = fixture.store.get("led").await.unwrap();
         assert_eq!(led.unwrap().value, "2".into());

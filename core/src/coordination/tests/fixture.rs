@@ -12,6 +12,7 @@ use crate::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 use crate::testing::TestRuntime;
 
 pub(super) const TTL: Duration = Duration::from_secs(9);
+pub(super) const SECOND: Duration = Duration::from_secs(1);
 pub(super) const LONG: Duration = Duration::from_secs(3_600);
 
 pub(super) struct Fixture {
@@ -79,17 +80,17 @@ impl Fixture {
             .collect()
     }
 
+    pub(super) async fn assert_no_keys(&self) {
+        assert_eq!(self.keys().await, Vec::<String>::new());
+    }
+
     pub(super) fn events(&self) -> Vec<CoordinationEvent> {
         let events = self.node.runtime().events().into_iter();
-        let events = events.filter_map(|event| match event {
-            Event::Coordination(event) => Some(event),
-            Event::Process(_)
-            | Event::Supervision(_)
-            | Event::Boot(_)
-            | Event::Membership(_)
-            | Event::Store(_)
-            | Event::Registry(_)
-            | Event::Failure(_) => None,
+        let events = events.filter_map(|event| {
+            let Event::Coordination(event) = event else {
+                return None;
+            };
+            Some(event)
         });
         events.collect()
     }
@@ -99,14 +100,27 @@ impl Fixture {
     where
         F: Future<Output = ()> + Send + 'static,
     {
-        let started = self.node.start(ProcessSpec::new("beside"), |_| work);
+        let started = self.node.start(ProcessSpec::new("concurrent"), |_| work);
         started.unwrap()
+    }
+
+    /// Runs `work` in a separate process after a delay.
+    pub(super) fn spawn_after(
+        &self,
+        delay: Duration,
+        work: impl Future<Output = ()> + Send + 'static,
+    ) {
+        let clock = self.node.runtime().clone();
+        self.spawn(async move {
+            clock.sleep(delay).await;
+            work.await;
+        });
     }
 
     /// Stops the node and checks that nothing leaked and no failure was dropped.
     pub(super) async fn finish(self) {
         let orderly = self.node.stop(Duration::from_secs(60)).await;
-        assert!(orderly, "something had to be killed");
+        assert!(orderly, "a process did not stop in time");
         self.node.runtime().assert_books_balance();
     }
 }

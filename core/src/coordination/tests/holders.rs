@@ -7,14 +7,15 @@ use crate::event::{CoordinationEvent, ElectionEvent, LockEvent};
 use crate::label::Label;
 use crate::store::LeaseId;
 
+/// The kind of resource, and its name.
+type Name = (&'static str, Label);
 type Holder = (LeaseId, FencingToken);
 
 /// The holders of all locks and leaderships, by the events so far.
 #[derive(Default)]
 pub(super) struct Holders {
-    locks: BTreeMap<Label, BTreeMap<Holder, LockKind>>,
-    leaders: BTreeMap<Label, BTreeMap<Holder, ()>>,
-    highest: BTreeMap<(&'static str, Label), FencingToken>,
+    holders: BTreeMap<Name, BTreeMap<Holder, LockKind>>,
+    highest: BTreeMap<Name, FencingToken>,
     pub(super) granted: usize,
     pub(super) withdrawn: usize,
 }
@@ -49,25 +50,14 @@ impl Holders {
                 session,
                 token,
                 ..
-            } => {
-                self.granted += 1;
-                let holders = self.locks.entry(lock.clone()).or_default();
-                assert!(holders.insert((*session, *token), *kind).is_none());
-                let units = holders.values().map(|kind| u128::from(kind.share().units));
-                let capacity = u128::from(kind.share().capacity);
-                let sum = units.sum::<u128>();
-                assert!(sum <= capacity, "{lock}: {holders:?}");
-                if kind.share().is_all() {
-                    self.rises("lock", lock, *token);
-                }
-            }
+            } => self.grant(&("lock", lock.clone()), (*session, *token), *kind),
             LockEvent::Downgraded {
                 lock,
                 kind,
                 session,
                 token,
             } => {
-                let holders = self.locks.entry(lock.clone()).or_default();
+                let holders = self.holders.entry(("lock", lock.clone())).or_default();
                 assert!(holders.insert((*session, *token), *kind).is_some());
             }
             LockEvent::Released {
@@ -81,11 +71,7 @@ impl Holders {
                 session,
                 token,
                 ..
-            } => {
-                let holders = self.locks.entry(lock.clone()).or_default();
-                let before = holders.remove(&(*session, *token));
-                assert!(before.is_some(), "{lock} was not held: {event:?}");
-            }
+            } => self.end(&("lock", lock.clone()), (*session, *token)),
             LockEvent::Withdrawn { .. } => self.withdrawn += 1,
             LockEvent::Requested { .. }
             | LockEvent::Queued { .. }
@@ -103,11 +89,8 @@ impl Holders {
                 term,
                 ..
             } => {
-                self.granted += 1;
-                let leaders = self.leaders.entry(election.clone()).or_default();
-                leaders.insert((*session, *term), ());
-                assert_eq!(leaders.len(), 1, "{election}: {leaders:?}");
-                self.rises("election", election, *term);
+                let name = ("election", election.clone());
+                self.grant(&name, (*session, *term), LockKind::Mutex);
             }
             ElectionEvent::Resigned {
                 election,
@@ -120,11 +103,7 @@ impl Holders {
                 session,
                 term,
                 ..
-            } => {
-                let leaders = self.leaders.entry(election.clone()).or_default();
-                let before = leaders.remove(&(*session, *term));
-                assert!(before.is_some(), "{election} was not led: {event:?}");
-            }
+            } => self.end(&("election", election.clone()), (*session, *term)),
             ElectionEvent::Withdrawn { .. } => self.withdrawn += 1,
             ElectionEvent::Campaigned { .. }
             | ElectionEvent::Resumed { .. }
@@ -135,17 +114,26 @@ impl Holders {
         }
     }
 
-    fn rises(&mut self, what: &'static str, name: &Label, token: FencingToken) {
-        let before = self.highest.insert((what, name.clone()), token);
-        assert!(
-            before < Some(token),
-            "{what} {name}: {token} after {before:?}"
-        );
+    fn grant(&mut self, name: &Name, holder: Holder, kind: LockKind) {
+        self.granted += 1;
+        let holders = self.holders.entry(name.clone()).or_default();
+        assert!(holders.insert(holder, kind).is_none());
+        let units = holders.values().map(|kind| u128::from(kind.share().units));
+        let capacity = u128::from(kind.share().capacity);
+        assert!(units.sum::<u128>() <= capacity, "{name:?}: {holders:?}");
+        if kind.share().is_all() {
+            let before = self.highest.insert(name.clone(), holder.1);
+            assert!(before < Some(holder.1), "{name:?}: {holder:?}, {before:?}");
+        }
+    }
+
+    fn end(&mut self, name: &Name, holder: Holder) {
+        let held = self.holders.get_mut(name).and_then(|it| it.remove(&holder));
+        assert!(held.is_some(), "{name:?} was not held by {holder:?}");
     }
 
     /// Returns the number of locks and leaderships currently held.
     pub(super) fn held(&self) -> usize {
-        let locks = self.locks.values().map(BTreeMap::len).sum::<usize>();
-        locks + self.leaders.values().map(BTreeMap::len).sum::<usize>()
+        self.holders.values().map(BTreeMap::len).sum()
     }
 }

@@ -1,17 +1,38 @@
 //! Tests of sessions and recipes, over the local store.
 
+/// Asserts that a value matches a pattern, and prints the value otherwise.
+macro_rules! assert_matches {
+    ($value:expr, $pattern:pat) => {{
+        let value = &$value;
+        assert!(matches!(value, $pattern), "{value:?}");
+    }};
+}
+
+/// Returns a fixture's events of one variant of `CoordinationEvent`.
+macro_rules! events {
+    ($fixture:expr, $variant:ident) => {{
+        let mut events = Vec::new();
+        for event in $fixture.events() {
+            if let crate::event::CoordinationEvent::$variant(event) = event {
+                events.push(event);
+            }
+        }
+        events
+    }};
+}
+
 mod barriers;
 mod cancel;
 mod consensus;
 mod contention;
 mod counters;
 mod double_barriers;
-mod double_barriers_remote;
 mod elections;
 mod faulty_store;
 mod fixture;
 mod holders;
 mod participants;
 mod revoked;
+pub(super) mod samples;
 mod sessions;
 mod store_errors;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::fixture::{Fixture, LONG};
 use crate::coordination::{BarrierError, DoubleBarrier, DoubleBarrierGuard, Session};
-use crate::event::{BarrierEvent, CoordinationEvent};
+use crate::event::BarrierEvent;
 use crate::runtime::{Clock as _, timeout};
 use crate::store::Revision;
 use crate::testing::TestRuntime;
@@ -52,11 +52,25 @@ pub(super) async fn spawn_enter(fixture: &Fixture, expected: u64) -> JoinHandle<
     spawn_enter_with(fixture, &fixture.session().await, expected)
 }
 
+/// Spawns `count` participants, each with its own session.
+pub(super) async fn spawn_entrants(
+    fixture: &Fixture,
+    count: u64,
+    expected: u64,
+) -> Vec<JoinHandle<Entered>> {
+    let mut all = Vec::new();
+    for _ in 0..count {
+        all.push(spawn_enter(fixture, expected).await);
+    }
+    all
+}
+
 pub(super) fn spawn_leave(
     fixture: &Fixture,
-    inside: DoubleBarrierGuard<TestRuntime>,
-) -> JoinHandle<Result<(), BarrierError>> {
-    JoinHandle::of(fixture, async move { inside.leave(LONG).await })
+    guards: Vec<DoubleBarrierGuard<TestRuntime>>,
+) -> Vec<JoinHandle<Result<(), BarrierError>>> {
+    let leave = |guard: DoubleBarrierGuard<_>| JoinHandle::of(fixture, guard.leave(LONG));
+    guards.into_iter().map(leave).collect()
 }
 
 /// Enters the barrier with `expected` participants and returns their guards.
@@ -65,12 +79,9 @@ pub(super) async fn all_inside(
     expected: u64,
     settled: Duration,
 ) -> Vec<DoubleBarrierGuard<TestRuntime>> {
-    let mut all = Vec::new();
-    for _ in 0..expected {
-        all.push(spawn_enter(fixture, expected).await);
-    }
+    let all = spawn_entrants(fixture, expected, expected).await;
     fixture.sleep(settled).await;
-    let all = all.iter().map(|one| one.take().expect("one still waits"));
+    let all = all.iter().map(|one| one.take().expect("all have entered"));
     all.map(Result::unwrap).collect()
 }
 
@@ -81,13 +92,10 @@ pub(super) async fn participant_keys(fixture: &Fixture) -> usize {
 
 /// Checks that no generation has too many participants, and that no participant enters a
 /// generation that another has left.
-pub(super) fn check_events(fixture: &Fixture, expected: usize) {
+fn check_events(fixture: &Fixture, expected: usize) {
     let mut passed = BTreeMap::<Revision, usize>::new();
     let mut left = BTreeMap::<Revision, usize>::new();
-    for event in fixture.events() {
-        let CoordinationEvent::Barrier(event) = event else {
-            continue;
-        };
+    for event in events!(fixture, Barrier) {
         if let BarrierEvent::Passed { generation, .. } = event {
             *passed.entry(generation).or_default() += 1;
             assert_eq!(left.get(&generation), None, "{generation}");
@@ -102,14 +110,14 @@ pub(super) fn check_events(fixture: &Fixture, expected: usize) {
 
 /// Participant counts of one generation: inside, leaving or cancelled, and left.
 #[derive(Default)]
-pub(super) struct Known {
-    pub(super) inside: usize,
-    pub(super) leaving: usize,
-    pub(super) left: usize,
+struct Known {
+    inside: usize,
+    leaving: usize,
+    left: usize,
 }
 
 /// Enters and leaves repeatedly with random timeouts, and checks the results.
-pub(super) async fn participate(
+async fn participate(
     session: Session<TestRuntime>,
     clock: TestRuntime,
     number: u64,
@@ -121,11 +129,8 @@ pub(super) async fn participate(
         let chance = (number + 3) * 7_919 + round * 104_729;
         let limit = Duration::from_millis(chance % 5) * wait_limit;
         clock.sleep(Duration::from_millis(chance / 5 % 3)).await;
-        let entering = timeout(
-            &clock,
-            limit * 2,
-            barrier.enter(limit * (1 + round as u32 % 3)),
-        );
+        let within = limit * (1 + round as u32 % 3);
+        let entering = timeout(&clock, limit * 2, barrier.enter(within));
         let Ok(Ok(inside)) = entering.await else {
             continue;
         };
@@ -145,4 +150,29 @@ pub(super) async fn participate(
             assert_eq!(known.leaving, known.inside);
         }
     }
+}
+
+/// Runs five random participants for `duration`, and checks the barrier afterwards. Returns
+/// the number of generations that a participant left successfully.
+pub(super) async fn run_participants(
+    fixture: Fixture,
+    timeout_scale: u32,
+    duration: Duration,
+    settled: Duration,
+) -> usize {
+    let all = Arc::new(Mutex::new(BTreeMap::new()));
+    let mut clients = Vec::new();
+    for number in 0..5 {
+        let (session, clock) = (fixture.session().await, fixture.node.runtime().clone());
+        let work = participate(session, clock, number, timeout_scale, all.clone());
+        clients.push(JoinHandle::of(&fixture, work));
+    }
+    fixture.sleep(duration).await;
+    assert!(clients.iter().all(JoinHandle::is_done));
+    check_events(&fixture, 3);
+    assert_eq!(participant_keys(&fixture).await, 0);
+    drop(all_inside(&fixture, 3, settled).await);
+    fixture.finish().await;
+    let all = all.lock().unwrap();
+    all.values().filter(|known| known.left > 0).count()
 }

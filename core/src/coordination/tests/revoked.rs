@@ -1,23 +1,17 @@
 //! Tests of holders whose lease or key is removed directly in the store.
 
-use super::fixture::{Fixture, LONG, TTL, for_all_seeds};
+use super::fixture::{LONG, SECOND, TTL, for_all_seeds};
 use super::participants::{SETTLE, all_inside};
 use crate::coordination::{
     Barrier, Coordinator, CoordinatorOptions, Election, LossCause, Mutex, ReadWriteLock, Semaphore,
-    Session, SessionEnd, SessionOptions,
+    SessionEnd, SessionOptions,
 };
-use crate::runtime::Clock as _;
-use crate::testing::TestRuntime;
-
-/// Two sessions; the first one's lease can be revoked.
-async fn two(fixture: &Fixture) -> (Session<TestRuntime>, Session<TestRuntime>) {
-    (fixture.session().await, fixture.session().await)
-}
+use crate::store::KeyRange;
 
 #[test]
 fn revoked_lock_is_lost_before_a_local_successor_holds_it() {
     for_all_seeds(async |fixture| {
-        let (a, b) = two(&fixture).await;
+        let (a, b) = (fixture.session().await, fixture.session().await);
         let mutex = Mutex::new(&a, "x").lock(LONG).await.unwrap();
         let writes = ReadWriteLock::new(&a, "x").write(LONG).await.unwrap();
         let two_of_three = Semaphore::new(&a, "x", 3).acquire(2, LONG).await.unwrap();
@@ -39,12 +33,12 @@ fn revoked_lock_is_lost_before_a_local_successor_holds_it() {
 #[test]
 fn revoked_leadership_is_lost_before_a_local_successor_leads() {
     for_all_seeds(async |fixture| {
-        let (a, b) = two(&fixture).await;
+        let (a, b) = (fixture.session().await, fixture.session().await);
         let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
         fixture.store.revoke(a.id()).await.unwrap();
         let second = Election::new(&b, "x").campaign("b", LONG).await.unwrap();
         assert!(second.is_leading() && !first.is_leading());
-        // A resumed session is transferred to the caller that resumes it.
+        // A resumed leadership moves to the session that resumes it.
         let c = fixture.session().await;
         let record = second.record().unwrap();
         let third = Election::new(&c, "x").resume(&record, "c").await.unwrap();
@@ -56,15 +50,10 @@ fn revoked_leadership_is_lost_before_a_local_successor_leads() {
 #[test]
 fn revoked_barrier_is_lost_before_a_local_waiter_passes() {
     for_all_seeds(async |fixture| {
-        let (a, b) = two(&fixture).await;
+        let (a, b) = (fixture.session().await, fixture.session().await);
         let held = Barrier::new(&a, "x").hold().await.unwrap();
-        let (id, store, clock) = (
-            a.id(),
-            fixture.store.clone(),
-            fixture.node.runtime().clone(),
-        );
-        fixture.spawn(async move {
-            clock.sleep(TTL / 9).await;
+        let (id, store) = (a.id(), fixture.store.clone());
+        fixture.spawn_after(SECOND, async move {
             store.revoke(id).await.unwrap();
         });
         Barrier::new(&b, "x").wait(LONG).await.unwrap();
@@ -108,10 +97,7 @@ fn deleting_the_key_takes_the_lock_from_its_holder() {
         let place = fixture.keys().await.remove(0);
         let store = fixture.store.clone();
         fixture.spawn(async move {
-            store
-                .delete(crate::store::KeyRange::key(place))
-                .await
-                .unwrap();
+            store.delete(KeyRange::key(place)).await.unwrap();
         });
         assert_eq!(held.lost().await, LossCause::Removed);
         assert!(!held.is_held());

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::fixture::{Fixture, LONG, TTL, for_all_seeds};
+use super::fixture::{Fixture, LONG, SECOND, TTL, for_all_seeds};
 use crate::coordination::{
     Barrier, Consensus, CoordinatorOptions, Counter, DoubleBarrier, Election, LockError, Mutex,
     Semaphore, SessionError, SessionOptions,
@@ -17,9 +17,8 @@ fn stopping_the_coordinator_ends_sessions_and_wakes_waiters() {
     for_all_seeds(async |fixture| {
         let (a, b) = (fixture.session().await, fixture.session().await);
         let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
-        let (node, supervisor) = (fixture.node.clone(), fixture.supervisor.clone());
-        fixture.spawn(async move {
-            node.runtime().sleep(Duration::from_secs(1)).await;
+        let supervisor = fixture.supervisor.clone();
+        fixture.spawn_after(SECOND, async move {
             supervisor.terminate_child("coordination").await.unwrap();
         });
         let waited = Mutex::new(&b, "x").lock(LONG).await;
@@ -32,7 +31,7 @@ fn stopping_the_coordinator_ends_sessions_and_wakes_waiters() {
         assert!(!held.is_held());
         assert_eq!(fixture.keys().await.len(), 0);
         let next = fixture.coordinator.session(SessionOptions::default()).await;
-        assert!(matches!(next, Err(SessionError::NotRunning)), "{next:?}");
+        assert_matches!(next, Err(SessionError::NotRunning));
         fixture.finish().await;
     });
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::fixture::{Fixture, LONG, TTL};
+use super::fixture::{Fixture, LONG, SECOND, TTL};
 use crate::coordination::{
     Barrier, BarrierError, CloseError, CoordinatorOptions, DoubleBarrier, Election, ElectionError,
     LockError, Mutex, ReleaseError, SessionEnd,
@@ -109,8 +109,7 @@ fn close_waits_for_an_unresponsive_store_until_the_lease_expires() {
         let started_at = fixture.node.runtime().now();
         faults.silent.store(true, Ordering::Release);
         let closed = session.close().await;
-        let unconfirmed = matches!(closed, Err(CloseError::Unconfirmed(LeaseError::Unknown(_))));
-        assert!(unconfirmed, "{closed:?}");
+        assert_matches!(closed, Err(CloseError::Unconfirmed(LeaseError::Unknown(_))));
         assert!(fixture.node.runtime().now().since(started_at) > TTL / 2);
         fixture.finish().await;
     });
@@ -123,9 +122,7 @@ fn release_is_unconfirmed_if_the_session_ends_first() {
         let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
         faults.silent.store(true, Ordering::Release);
         let ends = session.clone();
-        let runtime = fixture.node.runtime().clone();
-        fixture.spawn(async move {
-            runtime.sleep(Duration::from_millis(10)).await;
+        fixture.spawn_after(Duration::from_millis(10), async move {
             ends.orphan();
         });
         let end = SessionEnd::Orphaned;
@@ -147,27 +144,16 @@ fn permanent_read_error_fails_instead_of_waiting() {
         let runtime = fixture.node.runtime();
         let election = Election::new(&a, "y");
         let seen = timeout(runtime, TTL, election.observe().next()).await;
-        let seen = seen.expect("it answers");
-        assert!(
-            matches!(seen, Err(ElectionError::Unreadable { .. })),
-            "{seen:?}"
-        );
+        let seen = seen.expect("the observer returns in time");
+        assert_matches!(seen, Err(ElectionError::Unreadable { .. }));
         let passed = Barrier::new(&a, "z").wait(TTL).await;
-        assert!(
-            matches!(passed, Err(BarrierError::Unreadable { .. })),
-            "{passed:?}"
-        );
+        assert_matches!(passed, Err(BarrierError::Unreadable { .. }));
         // A waiter reads again once the preceding queue entry is deleted.
-        let runtime = runtime.clone();
-        fixture.spawn(async move {
-            runtime.sleep(Duration::from_millis(10)).await;
+        fixture.spawn_after(Duration::from_millis(10), async move {
             held.release().await.unwrap();
         });
         let locked = Mutex::new(&b, "x").lock(TTL).await.map(drop);
-        assert!(
-            matches!(locked, Err(LockError::Unreadable { .. })),
-            "{locked:?}"
-        );
+        assert_matches!(locked, Err(LockError::Unreadable { .. }));
         fixture.finish().await;
     });
 }
@@ -179,22 +165,17 @@ fn full_store_rejects_a_request_unless_its_key_was_written() {
         faults.full.store(true, Ordering::Release);
         let started_at = fixture.node.runtime().now();
         let locked = Mutex::new(&session, "x").lock(LONG).await.map(drop);
-        let rejected = matches!(
-            locked,
-            Err(LockError::Refused {
-                source: TransactError::Unknown(Unknown::Full { .. }),
-                ..
-            })
-        );
-        assert!(rejected, "{locked:?}");
+        let Err(LockError::Refused { source, .. }) = locked else {
+            panic!("{locked:?}");
+        };
+        assert_matches!(source, TransactError::Unknown(Unknown::Full { .. }));
         let entered = DoubleBarrier::new(&session, "x", 1).enter(LONG).await;
-        let rejected = matches!(entered, Err(BarrierError::Refused { .. }));
-        assert!(rejected, "{entered:?}");
-        assert_eq!(fixture.keys().await, Vec::<String>::new());
+        assert_matches!(entered, Err(BarrierError::Refused { .. }));
+        fixture.assert_no_keys().await;
         faults.lying.store(true, Ordering::Release);
         let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
         held.release().await.unwrap();
-        assert_eq!(fixture.keys().await, Vec::<String>::new());
+        fixture.assert_no_keys().await;
         assert_eq!(fixture.node.runtime().now(), started_at);
         fixture.finish().await;
     });
@@ -206,18 +187,14 @@ fn indeterminate_request_does_not_block_other_withdrawals() {
         let session = fixture.session().await;
         let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
         faults.silent.store(true, Ordering::Release);
-        let second = Duration::from_secs(1);
-        let locked = Mutex::new(&session, "y").lock(second).await.map(drop);
-        assert!(
-            matches!(locked, Err(LockError::TimedOut { .. })),
-            "{locked:?}"
-        );
+        let locked = Mutex::new(&session, "y").lock(SECOND).await.map(drop);
+        assert_matches!(locked, Err(LockError::TimedOut { .. }));
         // The withdrawal has started and is waiting for a response that never arrives.
         fixture.settle().await;
         faults.silent.store(false, Ordering::Release);
         drop(held);
         fixture.settle().await;
-        assert_eq!(fixture.keys().await, Vec::<String>::new());
+        fixture.assert_no_keys().await;
         fixture.finish().await;
     });
 }
